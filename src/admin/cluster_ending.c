@@ -42,7 +42,8 @@ static void s_add (inquiry_t *self, cluster_found_t branch)
         cluster_found_t *known = &branches->items[i];
         if (known->token == branch.token && strcmp (known->rm, branch.rm) == 0) {
             known->state = branch.state;
-            known->is_stray |= branch.is_stray;
+            if (branch.is_stray)
+                known->is_stray = true;
             return;
         }
     }

@@ -184,6 +184,7 @@ static void s_check_replica (doctor_t *self, const survey_daemon_t *daemon)
     const status_replica_t *status = daemon->replica;
     if (!status)
         return;
+
     for (size_t i = 0; i < status->members.n; i++) {
         const status_member_t *member = &status->members.items[i];
         if (!member->self && !member->connected)
@@ -191,6 +192,7 @@ static void s_check_replica (doctor_t *self, const survey_daemon_t *daemon)
                         "it has no connection to replica %" PRIu64 " at %s", member->replica,
                         member->endpoint);
     }
+
     s_check_clock (self, daemon, status->time_ms);
     s_check_version (self, daemon, status->version);
     s_check_keys (self, daemon);
@@ -208,6 +210,7 @@ static void s_check_agent (doctor_t *self, const survey_daemon_t *daemon)
                     daemon->endpoint, cluster_key_hint (daemon->endpoint));
     if (daemon->reply != REPLY_VALID)
         return;
+
     health_judge_agent (&self->checks, daemon);
     s_check_clock (self, daemon, daemon->agent->time_ms);
     s_check_version (self, daemon, daemon->agent->version);
@@ -221,9 +224,11 @@ static void s_check_daemons (doctor_t *self)
         s_check_replica (self, &survey->replicas.items[i]);
     for (size_t i = 0; i < survey->agents.n; i++)
         s_check_agent (self, &survey->agents.items[i]);
+
     /* No check of the whole cluster has passed if a status could not be read. */
     if (survey_has_malformed (survey->replicas) || survey_has_malformed (survey->agents))
         return;
+
     char leads[48], reaches[96], clocks[96];
     snprintf (leads, sizeof leads, "replica %" PRIu64 " leads", survey_leader (survey));
     snprintf (reaches, sizeof reaches, "%s reaches all daemons, and the daemons reach the replicas",
@@ -268,7 +273,8 @@ static const admin_reply_t *s_examine (const doctor_t *self, field_texts_t endpo
         bool is_looking = false;
         for (size_t i = 0; i < names.n; i++) {
             const answer_examined_t *examined = s_examined (&replies[i], names.items[i]);
-            is_looking |= examined && examined->looking;
+            if (examined && examined->looking)
+                is_looking = true;
         }
         if (!is_looking || !cluster_wait (cluster, since_ms))
             return replies;

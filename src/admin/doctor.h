@@ -22,8 +22,8 @@ typedef struct doctor_options {
     X (BASE, verdict, health_verdict)
 FIELDS_DECLARE (doctor_report, DOCTOR_REPORT);
 
-/* Returns the report, in the cluster's region.  Returns NULL if the coordinator gives no answer; see *error.
- */
+/* Returns the report, in the cluster's region.  Returns NULL if the coordinator gives no answer; see
+ * *error. */
 doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error);
 
 #endif

@@ -53,9 +53,11 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
         return mem_strdup (variable);
     if (!s_file())
         return s_default (error);
+
     config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return NULL;
+
     const char *listed = config_string (config, "coordinator");
     const char *fallback = has_variable ? variable : TOOL_DEFAULT_ENDPOINT;
     char *endpoints = mem_strdup (listed ? listed : fallback);
@@ -70,6 +72,7 @@ int tool_endpoint_keys (errinfo_t *error)
     config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return error->code;
+
     const char *key = config_string (config, "key"), *keyring = config_string (config, "keyring");
     if (key)
         setenv ("TXCOORD_KEY", key, 0);

@@ -237,6 +237,7 @@ static void s_judge_log (health_findings_t *findings, const survey_t *survey, co
                     duration_format (status->lag_ms, duration));
     else if (follows)
         s_judge_grants (findings, survey, daemon);
+
     if (status->leading && status->lag_ms >= LATE_MS)
         health_add (findings, &s_undecided, "cluster",
                     "the leader has waited for %s for a majority to write its log",
@@ -247,6 +248,7 @@ static void s_judge_replica (health_findings_t *findings, const survey_t *survey
                              const survey_daemon_t *daemon)
 {
     bool has_leader = survey_leader (survey) != 0;
+
     /* Followers hear only the leader, so only the leader can tell that one of them is gone. */
     bool may_run = daemon->is_heard_by_others || (!has_leader && !survey_is_leaderless (survey));
     if (daemon->reply == REPLY_NONE && may_run)
@@ -256,11 +258,13 @@ static void s_judge_replica (health_findings_t *findings, const survey_t *survey
     else if (daemon->reply == REPLY_NONE) /* Only a group with a leader can remove a member. */
         health_add (findings, has_leader ? &s_replica_removable : &s_replica_silent, daemon->subject,
                     "it does not answer at %s%s", daemon->endpoint, cluster_key_hint (daemon->endpoint));
+
     if (daemon->reply == REPLY_REFUSAL)
         health_add (findings, &s_replica_refuses, daemon->subject, "it cannot be asked: %s", daemon->error);
     const status_replica_t *status = daemon->replica;
     if (!status)
         return;
+
     bool takes_part = status->state == STATUS_LEADING || status->state == STATUS_FOLLOWING;
     if (has_leader && !takes_part)
         health_add (findings, &s_replica_outside, daemon->subject, "it is %s",
@@ -280,6 +284,7 @@ static void s_judge_group (health_findings_t *findings, const survey_t *survey)
     else if (survey_is_leaderless (survey))
         health_add (findings, &s_no_leader, "cluster", "no replica leads: this one is %s",
                     status_state_names[survey->coordinator->state]);
+
     if (n == 0 && survey->coordinator->members.n > 1)
         health_add (findings, &s_others_unasked, "cluster", "the other replicas were not asked");
     if (n == 0)
@@ -424,6 +429,7 @@ static void s_judge_evidence (health_findings_t *findings, const survey_t *surve
         health_add (findings, &s_others_unasked, rm->entry.rm, "its agent was not asked");
     if (!rm->own)
         return; /* Another finding says why the agent's answer is missing. */
+
     uint64_t silent_ms = rm->agent->agent->leader_silent_ms;
     if (silent_ms >= LATE_MS)
         health_add (findings, &s_without_agent, rm->entry.rm, "its agent has not heard a leader for %s",
@@ -465,6 +471,7 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
     const status_rm_t *entry = &rm->entry;
     if (rm->condition == CONDITION_STANDBY)
         return;
+
     if (entry->retired && !entry->up)
         health_add (findings, &s_retired, entry->rm, "it is being removed, and no agent serves it");
     else if (rm->own && rm->own->progress == PROGRESS_FULL)
@@ -511,7 +518,8 @@ static void s_add_restore (health_findings_t *findings, const survey_t *survey, 
     const char *point = s_restored_point (rm);
     bool is_everywhere = s_has_all_rms (survey);
     for (size_t i = 0; i < survey->rms.n; i++)
-        is_everywhere &= strcmp (s_restored_point (&survey->rms.items[i]), point) == 0;
+        if (strcmp (s_restored_point (&survey->rms.items[i]), point) != 0)
+            is_everywhere = false;
     health_add (findings, is_everywhere ? &s_restored : &s_lost, rm->entry.rm,
                 "it was restored to the point of %s%s", point,
                 is_everywhere ? ", like all other databases" : "");
@@ -558,6 +566,7 @@ static void s_judge_prepared (health_findings_t *findings, const survey_t *surve
         health_add (findings, &s_stuck_branches, own->rm,
                     "%" PRIu64 " of its branches do not end, such as that of %s", own->n_stuck,
                     own->oldest_stuck);
+
     for (size_t i = 0; s_has_all_rms (survey) && i < own->other_names.n; i++) {
         field_pair_t other = own->other_names.items[i];
         if (!survey_find_rm (survey, other.key))
@@ -582,6 +591,7 @@ static void s_judge_rm (health_findings_t *findings, const survey_t *survey, con
         s_add_restore (findings, survey, rm);
     else
         s_judge_lost (findings, rm);
+
     s_judge_unlogged (findings, rm);
     if (rm->own)
         s_judge_prepared (findings, survey, rm->own);
@@ -601,6 +611,7 @@ static void s_judge_checks (health_findings_t *findings, const survey_rm_t *rm)
     if (!rm->own && rm->condition == CONDITION_UP)
         health_add (findings, &s_not_asked, rm->entry.rm, "its agent cannot be asked at %s",
                     rm->entry.endpoint);
+
     for (size_t i = 0; rm->own && i < rm->own->warnings.n; i++) {
         const status_finding_t *check = &rm->own->warnings.items[i];
         const finding_kind_t kind = {.check = check->check,
@@ -633,6 +644,7 @@ static void s_judge_damage (health_findings_t *findings, status_damage_list_t li
         else if (n_transactions++ == 0)
             first = &list.items[i];
     }
+
     if (n_transactions == 1)
         health_add (findings, &s_damage, "cluster", "%s", first->text);
     else if (first)
@@ -705,6 +717,7 @@ static void s_judge_agents (health_findings_t *findings, const status_replica_t 
         else if (agent->silent_ms > 0 && !s_serves (status, agent->agent))
             health_add (findings, &s_standby_silent, subject, "it serves no database, and is unreachable");
     }
+
     for (size_t i = 0; i < status->refused_agents.n; i++) {
         const status_refused_agent_t *agent = &status->refused_agents.items[i];
         health_add (findings, &s_refused, "cluster", "agent %s is refused: %s", agent->agent, agent->error);

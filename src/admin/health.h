@@ -29,8 +29,8 @@ typedef struct health_findings {
     region_t *region;
 } health_findings_t;
 
-/* The fixed part of a finding.  The word NAME in the remedy or a command stands for the subject's last word.
- */
+/* The fixed part of a finding.  The word NAME in the remedy or a command stands for the subject's last
+ * word. */
 typedef struct finding_kind {
     const char *check;
     status_result_t result;

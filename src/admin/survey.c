@@ -119,6 +119,7 @@ static status_finding_list_t s_warnings (region_t *region, const survey_rm_t *rm
         return rm->own->warnings;
     if (!rm->agent || rm->agent->reply == REPLY_MALFORMED || !rm->entry.up)
         return (status_finding_list_t){0};
+
     status_finding_t *unknown = region_alloc (region, 1, sizeof *unknown);
     *unknown = (status_finding_t){
         .check = "examination",
@@ -196,8 +197,8 @@ static void s_take (survey_t *self, survey_daemon_t *daemon, status_role_t role,
         daemon->error = reply->refusal ? reply->refusal : "";
 }
 
-/* Asks those of the n daemons that `selects` accepts, or all for NULL.  A status stays if no new one comes.
- */
+/* Asks those of the n daemons that `selects` accepts, or all for NULL.  A status stays if no new one
+ * comes. */
 static void s_ask (survey_t *self, survey_daemon_t *daemons, size_t n,
                    bool (*selects) (const survey_daemon_t *), status_role_t role, uint32_t timeout_ms)
 {
@@ -317,14 +318,16 @@ static void s_ask_members (survey_t *self, survey_daemon_t *daemons, size_t n, u
     s_ask (self, daemons, n, NULL, STATUS_OF_REPLICA, timeout_ms);
     if (!s_is_any (daemons, n, s_is_silent))
         return;
+
     s_ask (self, daemons, n, s_has_status, STATUS_OF_REPLICA, timeout_ms);
     for (size_t i = 0; i < n; i++)
         for (size_t k = 0; k < n; k++) {
-            /* The first replica may have answered only at another endpoint than the one that it advertises.
-             */
+            /* The first replica may have answered only at another endpoint than the one that it
+             * advertises. */
             bool has_only_first = !daemons[k].replica && daemons[k].number == self->first.number;
             const status_replica_t *status = has_only_first ? self->first.replica : daemons[k].replica;
-            daemons[i].is_heard_by_others |= s_has_heard (status, daemons[i].number, timeout_ms / 2);
+            if (s_has_heard (status, daemons[i].number, timeout_ms / 2))
+                daemons[i].is_heard_by_others = true;
         }
 }
 
@@ -338,12 +341,14 @@ void survey_ask_replicas (survey_t *self, uint32_t timeout_ms)
         s_name_replica (self, &daemons[i], members.items[i].replica);
         daemons[i].endpoint = members.items[i].endpoint;
     }
+
     /* The only replica of a group has already answered.  It need not advertise an endpoint. */
     if (members.n == 1 && members.items[0].self) {
         daemons[0] = self->first;
         daemons[0].endpoint = members.items[0].endpoint;
     } else
         s_ask_members (self, daemons, members.n, timeout_ms);
+
     self->replicas = (survey_daemons_t){daemons, members.n};
     for (size_t i = 0; i < members.n; i++)
         if (daemons[i].replica && daemons[i].replica->leading)
@@ -385,6 +390,7 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
     }
     if (!self->coordinator)
         return;
+
     status_known_agent_list_t known = self->coordinator->agents;
     status_rm_list_t rms = self->coordinator->rms;
     survey_daemon_t *daemons = region_alloc (self->region, known.n + rms.n, sizeof *daemons);
@@ -394,6 +400,7 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
         if (is_heard || which == SURVEY_ALL)
             s_add_agent (self, daemons, &n, known.items[i].agent, known.items[i].endpoint);
     }
+
     for (size_t i = 0; i < rms.n; i++)
         if (*rms.items[i].endpoint && !rms.items[i].silent_ms)
             s_add_agent (self, daemons, &n, rms.items[i].agent, rms.items[i].endpoint);
@@ -446,7 +453,8 @@ size_t survey_count_answers (survey_daemons_t daemons)
 {
     size_t n = 0;
     for (size_t i = 0; i < daemons.n; i++)
-        n += daemons.items[i].reply == REPLY_VALID || daemons.items[i].reply == REPLY_MALFORMED;
+        if (daemons.items[i].reply == REPLY_VALID || daemons.items[i].reply == REPLY_MALFORMED)
+            n++;
     return n;
 }
 
@@ -465,8 +473,8 @@ field_keys_t survey_keys (const survey_daemon_t *daemon)
     return daemon->replica ? daemon->replica->keyring : daemon->agent->keyring;
 }
 
-/* A daemon that uses keys is silent to a program without a key.  Such silence says nothing about the group.
- */
+/* A daemon that uses keys is silent to a program without a key.  Such silence says nothing about the
+ * group. */
 static const char *s_key_problem_of (const survey_t *self, survey_daemons_t daemons)
 {
     for (size_t i = 0; i < daemons.n; i++) {

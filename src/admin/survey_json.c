@@ -136,8 +136,8 @@ static json_t *s_rm (const survey_t *self, const survey_rm_t *rm)
     return entry;
 }
 
-/* Returns the status of the first replica, with the leader's values in the fields that only a leader knows.
- */
+/* Returns the status of the first replica, with the leader's values in the fields that only a leader
+ * knows. */
 static json_t *s_coordinator (const survey_t *self)
 {
     const status_replica_t *leader = self->coordinator;

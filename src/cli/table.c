@@ -36,6 +36,7 @@ void tool_table_destroy (tool_table_t **self_p)
     tool_table_t *self = *self_p;
     if (!self)
         return;
+
     for (size_t i = 0; i < self->n_cells; i++)
         free (self->cells[i]);
     free (self->cells);
@@ -84,10 +85,12 @@ static size_t s_character (const char *text, mbstate_t *state, char shown[MB_LEN
         *width = (size_t) columns;
         return size;
     }
+
     if (broken) {
         memset (state, 0, sizeof *state);
         size = 1;
     }
+
     if (*text == '\n' || *text == '\t' || *text == '\r')
         snprintf (shown, MB_LEN_MAX, "\\%c", *text == '\n' ? 'n' : *text == '\t' ? 't' : 'r');
     else
@@ -179,6 +182,7 @@ static bool s_fit (s_column_t *columns, size_t n, size_t room)
             columns[i].width = room;
         total += columns[i].width + 3;
     }
+
     for (total--; total > room; total--) {
         s_column_t *widest = NULL;
         for (size_t i = 0; i < n; i++)
@@ -207,7 +211,8 @@ static bool s_print_line (s_column_t *columns, size_t n, bool is_header, FILE *o
         s_pad (right || last ? 0 : pad, ' ', out);
         fputs (last ? "\n" : " |", out);
         column->rest += size + (column->rest[size] == ' ');
-        has_more |= *column->rest != '\0';
+        if (*column->rest != '\0')
+            has_more = true;
     }
     return has_more;
 }
@@ -250,11 +255,13 @@ static void s_print_aligned (const tool_table_t *self, const char *null, FILE *o
         columns[i % n].width = s_max (columns[i % n].width, s_put (text, strlen (text), NULL));
         columns[i % n].least = s_max (columns[i % n].least, room ? s_longest_word (text) : 0);
     }
+
     for (size_t i = 0; i < n; i++)
         columns[i].right = s_is_numeric (self, i);
     bool fits = !room || s_fit (columns, n, room);
     if (!fits)
         s_print_records (self, null, out);
+
     for (size_t row = 0; fits && row < self->n_cells / n; row++) {
         for (size_t i = 0; i < n; i++)
             columns[i].rest = s_cell (self, row * n + i, null);
@@ -275,6 +282,7 @@ static void s_print_csv_cell (const char *text, FILE *out)
         fputs (text, out);
         return;
     }
+
     putc ('"', out);
     for (; *text; text++) {
         if (*text == '"')
@@ -343,6 +351,7 @@ static void s_print_json (const tool_table_t *self, FILE *out)
         ASSERT (value != NULL);
         json_object_set_new (row, json_string_value (json_array_get (keys, i % n)), value);
     }
+
     json_dumpf (rows, out, JSON_COMPACT);
     putc ('\n', out);
     json_decref (rows);

@@ -24,8 +24,8 @@ typedef struct tool_table tool_table_t;
 tool_table_t *tool_table_new (int n_columns);
 void tool_table_destroy (tool_table_t **self_p);
 
-/* Adds a cell, row by row from the left; the first row is the header.  Copies the text; NULL is SQL's NULL.
- */
+/* Adds a cell, row by row from the left; the first row is the header.  Copies the text; NULL is SQL's
+ * NULL. */
 void tool_table_add (tool_table_t *self, const char *text);
 void tool_table_addf (tool_table_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 

@@ -97,8 +97,10 @@ static void s_draw (void)
     bool is_foreground = tcgetpgrp (STDERR_FILENO) == (s_progress.job ? s_progress.job : getpgrp());
     if (!is_foreground || s_progress.is_inside_line || now_ms - s_progress.written_ms < SILENCE_MS)
         return;
+
     snprintf (line, sizeof line, "%s ... %s", s_progress.shown,
               duration_format (now_ms - s_progress.started_ms, lasts));
+
     /* A line that the terminal has wrapped could not be erased. */
     size_t width = tool_width (stderr) ? tool_width (stderr) : USUAL_WIDTH;
     s_write_all (STDERR_FILENO, s_erase_line, strlen (s_erase_line));
@@ -131,6 +133,7 @@ void tool_progress_start (const char *text)
     tool_progress_stop();
     if (!text || s_progress.is_off || !s_is_capable (STDERR_FILENO))
         return;
+
     s_progress.text = text;
     tool_progress_change (text);
     s_progress.started_ms = s_progress.written_ms = clock_ms();
@@ -149,6 +152,7 @@ const char *tool_progress_stop (void)
     const char *text = s_progress.text;
     if (!text)
         return NULL;
+
     sem_post (&s_progress.stop);
     pthread_join (s_progress.thread, NULL);
     sem_destroy (&s_progress.stop);
@@ -197,7 +201,7 @@ void tool_progress_yield_to_output (void)
 }
 #endif
 
-/* --- questions ----------------------------------------------------------------------- */
+/* --- queries ----------------------------------------------------------------------- */
 
 char *tool_ask_password (const char *prompt)
 {

@@ -51,6 +51,7 @@ static void s_explain_unknown (const char *program, const char *argument, const 
     usage_guess_t guess = {.word = word};
     for (; options->name; options++)
         usage_consider (&guess, options->name);
+
     if (guess.best)
         fprintf (stderr, "%s: unknown option --%s; did you mean --%s?\n", program, word, guess.best);
     else

@@ -141,6 +141,7 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
     const zpl_item_t *first = s_find (zpl, item->path, 0);
     if (!key && !section)
         return s_unknown (keys, file, item, error);
+
     if (first != item && !(key && key->flags & KEY_REPEATABLE))
         return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: repeated; it is already in line %u",
                           item->path, first->line);
@@ -153,6 +154,7 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
     if (item->children)
         return zpl_error (error, TXC_ECONFIG, file, item->line,
                           "%.80s: this is a key and cannot have lines below it", item->path);
+
     char room[ROOM];
     const char *wrong = value_check (key, item->value, NULL, room);
     if (wrong)
@@ -229,6 +231,7 @@ config_t *config_load (const char *file, const config_key_t *keys, errinfo_t *er
         zpl_fini (&zpl);
         return NULL;
     }
+
     config_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, MAGIC);
     self->file = mem_strdup (file);
@@ -341,6 +344,7 @@ static bool s_is_reloadable (const config_t *self, const char *path)
         return false;
     if (!strchr (key->path, '?'))
         return true;
+
     char *section = mem_strdup (path);
     *strrchr (section, '/') = 0;
     bool known = s_find (&self->zpl, section, 0) != NULL;
@@ -371,16 +375,19 @@ int config_reload (config_t *self, void (*changed) (void *arg, const char *path,
     int rc = zpl_read (&fresh, self->file, error);
     if (rc)
         return rc;
+
     rc = s_check (self->keys, self->file, &fresh, error);
     if (rc) {
         zpl_fini (&fresh);
         return rc;
     }
+
     s_tell (self, &fresh, &self->zpl, false, changed, arg);
     s_tell (self, &self->zpl, &fresh, true, changed, arg);
     for (size_t i = 0; i < self->zpl.n_items; i++)
         if (!s_is_reloadable (self, self->zpl.items[i].path))
             zpl_append (&merged, &self->zpl.items[i]);
+
     for (size_t i = 0; i < fresh.n_items; i++)
         if (s_is_reloadable (self, fresh.items[i].path))
             zpl_append (&merged, &fresh.items[i]);

@@ -28,6 +28,7 @@ static const char *s_check_number (const config_key_t *key, const char *text, un
     bool bounded = key->min || key->max;
     if (unit_parse (text, kind, number) && (!bounded || (*number >= key->min && *number <= key->max)))
         return NULL;
+
     if (bounded)
         snprintf (room, ROOM, "must be %s from %s to %s", unit_describe (kind),
                   unit_format (key->min, kind, low), unit_format (key->max, kind, high));
@@ -41,8 +42,10 @@ static bool s_is_choice (const char *choices, const char *text)
     size_t size = strcspn (text, "|");
     if (text[size])
         return false;
+
     for (const char *word = choices; word; word = strchr (word, '|')) {
-        word += *word == '|';
+        if (*word == '|')
+            word++;
         if (strncmp (word, text, size) == 0 && (word[size] == '|' || word[size] == 0))
             return true;
     }
@@ -57,6 +60,7 @@ const char *value_check (const config_key_t *key, const char *text, int64_t *num
     *number = 0;
     if (!*text)
         return "the value is missing";
+
     switch (key->type) {
     case KEY_STRING:
     case KEY_FREE:

@@ -75,6 +75,7 @@ static int s_check_value (const s_lint_t *self, const char *value)
             return s_wrong (self, "there is text after the closing quote");
         return TXC_OK;
     }
+
     size_t size = strcspn (value, "#");
     if (value[size] == '#' && value[size - 1] != ' ' && value[size - 1] != '\t')
         return s_wrong (self,
@@ -153,17 +154,20 @@ static int s_visit (zconfig_t *node, void *arg, int level)
     s_walk_t *walk = arg;
     if (level == 0)
         return 0; /* the root */
+
     zpl_t *zpl = walk->zpl;
     size_t index = zpl->n_items;
     if (level > DEPTH_MAX || index >= walk->lint->n_named) {
         walk->failed = true;
         return -1;
     }
+
     const char *parent = "";
     if (level > 1) {
         zpl->items[walk->parents[level - 1]].children++;
         parent = zpl->items[walk->parents[level - 1]].path;
     }
+
     char path[DEPTH_MAX * (LINE_SIZE_MAX + 1) + 1];
     snprintf (path, sizeof path, "%s%s%s", parent, level > 1 ? "/" : "", zconfig_name (node));
     char *value = zconfig_value (node);
@@ -240,6 +244,7 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
                 item->path);
         copy_text (name, size + 1, at + 2);
         const char *text = s_variable (name, file, directory);
+
         /* Scripts and containers pass a forgotten variable as empty, and "${STATE}/log" would be "/log". */
         const char *fault = !text                            ? "is not set"
                             : !*text                         ? "is empty"
@@ -281,6 +286,7 @@ static char *s_load (const char *file, errinfo_t *error)
             close (fd);
         return NULL;
     }
+
     char *text = NULL;
     if (!S_ISREG (status.st_mode) || status.st_size > FILE_SIZE_MAX) {
         zpl_error (error, TXC_ECONFIG, file, 0, "not a regular file of at most 1 MiB");
@@ -310,12 +316,14 @@ int zpl_read (zpl_t *self, const char *file, errinfo_t *error)
     char *text = s_load (file, error);
     if (!text)
         return error->code;
+
     s_lint_t lint = {.file = file, .error = error};
     int rc = s_check_text (&lint, text);
     if (rc == TXC_OK)
         rc = s_build (self, &lint, text);
     for (size_t i = 0; rc == TXC_OK && i < self->n_items; i++)
         rc = s_expand (&self->items[i], file, error);
+
     if (rc)
         zpl_fini (self);
     free (lint.named_lines);

@@ -59,8 +59,10 @@ void activity_commit (activity_t *self, uint64_t time_ms, bool logged)
 {
     step_t *step = s_step (self, time_ms);
     step->logged += logged;
-    step->unlogged += !logged;
-    self->totals.unlogged += !logged;
+    if (!logged)
+        step->unlogged++;
+    if (!logged)
+        self->totals.unlogged++;
 }
 
 void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *before, const latency_t *after)
@@ -109,11 +111,14 @@ void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label
     rollback_t *rollback = s_find (self, gtrid);
     if (!rollback)
         return;
+
     if (*label)
         copy_text (rollback->label, sizeof rollback->label, label);
     if (!reason || s_weight (reason) <= s_weight (&rollback->reason))
         return;
-    self->totals.failures += error_is_outage (reason) && !error_is_outage (&rollback->reason);
+
+    if (error_is_outage (reason) && !error_is_outage (&rollback->reason))
+        self->totals.failures++;
     rollback->reason = *reason;
 }
 

@@ -22,8 +22,8 @@ typedef struct activity activity_t;
 activity_t *activity_new (uint64_t now_ms);
 void activity_destroy (activity_t **self_p);
 
-/* Counts a commit.  logged: it is a record of the log, so that every replica counts it, with the same time.
- */
+/* Counts a commit.  logged: it is a record of the log, so that every replica counts it, with the same
+ * time. */
 void activity_commit (activity_t *self, uint64_t time_ms, bool logged);
 
 /* Counts the commits by which the histogram has grown from `before` to `after`. */

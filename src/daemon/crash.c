@@ -76,6 +76,7 @@ static int s_arm (s_target_t *target, const char *text, errinfo_t *error)
         return error_set (error, TXC_ECONFIG, "'%s': the count after ':' must be a number from 1", text);
     if (size >= sizeof target->name)
         return error_set (error, TXC_ECONFIG, "'%s' is not a crash point", text);
+
     memcpy (target->name, text, size);
     target->name[size] = 0;
     if (!s_knows (target->name))
@@ -93,11 +94,13 @@ int crash_init (const crash_set_t *sets, const char *kill_at, const char *stop_a
             s_points[s_n_points++] = (s_point_t){sets->where, *what, false};
         }
     }
+
     int rc = s_arm (&s_kill, kill_at, error);
     if (rc == TXC_OK)
         rc = s_arm (&s_stop, stop_at, error);
     if (rc)
         return rc;
+
     const char *file = getenv ("TXC_CRASH_HITS");
     if (file && file[0]) {
         s_hits_fd = open (file, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);

@@ -25,8 +25,8 @@ typedef struct crash_set {
 } crash_set_t;
 
 /* Arms what the command line and the environment ask for; kill_at and stop_at ("NAME" or "NAME:COUNT") may be
- * NULL. TXC_ECONFIG with error set if there is no such point.  To be called once, before there are threads.
- */
+ * NULL. TXC_ECONFIG with error set if there is no such point.  To be called once, before there are
+ * threads. */
 int crash_init (const crash_set_t *sets, const char *kill_at, const char *stop_at, errinfo_t *error);
 
 /* Prints every name, one a line, to stdout. */

@@ -20,6 +20,7 @@ static socklen_t s_address (const char *name, struct sockaddr_un *address)
     size_t size = strlen (name);
     if ((name[0] != '/' && name[0] != '@') || size < 2 || size >= sizeof address->sun_path)
         return 0;
+
     memset (address, 0, sizeof *address);
     address->sun_family = AF_UNIX;
     memcpy (address->sun_path, name, size);

@@ -113,6 +113,7 @@ static int s_parse (const daemon_t *daemon, int argc, char **argv, options_t *op
                 *daemon->flags[option - OPT_FLAG].value = true;
         }
     }
+
     if (optind < argc) {
         fprintf (stderr, "%s: unexpected argument '%s'; see --help\n", daemon->name, argv[optind]);
         return STATUS_USAGE;

@@ -90,9 +90,11 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
             "TCP needs a key, and %.100s does not exist: for a new daemon, --init makes it%s", file,
             self->role == ROLE_REPLICA ? ". If this replica has lost its disk, see doc/operations/cluster.md"
                                        : "");
+
     keyring_t *keyring = key_load (file, &pair, error) == TXC_OK ? keyring_load (path, error) : NULL;
     if (!keyring)
         return error->code = TXC_ECONFIG;
+
     int rc = TXC_OK;
     const char *difference = s_difference (self, keyring_find (keyring, pair.public_key));
     if (difference) {
@@ -100,6 +102,7 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
         report_line (REPORT_ERROR, NULL, ADVICE, path, difference, line);
         rc = error_set (error, TXC_ECONFIG, "the keyring does not match the configuration");
     }
+
     for (size_t i = 0; rc == TXC_OK && i < REPLICAS_MAX && self->peers[i]; i++)
         rc = s_check_peer (keyring, path, self->peers[i], self->numbers[i], error);
     keyring_destroy (&keyring);
@@ -118,14 +121,17 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
                      "transactions and run SQL");
         return TXC_OK;
     }
+
     snprintf (beside, sizeof beside, "%s.key", self->directory);
     if (mode == OWN_KEY_CHECK)
         return s_check (self, file, keyring, error);
+
     snprintf (whose, sizeof whose, "%s %s", role_name (self->role), self->name);
     int rc =
         access (file, F_OK) == 0 ? key_load (file, &pair, error) : key_create (file, whose, &pair, error);
     if (rc)
         return rc;
+
     rc = net_use_keys (net, file, keyring, false, error);
     const char *difference = s_difference (self, rc == TXC_OK ? net_principal (net, pair.public_key) : NULL);
     if (!difference)

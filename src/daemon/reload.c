@@ -78,8 +78,8 @@ static void s_reload_keys (reload_t *self, net_t *net)
     explicit_bzero (&stored, sizeof stored);
 }
 
-/* The keyring is installed last, and is read first.  So a daemon that has the new keyring has seen all files.
- */
+/* The keyring is installed last, and is read first.  So a daemon that has the new keyring has seen all
+ * files. */
 void reload_files (reload_t *self, config_t *config, net_t *net)
 {
     errinfo_t error;
@@ -99,10 +99,12 @@ void reload_end (const reload_t *self)
         snprintf (answer, sizeof answer, "%s. Correct this file, and reload again", self->error);
     else if (self->needs_restart[0])
         snprintf (answer, sizeof answer, "%s has changed, which needs a restart", self->needs_restart);
+
     struct sockaddr_un address;
     int fd = s_address (&address) ? socket (AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
     if (fd < 0)
         return;
+
     /* After a plain SIGHUP nobody waits, so a failure is no error. */
     sendto (fd, answer, strlen (answer), MSG_DONTWAIT, (struct sockaddr *) &address, sizeof address);
     close (fd);
@@ -119,6 +121,7 @@ static const char *s_ask (int fd, const struct sockaddr_un *address, pid_t pid, 
         return strerror (errno);
     if (poll (&(struct pollfd){.fd = fd, .events = POLLIN}, 1, ANSWER_MS) != 1)
         return "the daemon has not answered within 20 s: see its log";
+
     ssize_t size = recv (fd, answer, ANSWER_SIZE - 1, 0);
     if (size < 0)
         return strerror (errno);
@@ -136,6 +139,7 @@ int reload_request (const char *program, const char *pid)
         fprintf (stderr, "%s: --reload needs the daemon's process id and its $RUNTIME_DIRECTORY\n", program);
         return EXIT_FAILURE;
     }
+
     unlink (address.sun_path); /* A command that was killed leaves its socket behind. */
     int fd = socket (AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     const char *why = s_ask (fd, &address, (pid_t) number, answer);

@@ -148,6 +148,7 @@ void report_limited (report_limit_t *limit, report_level_t level, const gtrid_t 
         limit->hidden++;
         return;
     }
+
     va_list args;
     va_start (args, format);
     s_write (level, gtrid, format, args);

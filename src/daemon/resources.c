@@ -21,12 +21,14 @@ void resources_raise_limit (uint32_t need)
     struct rlimit files;
     if (getrlimit (RLIMIT_NOFILE, &files) != 0)
         return;
+
     rlim_t wanted = (rlim_t) need + SPARE_FILES;
     if (files.rlim_cur < wanted) {
         files.rlim_cur = files.rlim_max < wanted ? files.rlim_max : wanted;
         setrlimit (RLIMIT_NOFILE, &files);
         getrlimit (RLIMIT_NOFILE, &files);
     }
+
     if (files.rlim_cur < need)
         report_line (REPORT_WARNING, NULL,
                      "this process may open %llu files, and can need %u: raise the hard limit of open files "
@@ -62,6 +64,7 @@ static void s_watch_memory (net_t *net)
     struct rusage usage;
     if (getrusage (RUSAGE_SELF, &usage) != 0 || usage.ru_maxrss / 1024 < warn_mib)
         return;
+
     long mib = usage.ru_maxrss / 1024;
     warn_mib = 2 * mib;
     char peers[400];

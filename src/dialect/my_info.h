@@ -38,8 +38,8 @@ static inline my_info_t my_info (MYSQL *my)
 #endif
 }
 
-/* True if the program has not read all rows of its last statement.  Neither library has a function for this.
- */
+/* True if the program has not read all rows of its last statement.  Neither library has a function for
+ * this. */
 static inline bool my_has_unread_rows (const MYSQL *my)
 {
     return my->status != MYSQL_STATUS_READY;

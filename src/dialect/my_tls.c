@@ -36,8 +36,10 @@ static void s_note_option (my_tls_t *self, const char *line)
     const char *option = s_begins (name, "loose") && name[5] ? name + 6 : name;
     if ((!s_begins (option, "ssl") && !s_begins (option, "tls")) || s_is_off (value))
         return;
+
     self->required = true;
-    self->verify |= s_begins (value, "verify_") || strcasestr (option, "verify") != NULL;
+    if (s_begins (value, "verify_") || strcasestr (option, "verify") != NULL)
+        self->verify = true;
 }
 
 static bool s_read_file (my_tls_t *self, const char *path, const char *group)
@@ -45,6 +47,7 @@ static bool s_read_file (my_tls_t *self, const char *path, const char *group)
     FILE *file = fopen (path, "re");
     if (!file)
         return false;
+
     bool is_read = false;
     for (char line[4096], name[128]; fgets (line, sizeof line, file);) {
         if (sscanf (line, " [ %127[^] \t]", name) == 1)
@@ -52,6 +55,7 @@ static bool s_read_file (my_tls_t *self, const char *path, const char *group)
         else if (is_read)
             s_note_option (self, line);
     }
+
     bool good = !ferror (file);
     fclose (file);
     return good;
@@ -119,10 +123,12 @@ const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const ch
     if (file && !s_read_file (self, file, group))
         return "default_file cannot be read, so its options for TLS would be ignored: "
                "correct its name or its permissions";
+
     /* An option file may still give the host or an authority.  Then my_tls_check refuses, after the login. */
     bool has_option_file = file || group;
     if (self->verify && !has_option_file && s_trusts_blindly (my, host))
         return s_needs_authority;
+
     if (self->required)
         s_require (my, self->verify);
     return NULL;

@@ -19,8 +19,8 @@ typedef struct my_tls {
 } my_tls_t;
 
 /* Adds the demands of an option file to self, and passes self to the library.  Call it before connecting.
- * host, file and group may be NULL.  Returns NULL, or a static text that says why no connection may be made.
- */
+ * host, file and group may be NULL.  Returns NULL, or a static text that says why no connection may be
+ * made. */
 const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const char *file, const char *group);
 
 /* Returns NULL if the new connection meets these demands, and those of all option files that the library has

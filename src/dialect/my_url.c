@@ -61,6 +61,7 @@ static void s_split_authority (my_url_t *self, char *authority)
         self->values[S_PASSWORD] = s_cut (strchr (authority, ':'));
     } else
         host = authority;
+
     char *behind_address = *host == '[' ? s_cut (strchr (host, ']')) : NULL; /* IPv6 */
     self->values[S_PORT] = s_cut (strchr (behind_address ? behind_address : host, ':'));
     self->values[S_HOST] = behind_address ? host + 1 : host;
@@ -100,6 +101,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
     s_split_authority (self, self->text);
     if (!s_split_parameters (self, parameters, error))
         return false;
+
     for (int i = 0; i < MY_URL_KEYS; i++)
         if (self->values[i] && !s_decode (self->values[i]))
             return s_refuse (error, "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
@@ -110,6 +112,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
         self->values[S_HOST] = NULL;
     else if (is_localhost && localhost_is_tcp)
         host = self->values[S_HOST] = loopback;
+
     /* The client library would use its default socket, which can belong to another server. */
     if (my_url_value (self, "port") && !my_url_value (self, "socket") &&
         (!host || strcmp (host, "localhost") == 0))

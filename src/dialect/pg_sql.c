@@ -10,8 +10,8 @@
 
 #include "base/check.h"
 
-/* A number of 64 bits, as PostgreSQL's int8 with the same bits.  Without quotes, the smallest is a numeric.
- */
+/* A number of 64 bits, as PostgreSQL's int8 with the same bits.  Without quotes, the smallest is a
+ * numeric. */
 #define S_INT8 "'%" PRId64 "'"
 
 #define S_COMMITTED  "pg_catalog.current_setting('txcoord.committed', true)"
@@ -53,6 +53,7 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
 {
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&branch->key, branch->proof.pad, name);
+
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
     pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation),
@@ -231,6 +232,7 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
     };
     if (!sqlstate || !text || !s_names_ours (text))
         return PG_SQL_OTHER;
+
     for (size_t i = 0; i < sizeof known / sizeof *known; i++)
         if (strcmp (sqlstate, known[i].sqlstate) == 0 && strstr (text, known[i].text))
             return known[i].failure;
@@ -274,13 +276,14 @@ void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_S
               key->mode);
 }
 
-/* Any program can choose any name.  So this reads leniently, and then compares with the name of the result.
- */
+/* Any program can choose any name.  So this reads leniently, and then compares with the name of the
+ * result. */
 bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key)
 {
     size_t size = strlen (name);
     if (size <= S_GTRID_AT || size >= PG_SQL_NAME_SIZE)
         return false;
+
     char numbers[PG_SQL_NAME_SIZE], again[PG_SQL_NAME_SIZE], *end;
     snprintf (numbers, sizeof numbers, "%.*s", (int) (size - S_GTRID_AT - 1), name + S_GTRID_AT);
     *key = (txc_rm_key_t){.rm = s_decode (name + S_RM_AT),
@@ -289,6 +292,7 @@ bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key)
                           .mode = name[size - 1]};
     if (*end != '.' || key->mode < 'a' || key->mode > 'z')
         return false;
+
     key->n = strtoull (end + 1, NULL, 16);
     uint64_t pad = proof_pad (proof_session_key (secret, key->rm, key->session), key->n);
     key->token ^= pad;

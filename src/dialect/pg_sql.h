@@ -59,8 +59,8 @@
 #define PG_SQL_HAS_GID(gid) "pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) " gid
 
 /* True if the open transaction is an enlisted branch in which RESET ALL has emptied txcoord.branch.  Such a
- * branch still has the lock that pg_sql_begin has taken.  Reading all locks is slow, so test the gid first.
- */
+ * branch still has the lock that pg_sql_begin has taken.  Reading all locks is slow, so test the gid
+ * first. */
 #define PG_SQL_IS_RESET_BRANCH                                                                               \
     PG_SQL_HAS_GID ("''")                                                                                    \
     " AND EXISTS (SELECT FROM pg_catalog.pg_lock_status() l"                                                 \
@@ -176,8 +176,8 @@ void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch);
  * branch. */
 void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch);
 
-/* Returns one value: the gid of a transaction that an application has prepared in the last age_ms, or NULL.
- */
+/* Returns one value: the gid of a transaction that an application has prepared in the last age_ms, or
+ * NULL. */
 void pg_sql_find_prepared (pg_sql_t *self, uint64_t age_ms);
 
 /* Marks the branch, and makes its end durable.  The first value of the last statement is true if the branch

@@ -33,6 +33,7 @@ static const char *s_judge (const PQconninfoOption *given, const PQconninfoOptio
     if (is_required && root && access (root, R_OK) != 0)
         return "sslrootcert cannot be read, so any TLS certificate would be accepted: correct it, and set "
                "sslmode=verify-full";
+
     for (size_t i = 0; !is_required && !verifies && i < sizeof keywords / sizeof *keywords; i++)
         if (s_value (given, defaults, keywords[i]))
             return "conninfo, its service or a variable PGSSL... has an option for TLS, but sslmode allows "

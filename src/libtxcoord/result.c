@@ -111,8 +111,8 @@ const char *txc_result_type (const txc_result_t *self, int column)
     return rows ? rows_type (rows, column) : "";
 }
 
-/* The names of types that the plugins give: PostgreSQL's in small letters, MariaDB's and MySQL's in capitals.
- */
+/* The names of types that the plugins give: PostgreSQL's in small letters, MariaDB's and MySQL's in
+ * capitals. */
 static const struct {
     const char *names; /* each between two spaces */
     txc_type_t type;

@@ -169,7 +169,8 @@ static int s_take_results (run_t *run, int rm)
     bool is_wanted = false;
     int count = 0;
     for (int i = 0; i < run->n; i++) {
-        is_wanted |= run->shots[i]->results != NULL;
+        if (run->shots[i]->results != NULL)
+            is_wanted = true;
         count += run->shots[i]->groups[rm].n;
     }
 

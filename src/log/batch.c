@@ -43,6 +43,7 @@ void batch_move (batch_t *self, batch_t *from)
         batch_swap (self, from);
         return;
     }
+
     s_make_room (self, from->used);
     memcpy (self->bytes + self->used, from->bytes, from->used);
     self->used += from->used;

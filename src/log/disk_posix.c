@@ -152,6 +152,7 @@ static int s_list (disk_t *disk, void (*visit) (void *arg, const char *name), vo
         close (fd);
         return rc;
     }
+
     struct dirent *entry;
     errno = 0;
     while ((entry = readdir (directory)) != NULL) {
@@ -159,6 +160,7 @@ static int s_list (disk_t *disk, void (*visit) (void *arg, const char *name), vo
             visit (arg, entry->d_name);
         errno = 0;
     }
+
     int rc = -errno;
     closedir (directory);
     return rc;
@@ -190,11 +192,13 @@ static int s_lock (disk_t *disk, const char *name, disk_file_t **file, long *pid
         close (fd);
         return rc;
     }
+
     bool locks = flock (directory, LOCK_EX | LOCK_NB) == 0;
     if (!locks && errno == EWOULDBLOCK) {
         close (fd);
         return -EWOULDBLOCK;
     }
+
     /* the pid is only for an error message, so the log can be opened even if the disk is full */
     char text[32];
     int size = snprintf (text, sizeof text, "%ld\n", (long) getpid());
@@ -224,11 +228,13 @@ static int s_make_directory (const char *directory)
     bool made = mkdir (directory, 0700) == 0;
     if (!made && errno != EEXIST)
         return errno;
+
     char *copy = mem_strdup (directory);
     int fd = open (dirname (copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     free (copy);
     if (fd < 0)
         return made ? errno : 0;
+
     int rc = fsync (fd) == 0 ? 0 : errno;
     close (fd);
     return made || rc == EIO ? rc : 0;
@@ -244,6 +250,7 @@ disk_t *disk_posix_new (const char *directory, int create, int *error_number)
         *error_number = errno;
         return NULL;
     }
+
     s_posix_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, DISK_MAGIC);
     self->directory_fd = fd;

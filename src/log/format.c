@@ -37,12 +37,14 @@ int segment_header_decode (const uint8_t *bytes, segment_header_t *header)
     memset (header, 0, sizeof *header);
     if (memcmp (bytes, s_segment_magic, sizeof s_segment_magic) != 0)
         return TXC_ECORRUPT;
+
     /* read before the checksum, which may have another position in another version */
     header->version = (uint32_t) bytes_get (bytes + 8, 4);
     if (!VERSION_IS_READ (header->version))
         return TXC_EVERSION;
     if (bytes_get (bytes + 12, 4) != s_crc (0, bytes, 12, SEGMENT_HEADER))
         return TXC_ECORRUPT;
+
     header->id = bytes_get (bytes + 16, 8);
     header->lap = bytes_get (bytes + 24, 8);
     header->size = bytes_get (bytes + 32, 8);
@@ -76,6 +78,7 @@ bool group_header_decode (const uint8_t *bytes, uint64_t id, uint64_t lap, group
         return false;
     if (bytes_get (bytes + 4, 4) != s_crc (id, bytes, 4, GROUP_HEADER))
         return false;
+
     header->bytes = (uint32_t) bytes_get (bytes + 8, 4);
     header->records = (uint32_t) bytes_get (bytes + 12, 4);
     header->lap = lap;

@@ -30,7 +30,8 @@ enum {
 static void s_announce (log_t *self, bool urgent)
 {
     bool wake = !self->urgent && (urgent || !self->lazy);
-    self->urgent |= urgent;
+    if (urgent)
+        self->urgent = true;
     self->lazy = true;
     log_unlock (&self->queue_lock);
     if (wake)
@@ -63,6 +64,7 @@ static int s_claim (log_t *self, size_t size)
         return failed;
     if (size > LOG_ENTRY_MAX)
         return TXC_EINVAL;
+
     uint64_t cost = RECORD_HEADER + size;
     cost += cost / 32 + 1;
     if (self->pending.used == 0)
@@ -82,9 +84,11 @@ int log_append (log_t *self, uint32_t kind, const void *bytes, size_t size, bool
     int rc = s_claim (self, size);
     if (rc != TXC_OK)
         return rc;
+
     batch_item_t item = {.lsn = self->next_lsn++, .kind = kind, .size = (uint32_t) size};
     batch_add (&self->pending, &item, bytes);
-    self->pending.forced |= forced;
+    if (forced)
+        self->pending.forced = true;
     if (lsn)
         *lsn = item.lsn;
     return TXC_OK;
@@ -105,8 +109,10 @@ int log_write_out (log_t *self)
     log_store_batch (self, &self->pending);
     int rc = store_write (self->store);
     log_publish (self);
+
     /* so that a new segment is ready before the present one is full */
-    urgent |= store_wants_reserve (self->store);
+    if (store_wants_reserve (self->store))
+        urgent = true;
     log_unlock (&self->store_lock);
 
     log_lock (&self->queue_lock);
@@ -124,6 +130,7 @@ int log_checkpoint (log_t *self, uint32_t kind, parts_t *parts, uint64_t keep)
         return TXC_PENDING;
     if (keep > self->next_lsn || keep < self->keep)
         return TXC_EINVAL;
+
     self->keep = keep;
     self->checkpoints++;
     log_lock (&self->queue_lock);
@@ -194,6 +201,7 @@ int log_error (log_t *self, errinfo_t *error)
     if (atomic_load (&self->failed) == TXC_OK)
         return TXC_OK; /* the caller asks in every round, so it must not wait for a segment that is being
                           filled with zeros */
+
     log_lock (&self->store_lock);
     int code = store_error (self->store, error);
     log_unlock (&self->store_lock);
@@ -241,15 +249,18 @@ static int s_open_store (log_t *self, errinfo_t *error)
     uint64_t id = 0;
     if (getrandom (&id, sizeof id, 0) != sizeof id || id == 0)
         return error_set (error, TXC_EIO, "cannot get a random number from the system");
+
     store_options_t options = {
         .segment_size = self->options.segment_size, .max_segments = self->options.max_segments, .new_id = id};
     self->store = store_open (self->disk, &options, error);
     if (!self->store)
         return error ? error->code : TXC_EIO;
+
     int rc;
     do
         rc = store_prepare (self->store, false);
     while (rc == TXC_PENDING);
+
     if (rc != TXC_OK)
         return store_error (self->store, error);
     self->next_lsn = store_next (self->store);
@@ -264,6 +275,7 @@ static int s_start (log_t *self, errinfo_t *error)
     self->fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (self->fd < 0)
         return error_set (error, TXC_EIO, "cannot create an eventfd: %s", strerror (errno));
+
     log_publish (self);
     (void) log_durable (self);
     sigfillset (&all);
@@ -330,6 +342,7 @@ int log_close (log_t **self_p)
     *self_p = NULL;
     if (!self)
         return TXC_OK;
+
     MAGIC_CHECK (self, LOG_MAGIC);
     if (self->running)
         s_stop (self);

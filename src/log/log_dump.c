@@ -79,10 +79,12 @@ static int s_chunk (s_dump_t *self, const group_t *group, const record_header_t 
     if (!self->bytes || chunk.checkpoint != self->checkpoint || chunk.offset != self->got ||
         size > self->total - self->got)
         return TXC_OK;
+
     memcpy (self->bytes + self->got, bytes + CHUNK_HEADER, size);
     self->got += size;
     if (self->got < self->total)
         return TXC_OK;
+
     log_dump_entry_t entry = {
         .lsn = chunk.keep, .is_checkpoint = true, .bytes = self->bytes, .size = self->total};
     return s_entry (self, group, &entry);
@@ -123,6 +125,7 @@ static int s_groups (s_dump_t *self, size_t first)
         if (rc != TXC_OK)
             break;
     }
+
     if (rc == 0 && reader.bad.found && reader.bad.certain)
         s_note_gap (self, &reader.bad, "; the log ends here");
     reader_fini (&reader);
@@ -152,6 +155,7 @@ int log_dump (const char *directory, const log_dump_visitor_t *visitor, void *ar
         disk_t named = {.directory = directory};
         return disk_error (&named, "open the log's directory", "", -error_number, error);
     }
+
     s_dump_t self = {.disk = disk, .visitor = visitor, .arg = arg, .error = error};
     int rc = s_dump (&self);
     free (self.bytes);

@@ -61,9 +61,12 @@ void log_publish (log_t *self)
     atomic_store (&self->size, store_size (self->store));
     atomic_store (&self->can_shrink, store_can_shrink (self->store));
     bool news = atomic_exchange (&self->durable, durable) != durable;
-    news |= atomic_exchange (&self->low, low) != low;
-    news |= atomic_exchange (&self->failed, failed) != failed;
-    news |= atomic_exchange (&self->checkpointed, stats.checkpoints) != stats.checkpoints;
+    if (atomic_exchange (&self->low, low) != low)
+        news = true;
+    if (atomic_exchange (&self->failed, failed) != failed)
+        news = true;
+    if (atomic_exchange (&self->checkpointed, stats.checkpoints) != stats.checkpoints)
+        news = true;
     if (news)
         s_notify (self);
 }
@@ -78,9 +81,11 @@ void log_store_batch (log_t *self, batch_t *batch)
         uint64_t lsn = item.lsn;
         rc = store_append (self->store, item.kind, bytes, item.size, &lsn);
         ASSERT (lsn == item.lsn);
+
         /* size and space were checked before the entry got its LSN */
         ASSERT (rc == TXC_OK || store_error (self->store, NULL) != TXC_OK);
     }
+
     s_publish_space (self);
     atomic_fetch_sub (&self->claimed, batch->cost);
     batch_clear (batch);
@@ -139,8 +144,8 @@ static bool s_round (log_t *self, bool retry)
     self->forced_us += s_now_us() - began_us;
     if (rc == TXC_OK)
         rc = store_sync_end (self->store, &ticket, forced);
-    if (rc == TXC_OK)
-        more |= store_prepare (self->store, retry) == TXC_PENDING;
+    if (rc == TXC_OK && store_prepare (self->store, retry) == TXC_PENDING)
+        more = true;
     s_end_checkpoint (self);
     log_publish (self);
     log_unlock (&self->store_lock);
@@ -169,6 +174,7 @@ static bool s_wait (log_t *self, bool more)
         if (!s_wait_until (self, retry_ms < lazy_ms ? retry_ms : lazy_ms))
             break;
     }
+
     self->urgent = self->lazy = false;
     bool stop = self->stop;
     log_unlock (&self->queue_lock);

@@ -33,9 +33,11 @@ static int s_load (reader_t *self, errinfo_t *error)
                               segment->name);
         self->room = segment->size;
     }
+
     ssize_t n = self->disk->read (self->disk, segment->file, self->bytes, segment->size, 0);
     if (n < 0)
         return disk_error (self->disk, "read", segment->name, (int) n, error);
+
     memset (self->bytes + n, 0, segment->size - (uint64_t) n);
     self->loaded = true;
     self->offset = BLOCK;
@@ -72,6 +74,7 @@ static bool s_parse (reader_t *self, group_t *group)
         s_note_bad (self, self->offset, true, "a group is larger than its segment");
         return false;
     }
+
     size_t at = GROUP_HEADER;
     for (uint32_t i = 0; i < header->records; i++) {
         record_header_t record;
@@ -81,10 +84,12 @@ static bool s_parse (reader_t *self, group_t *group)
         }
         at += (size_t) RECORD_HEADER + record.size;
     }
+
     if (at != header->bytes) {
         s_note_bad (self, self->offset, true, "wrong length of a group");
         return false;
     }
+
     group->bytes = bytes + GROUP_HEADER;
     group->size = header->bytes - GROUP_HEADER;
     group->segment = self->segment;

@@ -80,10 +80,12 @@ static void s_walk_chunk (s_walk_t *self, const group_t *group, const record_hea
                                              .kind = record->kind};
         self->got = 0;
     }
+
     if (chunk.checkpoint > recovery->last_checkpoint)
         recovery->last_checkpoint = chunk.checkpoint;
     if (chunk.checkpoint != self->pending.number || chunk.offset != self->got)
         return;
+
     self->got += record->size - CHUNK_HEADER;
     if (self->got == chunk.total)
         recovery->checkpoint = self->pending;
@@ -97,6 +99,7 @@ static int s_walk_group (s_walk_t *self, const group_t *group, errinfo_t *error)
         segment->first_lsn = group->header.first_lsn;
     if (group->header.first_lsn != recovery->next_lsn)
         return s_damaged (self, "entries are out of order", group->segment, group->offset, error);
+
     record_header_t record;
     const uint8_t *bytes;
     size_t at = 0;
@@ -108,6 +111,7 @@ static int s_walk_group (s_walk_t *self, const group_t *group, errinfo_t *error)
         else
             recovery->next_lsn++;
     }
+
     recovery->last = group->header.number;
     recovery->segment = group->segment;
     recovery->offset = group->end;
@@ -124,6 +128,7 @@ static void s_walk_gap (s_walk_t *self, const group_t *group, const bad_place_t 
         self->gap = (bad_place_t){.segment = group->segment,
                                   .offset = group->offset,
                                   .reason = "the entries before it are missing"};
+
     self->pending.number = 0;
     recovery->first = group->header.number;
     recovery->first_lsn = recovery->next_lsn = group->header.first_lsn;
@@ -178,9 +183,11 @@ static int s_check (s_walk_t *self, errinfo_t *error)
             return s_damaged (self, "the log was in use, but has no entries", 0, BLOCK, error);
         return TXC_OK;
     }
+
     bool whole = checkpoint->number ? checkpoint->keep >= recovery->first_lsn : recovery->first == 1;
     if (!whole)
         return s_damaged (self, self->gap.reason, self->gap.segment, self->gap.offset, error);
+
     if (checkpoint->number) {
         size_t keep = segments_find_lsn (self->segments, checkpoint->keep);
         recovery->needed = keep < checkpoint->segment ? keep : checkpoint->segment;
@@ -200,6 +207,7 @@ int recover (disk_t *disk, segments_t *segments, recovery_t *recovery, errinfo_t
         rc = recover_durable (disk, segments, first, &recovery->durable, error);
     if (rc != TXC_OK)
         return rc;
+
     recovery->needed = recovery->segment = first;
     s_walk_t walk = {.disk = disk, .segments = segments, .recovery = recovery};
     rc = s_walk (&walk, first, error);

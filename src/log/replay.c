@@ -31,10 +31,12 @@ static int s_collect (s_replay_t *self, const record_header_t *record, const uin
     chunk_header_t chunk;
     if (!(record->flags & RECORD_CHUNK))
         return TXC_OK;
+
     chunk_header_decode (bytes, &chunk);
     size_t size = record->size - CHUNK_HEADER;
     if (chunk.checkpoint != place->number || chunk.offset != self->got || size > place->total - self->got)
         return TXC_OK;
+
     memcpy (self->checkpoint + self->got, bytes + CHUNK_HEADER, size);
     self->got += size;
     return TXC_OK;
@@ -93,6 +95,7 @@ static int s_replay_checkpoint (s_replay_t *self, errinfo_t *error)
     if (!self->checkpoint)
         return error_set (error, TXC_ENOMEM, "not enough memory for a checkpoint of %" PRIu64 " bytes",
                           place->total);
+
     int rc = s_pass (self, s_collect, error);
     if (rc == TXC_OK && self->got != place->total)
         rc = error_set (error, TXC_ECORRUPT, "%s: the checkpoint changed while it was being read",

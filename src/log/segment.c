@@ -117,6 +117,7 @@ static int s_check_header (segments_t *self, segment_t *segment, disk_t *disk, c
     if (self->id != 0 && header.id != self->id)
         return error_set (error, TXC_ECORRUPT, "%s/%s belongs to another log than the other files",
                           disk->directory, segment->name);
+
     self->id = header.id;
     segment->lap = header.lap;
     segment->size = header.size;
@@ -135,12 +136,14 @@ static int s_load_one (segments_t *self, segment_t *segment, disk_t *disk, disk_
         if (rc < 0)
             return disk_error (disk, "force", segment->name, rc, error);
     }
+
     uint8_t bytes[SEGMENT_HEADER] = {0};
     uint64_t size = 0;
     ssize_t n = disk->read (disk, segment->file, bytes, sizeof bytes, 0);
     rc = n < 0 ? (int) n : disk->size (disk, segment->file, &size);
     if (rc < 0)
         return disk_error (disk, "read", segment->name, rc, error);
+
     rc = s_check_header (self, segment, disk, bytes, error);
     if (rc == TXC_OK && size < segment->size)
         rc = error_set (error, TXC_ECORRUPT,
@@ -169,6 +172,7 @@ static int s_load_all (segments_t *self, const s_names_t *names, disk_t *disk, d
         if (rc != TXC_OK)
             return rc;
     }
+
     if (self->count > 0)
         qsort (self->at, self->count, sizeof *self->at, s_compare);
     for (size_t i = 1; i < self->count; i++)
@@ -200,6 +204,7 @@ int segments_load (segments_t *self, disk_t *disk, disk_mode_t mode, errinfo_t *
     int rc = disk->list (disk, s_visit_name, &names);
     if (rc < 0)
         return disk_error (disk, "list", "", rc, error);
+
     rc = s_load_all (self, &names, disk, mode, error);
     if (rc == TXC_OK && mode == DISK_WRITE)
         rc = s_remove_temporary (&names, disk, error);
@@ -208,6 +213,7 @@ int segments_load (segments_t *self, disk_t *disk, disk_mode_t mode, errinfo_t *
         int forced = disk->sync_directory (disk);
         rc = forced < 0 ? disk_error (disk, "force", "", forced, error) : TXC_OK;
     }
+
     if (rc != TXC_OK)
         segments_close (self, disk);
     return rc;

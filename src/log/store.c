@@ -20,9 +20,11 @@ int store_append (store_t *self, uint32_t kind, const void *bytes, size_t size, 
         return self->error.code;
     if (size > LOG_ENTRY_MAX)
         return TXC_EINVAL;
+
     int rc = store_put (self, kind, 0, NULL, 0, bytes, size);
     if (rc != TXC_OK)
         return rc;
+
     if (lsn)
         *lsn = self->next_lsn;
     self->next_lsn++;
@@ -44,6 +46,7 @@ int store_sync_begin (store_t *self, store_ticket_t *ticket)
     int rc = store_write (self);
     if (rc != TXC_OK)
         return rc;
+
     segment_t **swap = self->forcing;
     self->forcing = self->dirty;
     self->dirty = swap;
@@ -76,6 +79,7 @@ int store_sync_end (store_t *self, const store_ticket_t *ticket, int forced)
         return store_fail (self, "force", ticket->segments[ticket->failed]->name, forced);
     if (self->error.code != TXC_OK)
         return self->error.code;
+
     ASSERT (ticket->number >= self->durable_number && ticket->lsn >= self->durable_lsn);
     self->durable_number = ticket->number;
     self->durable_lsn = ticket->lsn;

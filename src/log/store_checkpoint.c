@@ -47,6 +47,7 @@ int store_checkpoint (store_t *self, uint32_t kind, const parts_t *parts, uint64
         return TXC_PENDING;
     if (keep > self->next_lsn || keep < self->keep)
         return TXC_EINVAL;
+
     self->checkpoint = (checkpointing_t){.active = true,
                                          .number = ++self->last_checkpoint,
                                          .keep = keep,
@@ -102,15 +103,18 @@ static int s_put_piece (store_t *self, uint64_t *left)
     int rc = s_find_space (self, size);
     if (rc != TXC_OK)
         return rc;
+
     chunk_header_encode (&chunk, head);
     rc = store_put (self, checkpoint->kind, RECORD_CHUNK, head, sizeof head, bytes, size);
     if (rc != TXC_OK)
         return rc;
+
     if (!checkpoint->started) {
         checkpoint->lap = store_segment (self)->lap;
         checkpoint->written = self->written;
         checkpoint->started = true;
     }
+
     checkpoint->done += size;
     *left -= size + PIECE_HEADERS;
     return TXC_OK;
@@ -144,6 +148,7 @@ void store_checkpoint_synced (store_t *self)
     checkpointing_t *checkpoint = &self->checkpoint;
     if (!checkpoint->sealed || checkpoint->last_group > self->durable_number)
         return;
+
     size_t first = s_find_lap (self, checkpoint->lap);
     size_t keep = segments_find_lsn (&self->segments, checkpoint->keep);
     store_cut (self, first < keep ? first : keep);

@@ -46,6 +46,7 @@ int store_seal (store_t *self)
     int rc = self->disk->write (self->disk, segment->file, self->group, padded, self->offset);
     if (rc < 0)
         return store_fail (self, "write", segment->name, rc);
+
     if (segment->first_lsn == 0)
         segment->first_lsn = self->first_lsn;
     s_mark_dirty (self, segment);
@@ -88,6 +89,7 @@ int store_put (store_t *self, uint32_t kind, uint32_t flags, const void *head, s
     int rc = s_make_room (self, RECORD_HEADER + size);
     if (rc != TXC_OK)
         return rc;
+
     uint8_t *bytes = self->group + self->used;
     if (head_size > 0)
         memcpy (bytes + RECORD_HEADER, head, head_size);

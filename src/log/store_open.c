@@ -41,10 +41,12 @@ static int s_format (store_t *self, errinfo_t *error)
     int rc = TXC_PENDING;
     while (rc == TXC_PENDING)
         rc = store_prepare (self, false);
+
     if (rc == TXC_OK && self->segments.count == 0)
         rc = error_set (&self->error, TXC_ENOSPACE,
                         "no space for the first segment of the log %s (%" PRIu64 " bytes)",
                         self->disk->directory, self->options.segment_size);
+
     if (rc != TXC_OK && error)
         *error = self->error;
     return rc;
@@ -59,11 +61,13 @@ static int s_recover (store_t *self, errinfo_t *error)
         rc = recover_wipe (self->disk, &self->segments, recovery, &self->stats.cut_bytes, error);
     if (rc != TXC_OK)
         return rc;
+
     self->live = recovery->needed;
     self->current = recovery->segment;
     self->offset = recovery->offset;
     self->number = recovery->last + 1;
     self->next_lsn = recovery->next_lsn;
+
     /* segments_load has forced all files */
     self->durable_number = recovery->last;
     self->durable_lsn = recovery->next_lsn - 1;
@@ -104,10 +108,12 @@ int store_replay (store_t *self, log_visit_t *visit, void *arg, errinfo_t *error
 {
     MAGIC_CHECK (self, STORE_MAGIC);
     ASSERT (self->recovery->next_lsn == self->next_lsn); /* allowed only before the first append */
+
     /* The segments may have moved, because free ones were used again. */
     self->recovery->needed = self->live;
     int rc = recover_replay (self->disk, &self->segments, self->recovery, visit, arg, &self->stats.replayed,
                              error);
+
     /* Reading has filled the kernel's cache with large folios, which make writes slower (store_space.c). */
     for (size_t i = 0; i < self->segments.count; i++)
         (void) self->disk->forget (self->disk, self->segments.at[i]->file);
@@ -120,6 +126,7 @@ void store_abandon (store_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CLEAR (self, STORE_MAGIC);
     segment_destroy (&self->making.segment, self->disk);
     segments_close (&self->segments, self->disk);
@@ -150,6 +157,7 @@ int store_close (store_t **self_p)
     store_t *self = *self_p;
     if (!self)
         return TXC_OK;
+
     MAGIC_CHECK (self, STORE_MAGIC);
     int rc = store_sync (self);
     if (rc == TXC_OK)

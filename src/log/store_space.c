@@ -55,6 +55,7 @@ static int s_make_begin (store_t *self)
         free (segment);
         return s_make_failed (self, "create", name, rc);
     }
+
     segment->size = self->options.segment_size;
     self->making = (making_t){.segment = segment};
     return TXC_PENDING;
@@ -95,11 +96,13 @@ static int s_make_end (store_t *self)
     int rc = segment_write_header (segment, self->disk, self->segments.id);
     if (rc < 0)
         return s_make_failed (self, "fill", segment->name, rc);
+
     rc = self->disk->rename (self->disk, name, segment->name);
     if (rc == 0)
         rc = self->disk->sync_directory (self->disk);
     if (rc < 0) /* a failure, even if the disk is full: the file may have either name now */
         return store_fail (self, "rename", segment->name, rc);
+
     self->making.segment = NULL;
     segments_add (&self->segments, segment);
     self->low = false;
@@ -148,6 +151,7 @@ int store_prepare (store_t *self, bool retry)
     }
     if (self->live > 0)
         return s_recycle (self);
+
     bool full = self->segments.count >= self->options.max_segments && !self->checkpoint.active;
     if (full || self->segments.count >= SEGMENTS_MAX || (self->no_space && !retry)) {
         self->low = true;
@@ -166,6 +170,7 @@ int store_switch (store_t *self)
         if (rc == TXC_OK && !store_has_reserve (self))
             return TXC_ENOSPACE;
     }
+
     self->current++;
     self->offset = BLOCK;
     return TXC_OK;

@@ -25,6 +25,7 @@ static int s_parse_ipc (const char *text, endpoint_t *self, errinfo_t *error)
     if (strlen (path) < 2 || strlen (path) >= sizeof self->path)
         return error_set (error, TXC_ECONFIG, "'%.60s...': the path of a socket must have 1 to %zu bytes",
                           text, sizeof self->path - 1);
+
     self->ipc = true;
     strcpy (self->path, path);
     return TXC_OK;
@@ -38,6 +39,7 @@ static bool s_port_is_valid (const char *port, bool to_bind)
     size_t size = strspn (port, "0123456789");
     if (size == 0 || size > 5 || port[size])
         return false;
+
     for (const char *p = port; *p; p++)
         value = value * 10 + (unsigned long) (*p - '0');
     return value >= 1 && value <= 65535;
@@ -67,17 +69,20 @@ static int s_parse_tcp (const char *text, bool to_bind, endpoint_t *self, errinf
         return error_set (error, TXC_ECONFIG,
                           "'%s': must end with a port from 1 to 65535%s, for example tcp://%s", text,
                           to_bind ? " or *" : "", "127.0.0.1:7400");
+
     size_t size = (size_t) (colon - start);
     if (size >= 2 && start[0] == '[' && colon[-1] == ']') {
         self->ipv6 = true;
         start++;
         size -= 2;
     }
+
     memcpy (self->host, start, size);
     self->host[size] = 0;
     if (!s_host_is_valid (self, to_bind))
         return error_set (error, TXC_ECONFIG, "'%s': the host must be %s", text,
                           to_bind ? "an IP address or *" : "an IP address or a host name");
+
     self->is_named = !to_bind && !s_host_is_valid (self, true);
     self->port = (uint16_t) strtoul (colon + 1, NULL, 10);
     return TXC_OK;
@@ -102,6 +107,7 @@ int endpoint_parse (const char *text, bool to_bind, endpoint_t *endpoint, errinf
         rc = s_parse_tcp (text, to_bind, &parsed, error);
     else
         rc = error_set (error, TXC_ECONFIG, "'%s': an endpoint must begin with tcp:// or ipc://", text);
+
     if (endpoint)
         *endpoint = parsed;
     return rc;
@@ -118,9 +124,11 @@ int endpoint_check_free (const endpoint_t *self, errinfo_t *error)
     if (!S_ISSOCK (status.st_mode))
         return error_set (error, TXC_ECONFIG, "ipc://%s: there is a file that is not a socket: move it away",
                           self->path);
+
     int fd = socket (AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
         return error_set (error, TXC_EIO, "ipc://%s: %s", self->path, strerror (errno));
+
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     strcpy (address.sun_path, self->path);
     bool refused = connect (fd, (struct sockaddr *) &address, sizeof address) != 0 && errno == ECONNREFUSED;
@@ -149,6 +157,7 @@ int endpoint_permit (const char *text, const char *mode, const char *group, erri
     const struct group *entry = group ? getgrnam (group) : NULL;
     if (group && !entry)
         return s_no_group (group, error);
+
     if (entry && chown (endpoint.path, (uid_t) -1, entry->gr_gid) != 0)
         return error_set (error, TXC_ECONFIG, "socket_group = %.60s: %s; this process must be a member of it",
                           group, strerror (errno));

@@ -33,8 +33,8 @@ int endpoint_check_free (const endpoint_t *self, errinfo_t *error);
 int endpoint_check_group (const char *group, errinfo_t *error);
 
 /* Sets who may connect to an ipc endpoint on which this process listens: the mode (in octal) and the group of
- * its socket.  group NULL: unchanged.  Other endpoints are ignored.  TXC_OK, or TXC_ECONFIG with error set.
- */
+ * its socket.  group NULL: unchanged.  Other endpoints are ignored.  TXC_OK, or TXC_ECONFIG with error
+ * set. */
 int endpoint_permit (const char *text, const char *mode, const char *group, errinfo_t *error);
 
 #endif

@@ -65,6 +65,7 @@ static void *s_lookup_thread (void *arg)
                       at->ai_family == AF_INET6 ? "tcp://[%s]:%u" : "tcp://%s:%u", text,
                       (unsigned) lookup->endpoint.port);
     }
+
     if (list)
         freeaddrinfo (list);
     qsort (found->items, found->n, ADDRESS_TEXT, s_compare);
@@ -78,6 +79,7 @@ static lookup_t *s_lookup_start (const endpoint_t *endpoint)
     lookup_t *lookup = calloc (1, sizeof *lookup);
     if (!lookup)
         return NULL; /* host_look tries again */
+
     lookup->endpoint = *endpoint;
     sigset_t all, before;
     sigfillset (&all);
@@ -175,12 +177,14 @@ static void s_choose_address (host_t *self, uint64_t now_ms)
     size_t next = 0;
     while (next < known->n && strcmp (known->items[next], self->address) <= 0)
         next++;
+
     bool is_known = next > 0 && strcmp (known->items[next - 1], self->address) == 0;
     if (known->n == 0 || (is_known && now_ms < self->turn_due_ms))
         return;
     const char *address = known->items[next % known->n];
     if (strcmp (address, self->address) == 0)
         return;
+
     if (self->socket && self->address[0])
         zmq_disconnect (self->socket->zmq, self->address);
     copy_text (self->address, sizeof self->address, address);

@@ -59,6 +59,7 @@ static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *err
             close (fd);
         return NULL;
     }
+
     char *text = NULL;
     *size = 0;
     if (!S_ISREG (status.st_mode) || status.st_size > FILE_MAX)
@@ -186,11 +187,13 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
         return "only rm=, at=, names=, read=, quota=, connections=, branches=, timeout= and gates= can "
                "follow the "
                "name";
+
     bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
     values[i] = word + strlen (s_attributes[i].key);
     char *copy = strdup (values[i]), *rest = copy;
     if (!copy)
         return txc_strerror (TXC_ENOMEM);
+
     for (char *item; valid && (item = strsep (&rest, i >= QUOTA ? "" : ",")) != NULL;)
         valid = s_attributes[i].is_valid (item);
     free (copy);
@@ -215,17 +218,20 @@ static const char *s_parse (char *line, principal_t *principal)
         return "the role must be replica, agent, client, operator or monitor";
     if (!name_is_valid (name))
         return "a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'";
+
     copy_text (principal->name, sizeof principal->name, name);
     const char *values[ATTRIBUTES] = {"", "", "", "", "", "", "", "", ""}, *wrong;
     for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
         if ((wrong = s_parse_attribute (word, principal->role, values)) != NULL)
             return wrong;
+
     principal->rms = strdup (values[RM]);
     principal->endpoints = strdup (values[AT]);
     principal->names = strdup (values[NAMES]);
     principal->readable = strdup (values[READ]);
     if (!principal->rms || !principal->endpoints || !principal->names || !principal->readable)
         return txc_strerror (TXC_ENOMEM);
+
     principal->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
     principal->gates = s_count_or (values[GATEWAYS], 0);
     uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
@@ -300,6 +306,7 @@ keyring_t *keyring_load (const char *file, errinfo_t *error)
         error_no_memory (error);
         return NULL;
     }
+
     self->digest = keyring_digest_of (text, size);
     unsigned number = 0;
     const char *wrong = strlen (text) == size ? s_add_lines (self, text, &number) : "the file has NUL bytes";
@@ -331,6 +338,7 @@ blob_t *keyring_export_agents (const keyring_t *self)
         s_append (&text, " rm=", principal->rms);
         s_append (&text, " at=", principal->endpoints);
     }
+
     buffer_add (&text, "\n", 1);
     blob_t *lines = blob_new (text.bytes, text.size);
     free (text.bytes);
@@ -346,6 +354,7 @@ static void s_move_agents (keyring_t *self, keyring_t *other)
             s_principal_fini (&self->principals[i]);
         else
             self->principals[n_kept++] = self->principals[i];
+
     self->n = n_kept;
     for (size_t i = 0; i < other->n; i++)
         if (other->principals[i].role == ROLE_AGENT) {
@@ -366,6 +375,7 @@ bool keyring_import_agents (keyring_t *self, const blob_t *lines)
         self->principals = principals;
         s_move_agents (self, other);
     }
+
     free (text);
     keyring_destroy (&other);
     return principals != NULL;
@@ -457,6 +467,7 @@ int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
     char *text = s_read (file, true, &size, error);
     if (!text)
         return TXC_ECONFIG;
+
     char *rest = text;
     unsigned number = 0;
     char *line = s_line (&rest, &number);
@@ -477,6 +488,7 @@ int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t
     if (fd < 0)
         return error_set (error, errno == EEXIST ? TXC_ELOCKED : TXC_EIO, "%.160s: %s", file,
                           strerror (errno));
+
     char text[256];
     int size = snprintf (text, sizeof text,
                          "# The secret key of %.80s. Keep it secret: its owner is whoever can read it.\n%s\n",

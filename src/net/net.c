@@ -28,6 +28,7 @@ net_t *net_new (const net_config_t *config)
         free (self);
         return NULL;
     }
+
     MAGIC_SET (self, MAGIC);
     if (config)
         self->config = *config;
@@ -57,12 +58,14 @@ static void s_free (net_t *self)
         frame_t *frame = CONTAINER (node, route_t, pending)->frame;
         frame_destroy (&frame);
     }
+
     routes_fini (&self->routes);
     while (self->n_spare)
         frame_destroy (&self->spare[--self->n_spare]);
     frame_reader_destroy (&self->reader);
     for (size_t i = 0; i < self->n_endpoints; i++)
         free (self->endpoints[i]);
+
     free (self->endpoints);
     free (self->calls);
     free (self->fds);
@@ -86,11 +89,13 @@ void net_destroy (net_t **self_p)
     net_t *self = *self_p;
     if (!self)
         return;
+
     MAGIC_CHECK (self, MAGIC);
     net_flush (self);
     socket_destroy (&self->listener, self->config.linger_ms);
     for (size_t i = 0; i < self->n_links; i++)
         s_close_link (self, self->calls[i]);
+
     if (self->secure)
         socket_destroy (&self->secure->zap, 0);
     while (zmq_ctx_term (self->context) != 0 && errno == EINTR)
@@ -167,6 +172,7 @@ static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket,
         free (call);
         return NULL;
     }
+
     route->call = call;
     route->host = host;
     self->calls[self->n_links++] = route;
@@ -177,7 +183,8 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
 {
     MAGIC_CHECK (self, MAGIC);
     errinfo_t unused = {0};
-    error = error ? error : &unused;
+    if (!error)
+        error = &unused;
     const principal_t *principal = NULL;
     outgoing_t *call = NULL;
     if (self->secure && strncmp (endpoint, "tcp://", 6) == 0) {
@@ -192,16 +199,19 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         copy_text (call->endpoint, sizeof call->endpoint, endpoint);
         call->pause_ms = RECONNECT_PAUSE_MS;
     }
+
     socket_t *socket = net_open (self, endpoint, fresh, call, principal, error);
     if (!socket) {
         free (call);
         return 0;
     }
+
     route_t *route = s_add_link (self, endpoint, socket, call);
     if (!route) {
         error_no_memory (error);
         return 0;
     }
+
     route->is_fresh = fresh;
     if (route->host) {
         host_use (route->host, socket);
@@ -293,6 +303,7 @@ void net_flush_due (net_t *self, uint64_t now_ms)
         s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
         net_renew_window (self);
+
     LIST_EACH (&self->pending, node) {
         route_t *route = CONTAINER (node, route_t, pending);
         if (s_awaits_connection (route))
@@ -311,6 +322,7 @@ uint64_t net_next_ms (const net_t *self)
     LIST_EACH ((list_t *) &self->pending, node) {
         const route_t *route = CONTAINER (node, route_t, pending);
         uint64_t due_ms = route->may_wait ? route->due_ms : 0;
+
         /* A flush schedules the next check of the handshake.  If none is scheduled, a flush is due now. */
         if (net_awaits_handshake (route))
             due_ms = self->links_due_ms == UINT64_MAX ? 0 : self->links_due_ms;
@@ -359,16 +371,19 @@ static void s_refuse (net_t *self, uint64_t route, const principal_t *sender, co
 static void s_visit_message (void *arg, const msg_t *message)
 {
     s_visit_t *self = arg;
+
     /* The key is looked up for each message, because a visit can read the keyring again. */
     const char *key = self->net->sender;
     const principal_t *sender = *key ? net_principal (self->net, key) : NULL;
     if (*key && !sender)
         return;
+
     const char *why = sender ? role_refuses (sender, self->net->secure->role, message) : NULL;
     if (why) {
         s_refuse (self->net, self->route, sender, message, why);
         return;
     }
+
     msg_t routed = *message;
     branch_ref_t granted[BRANCHES_MAX];
     if (sender)
@@ -413,6 +428,7 @@ static bool s_receive_one (net_t *self, route_t *call, net_visit_fn *visit, void
     socket_t *socket = call ? call->socket : self->listener;
     if (!socket || !socket->alert)
         return false;
+
     zmq_msg_t id, part;
     zmq_msg_init (&id);
     zmq_msg_init (&part);
@@ -428,6 +444,7 @@ static bool s_receive_one (net_t *self, route_t *call, net_visit_fn *visit, void
                 s_take_frame (self, route->number, &part, visit, arg);
         }
     }
+
     zmq_msg_close (&id);
     zmq_msg_close (&part);
     return any;
@@ -438,6 +455,7 @@ int net_receive (net_t *self, net_visit_fn *visit, void *arg, int budget)
     MAGIC_CHECK (self, MAGIC);
     int frames = 0;
     net_answer_handshakes (self);
+
     /* Reads one frame from each socket in turn, so that a busy peer does not block the others. */
     for (size_t idle = 0; frames < budget && idle <= self->n_links; self->next++) {
         size_t turn = self->next % (self->n_links + 1);
@@ -489,7 +507,8 @@ bool net_polled (net_t *self, const struct pollfd *fds, size_t n)
         socket_t *socket = s_nth_socket (self, i);
         for (size_t k = 0; k < n && !socket->alert; k++)
             socket->alert = fds[k].fd == socket->fd && fds[k].revents;
-        any |= socket->alert;
+        if (socket->alert)
+            any = true;
     }
     return any;
 }
@@ -502,12 +521,14 @@ bool net_poll (net_t *self, const int *fds, bool *readable, size_t n_fds, int ti
         self->max_fds = (n + n_fds) * 2;
         self->fds = mem_realloc (self->fds, self->max_fds * sizeof *self->fds);
     }
+
     net_fds (self, self->fds, n);
     for (size_t i = 0; i < n_fds; i++)
         self->fds[n + i] = (struct pollfd){.fd = fds[i], .events = POLLIN};
     for (size_t i = 0; i < n; i++)
         if (socket_look (s_nth_socket (self, i)))
             timeout_ms = 0; /* 0, only to read the state of fds */
+
     /* After an error, for example a signal, revents is not valid. */
     bool failed = poll (self->fds, (nfds_t) (n + n_fds), timeout_ms) < 0;
     for (size_t i = 0; readable && i < n_fds; i++)

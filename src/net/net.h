@@ -90,8 +90,8 @@ bool net_knows_name (const net_t *self, const char *name);
 /* True if the keyring has the key with this digest (key_grant_t.key), and grants it the resource manager. */
 bool net_grants (const net_t *self, uint64_t key, const char *rm);
 
-/* Writes the names of the keys that are connected, each with its number of connections, as far as they fit.
- */
+/* Writes the names of the keys that are connected, each with its number of connections, as far as they
+ * fit. */
 void net_list_peers (net_t *self, char *text, size_t size);
 
 /* Returns the keyring's digest, 0 without keys.  *key, if not NULL: this process's public key, or NULL. */

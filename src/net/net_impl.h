@@ -90,8 +90,8 @@ void net_drop_frame (net_t *self, route_t *route);
 /* Drops the route, and the messages that wait for it. */
 void net_forget (net_t *self, route_t *route);
 
-/* Sends a frame to the peer, if need be an empty one.  False: the peer is gone, and its route is forgotten.
- */
+/* Sends a frame to the peer, if need be an empty one.  False: the peer is gone, and its route is
+ * forgotten. */
 bool net_probe (net_t *self, route_t *route);
 
 /* Listens on an endpoint, which was checked.  Returns as net_bind. */
@@ -123,8 +123,8 @@ uint32_t net_look_at_links (net_t *self);
 
 /* --- net_peers.c */
 
-/* Makes the routing ids of a new listening socket unpredictable.  Must be called just before it is created.
- */
+/* Makes the routing ids of a new listening socket unpredictable.  Must be called just before it is
+ * created. */
 void net_draw_ids (net_t *self);
 
 /* Decides who may connect. */

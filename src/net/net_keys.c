@@ -87,6 +87,7 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
     keyring_t *principals = rc == TXC_OK ? keyring_load (keyring, error) : NULL;
     if (!principals)
         return TXC_ECONFIG;
+
     char *file = strdup (keyring), *key_file = strdup (key);
     self->secure = file && key_file ? malloc (sizeof *self->secure) : NULL;
     if (!self->secure) {
@@ -95,6 +96,7 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
         keyring_destroy (&principals);
         return error_no_memory (error);
     }
+
     *self->secure = (secure_t){.pair = pair,
                                .key_file = key_file,
                                .file = file,
@@ -108,8 +110,10 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
 int net_use_client_key (net_t *self, const char *key, const char *keyring, errinfo_t *error)
 {
     static const char installed[] = SYSCONF_DIR "/keyring";
-    key = key ? key : getenv ("TXCOORD_KEY");
-    keyring = keyring ? keyring : getenv ("TXCOORD_KEYRING");
+    if (!key)
+        key = getenv ("TXCOORD_KEY");
+    if (!keyring)
+        keyring = getenv ("TXCOORD_KEYRING");
     if (!key || !*key)
         return TXC_OK;
     if (keyring && *keyring)
@@ -152,6 +156,7 @@ static void s_reconnect (net_t *self, route_t *route)
         call->monitor = monitor;
         return;
     }
+
     secure_unwatch (old, monitor);
     socket_destroy (&old, 0);
     route->socket = socket;
@@ -161,6 +166,7 @@ static void s_reconnect (net_t *self, route_t *route)
         host_use (route->host, principal ? socket : NULL);
         self->hosts_due_ms = 0;
     }
+
     if (principal) /* otherwise the socket leads nowhere */
         net_set_key (route, principal);
     self->version++;
@@ -173,6 +179,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         s_reconnect (self, route);
         return;
     }
+
     errinfo_t error;
     for (handshake_t result; (result = secure_handshake (call->monitor)) != HANDSHAKE_NONE;) {
         call->accepted = result == HANDSHAKE_DONE;
@@ -197,7 +204,8 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         copy_text (call->last_error, sizeof call->last_error, error.text);
         if (call->due_ms)
             continue;
-        call->turn += result == HANDSHAKE_FAILED; /* A refusal proves that the peer's key was right. */
+        if (result == HANDSHAKE_FAILED)
+            call->turn++; /* A refusal proves that the peer's key was right. */
         call->due_ms = now_ms + call->pause_ms;
         call->pause_ms = call->pause_ms < PAUSE_MAX_MS / 2 ? 2 * call->pause_ms : PAUSE_MAX_MS;
     }
@@ -250,6 +258,7 @@ static int s_cut (net_t *self, errinfo_t *error)
         if (rc == TXC_OK && parsed.ipc)
             continue;
         zmq_unbind (self->listener->zmq, self->endpoints[i]);
+
         /* ZeroMQ closes the old socket in a thread of its own, within milliseconds. */
         uint64_t until_ms = net_now_ms() + REBIND_MS;
         while ((rc = net_listen (self, self->endpoints[i], &parsed, error)) == TXC_ELOCKED &&
@@ -279,6 +288,7 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
     secure_t *secure = self->secure;
     if (!secure)
         return TXC_OK;
+
     secure->stamp = s_stamp (secure->file);
     keyring_t *fresh = keyring_load (secure->file, error), *old = secure->keyring;
     if (!fresh)
@@ -287,6 +297,7 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
         keyring_destroy (&fresh);
         return error_no_memory (error);
     }
+
     secure->keyring = fresh;
     s_know_role (secure);
     s_leave_revoked (self);

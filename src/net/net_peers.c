@@ -73,7 +73,8 @@ static uint32_t s_count (net_t *self, uint64_t principal, bool probe)
     uint32_t count = 0;
     LIST_EACH (&self->routes.peers, link) {
         route_t *route = CONTAINER (link, route_t, used);
-        count += route->principal == principal && (!probe || s_is_open (self, route, now_ms));
+        if (route->principal == principal && (!probe || s_is_open (self, route, now_ms)))
+            count++;
     }
     return count;
 }
@@ -102,6 +103,7 @@ static void s_make_room (net_t *self)
         if (route->key[0])
             s_is_open (self, route, now_ms);
     }
+
     route_t *victim = routes_victim (&self->routes);
     if (victim) {
         self->counters.evicted++;
@@ -130,6 +132,7 @@ static zap_status_t s_admit (void *arg, const char *address, const char *key, ui
         net_report (self, "refused a connection from %s: the key %s is not in the keyring", address, key);
         return ZAP_UNKNOWN;
     }
+
     bool is_full = s_count (self, principal->id, false) >= principal->max_connections &&
                    s_count (self, principal->id, true) >= principal->max_connections;
     if (is_full) {
@@ -138,6 +141,7 @@ static zap_status_t s_admit (void *arg, const char *address, const char *key, ui
                     address, role_name (principal->role), principal->name, principal->max_connections);
         return ZAP_TOO_MANY;
     }
+
     memcpy (id, self->id_prefix, sizeof self->id_prefix);
     s_random (id + sizeof self->id_prefix, ZAP_ID_BYTES - sizeof self->id_prefix);
     s_add (self, id, ZAP_ID_BYTES, principal);
@@ -157,7 +161,8 @@ route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
     const uint8_t *id = zmq_msg_data (id_part);
     size_t size = zmq_msg_size (id_part);
     const char *key = self->secure ? zmq_msg_gets (part, "User-Id") : NULL;
-    key = key ? key : "";
+    if (!key)
+        key = "";
     const principal_t *principal = *key ? keyring_find (self->secure->keyring, key) : NULL;
     if (*key && !principal) {
         net_report (self, "ignored a message: its sender's key is no longer in the keyring");

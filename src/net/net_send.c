@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* net_send.c - opens sockets, sends frames, and reports errors.  All other files of net_t build on this one.
- */
+/* net_send.c - opens sockets, sends frames, and reports errors.  All other files of net_t build on this
+ * one. */
 #include "config.h"
 
 #include "net/net_impl.h"
@@ -26,6 +26,7 @@ void net_renew_window (net_t *self)
     uint64_t now_ms = net_now_ms();
     if (now_ms < self->report_window_ms + REPORT_WINDOW_MS)
         return;
+
     if (self->reports > REPORTS_IN_WINDOW) {
         char line[80];
         snprintf (line, sizeof line, "%u more refusals or errors of peers were not reported",
@@ -43,6 +44,7 @@ void net_report (net_t *self, const char *format, ...)
     net_renew_window (self);
     if (++self->reports > REPORTS_IN_WINDOW)
         return;
+
     char line[2 * TEXT_MAX];
     va_list args;
     va_start (args, format);
@@ -73,8 +75,8 @@ int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, err
     int rc = secure_listen (self->secure, self->context, &self->config, self->listener, !parsed->ipc, error);
     if (rc)
         return rc;
-    /* With this option a wildcard covers both families.  libzmq falls back to IPv4 if the kernel lacks IPv6.
-     */
+    /* With this option a wildcard covers both families.  libzmq falls back to IPv4 if the kernel lacks
+     * IPv6. */
     socket_set_int (self->listener, ZMQ_IPV6, parsed->ipv6 || strcmp (parsed->host, "*") == 0);
     return zmq_bind (self->listener->zmq, endpoint) == 0 ? TXC_OK : s_bind_error (endpoint, error);
 }
@@ -98,6 +100,7 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *c
     socket_t *socket = socket_new (self->context, ZMQ_DEALER, &self->config, error);
     if (!socket)
         return NULL;
+
     socket_set_int (socket, ZMQ_IPV6, parsed.ipv6);
     if (fresh)
         s_set_fresh (socket);
@@ -106,6 +109,7 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *c
         call->is_guess = keyring_at (self->secure->keyring, endpoint, call->turn + 1) != principal;
         call->began_ms = net_now_ms();
     }
+
     if (!parsed.is_named && (!call || principal) && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
         if (principal)
@@ -154,7 +158,8 @@ bool net_send_frame (net_t *self, route_t *route)
     bool gone = !sent && errno == EHOSTUNREACH;
     if (!sent) {
         self->counters.dropped += count;
-        self->counters.no_memory += errno == ENOMEM;
+        if (errno == ENOMEM)
+            self->counters.no_memory++;
     } else {
         self->counters.frames_out++;
         self->counters.messages_out += count;
@@ -171,6 +176,7 @@ static bool s_begin_frame (net_t *self, route_t *route)
     route->frame = self->n_spare ? self->spare[--self->n_spare] : frame_new();
     if (!route->frame)
         return false;
+
     route->may_wait = true;
     route->due_ms = 0;
     list_append (&self->pending, &route->pending);
@@ -197,6 +203,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         self->counters.dropped++; /* now, not after it was encoded */
         return TXC_OK;
     }
+
     for (int attempt = 0;; attempt++) {
         if (!s_begin_frame (self, route)) {
             self->counters.dropped++;
@@ -206,6 +213,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         int rc = frame_add (route->frame, message);
         if (rc == TXC_OK)
             return TXC_OK;
+
         /* If the frame is full, it is sent first.  A message that does not fit into an empty frame is too
          * large. */
         bool was_empty = frame_count (route->frame) == 0;

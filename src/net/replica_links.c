@@ -15,6 +15,7 @@ uint64_t replica_links_route (replica_links_t *self, net_t *net, const char *end
     uint64_t route = self->n < REPLICA_LINKS_MAX ? net_connect (net, endpoint, NULL) : 0;
     if (route == 0)
         return 0;
+
     self->items[self->n].route = route;
     copy_text (self->items[self->n].endpoint, sizeof self->items[self->n].endpoint, endpoint);
     self->n++;
@@ -62,10 +63,12 @@ static int s_take (const char *text, size_t size, char endpoints[][ENDPOINT_MAX 
                           "\"tcp://host:port\", several separated by commas");
     if (*n == REPLICAS_MAX)
         return error_set (error, TXC_EINVAL, "the list has more than %d coordinators", REPLICAS_MAX);
+
     memcpy (endpoints[*n], text, size);
     endpoints[*n][size] = '\0';
     int rc = net_check_endpoint (endpoints[*n], false, error);
-    *n += rc == TXC_OK;
+    if (rc == TXC_OK)
+        (*n)++;
     return rc;
 }
 

@@ -49,6 +49,7 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
         if (strncmp (entry->endpoint, "tcp:", 4) == 0 && !principal_is_at (sender, entry->endpoint))
             return "the agent's line in the keyring lacks the endpoint that it names to clients (at=)";
     }
+
     if (n_granted == 0 && message->agent_hello.n_entries > 0)
         return "the agent's line in the keyring lacks its resource managers (rm=)";
     return NULL;
@@ -91,6 +92,7 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
         return principal_has_rm (sender, message->rm)
                    ? NULL
                    : "an agent may speak only for the resource managers in its line (rm=)";
+
     switch (rule) {
     case GRANTED_RM:
         if (message->type == MSG_JOIN && !message->rm[0])
@@ -134,6 +136,7 @@ const char *role_limit_hello (const principal_t *sender, msg_t *message, rm_entr
             room[n++] = hello->entries[i];
         else
             ignored = hello->entries[i].rm;
+
     hello->entries = room;
     hello->n_entries = n;
     return ignored;
@@ -157,6 +160,7 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
                !principal_may_use (sender, message->kv_read.name, false);
     if (message->type != MSG_KV_CHANGE && message->type != MSG_COMMIT)
         return false;
+
     bool change = message->type == MSG_KV_CHANGE; /* a commit compares the name of every item */
     kv_items_t items = kv_items_of (message->body);
     for (kv_item_t item; kv_items_next (&items, &item);)
@@ -214,6 +218,7 @@ const char *role_refuses_command (const principal_t *sender, const char *command
               "client.cfg)";
     else if (sender && sender->role == ROLE_MONITOR && !only_reads)
         why = "only the key of an operator may give this command";
+
     audit[0] = '\0';
     if (why || !only_reads)
         snprintf (audit, TEXT_MAX + 1, "%s%s%s %s the command %.40s%s%s",

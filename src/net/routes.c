@@ -109,6 +109,7 @@ void routes_remove (routes_t *self, route_t *route)
         hash_remove (&self->by_identity, &route->by_identity);
         self->n_peers--;
     }
+
     list_remove (&route->used);
     list_remove (&route->pending);
     send_quota_leave (&route->send_quota);

@@ -23,6 +23,7 @@ int secure_listen (secure_t *self, void *context, const net_config_t *config, so
                    errinfo_t *error)
 {
     bool keys = self && tcp;
+
     /* Without a handler, libzmq would admit every key.  So the handler is bound before any endpoint is. */
     if (keys && !self->zap) {
         self->zap = socket_new (context, ZMQ_REP, config, error);
@@ -31,10 +32,12 @@ int secure_listen (secure_t *self, void *context, const net_config_t *config, so
         int rc = zmq_bind (self->zap->zmq, "inproc://zeromq.zap.01");
         ASSERT (rc == 0);
     }
+
     /* An endpoint keeps the options with which it was bound. */
     socket_set_int (listener, ZMQ_CURVE_SERVER, keys);
     if (!keys)
         return TXC_OK;
+
     s_set (listener, ZMQ_CURVE_SECRETKEY, self->pair.secret_key);
     s_set (listener, ZMQ_ZAP_DOMAIN, "txcoord");
     return TXC_OK;
@@ -53,6 +56,7 @@ void *secure_connect (const secure_t *self, void *context, socket_t *socket, con
     void *monitor = zmq_socket (context, ZMQ_PAIR);
     if (!monitor)
         return NULL;
+
     /* ZeroMQ's thread would wait for ever if the queue were full. */
     int rc = zmq_setsockopt (monitor, ZMQ_RCVHWM, &(int){0}, sizeof (int));
     ASSERT (rc == 0);
@@ -77,12 +81,14 @@ handshake_t secure_handshake (void *monitor)
     uint16_t event;
     if (!monitor || zmq_recv (monitor, head, sizeof head, ZMQ_DONTWAIT) < 0)
         return HANDSHAKE_NONE;
+
     zmq_recv (monitor, endpoint, sizeof endpoint, ZMQ_DONTWAIT);
     uint32_t value;
     memcpy (&event, head, sizeof event);
     memcpy (&value, head + sizeof event, sizeof value);
     if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH && value == ZAP_TOO_MANY)
         return HANDSHAKE_TOO_MANY;
+
     return event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED     ? HANDSHAKE_DONE
            : event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? HANDSHAKE_REFUSED
                                                       : HANDSHAKE_FAILED;

@@ -68,15 +68,18 @@ bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes
             return false;
         atomic_init (&(*self_p)->users, 1);
     }
+
     parcel_t *parcel = malloc (sizeof *parcel + size);
     if (!parcel)
         return false;
+
     parcel->send_quota = *self_p;
     parcel->size = size;
     memcpy (parcel->bytes, bytes, size);
     atomic_fetch_add (&parcel->send_quota->users, 1);
     atomic_fetch_add (&parcel->send_quota->bytes, size);
     atomic_fetch_add (&s_all, size);
+
     /* ZeroMQ's queue hands the parcel to s_sent.  ThreadSanitizer does not see the fences of that queue. */
     WITH_TSAN (__tsan_release (parcel));
     return socket_send_own (socket, parcel->bytes, size, s_sent, parcel);

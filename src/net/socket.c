@@ -24,6 +24,7 @@ static void s_set_limits (socket_t *self, int type, const net_config_t *config)
     ASSERT (rc == 0);
     socket_set_int (self, ZMQ_SNDHWM, (int) config->queue);
     socket_set_int (self, ZMQ_RCVHWM, (int) config->queue);
+
     /* An accepted connection keeps the linger time that its socket had when it was bound.  With ZeroMQ's
      * default, a peer that leaves while the socket is being closed would block zmq_ctx_term for ever. */
     socket_set_int (self, ZMQ_LINGER, (int) config->linger_ms);
@@ -31,6 +32,7 @@ static void s_set_limits (socket_t *self, int type, const net_config_t *config)
     socket_set_int (self, ZMQ_RECONNECT_IVL_MAX, 500);
     socket_set_int (self, ZMQ_CONNECT_TIMEOUT, 5000);
     socket_set_int (self, ZMQ_HANDSHAKE_IVL, 5000);
+
     /* These options detect a peer whose machine is gone, long before TCP would.  ZeroMQ's own heartbeats are
      * not used: version 4.3.4 aborts the process if a peer disconnects after it has filled the queue. */
     socket_set_int (self, ZMQ_TCP_MAXRT, 10000);
@@ -51,12 +53,14 @@ socket_t *socket_new (void *context, int type, const net_config_t *config, errin
                    zmq_strerror (errno));
         return NULL;
     }
+
     socket_t *self = calloc (1, sizeof *self);
     if (!self) {
         zmq_close (zmq);
         error_no_memory (error);
         return NULL;
     }
+
     self->zmq = zmq;
     self->alert = true; /* to connect or bind uses the socket */
     size_t size = sizeof self->fd;
@@ -93,6 +97,7 @@ bool socket_send_own (socket_t *self, void *bytes, size_t size, zmq_free_fn *rel
     }
     if (zmq_msg_send (&part, self->zmq, ZMQ_DONTWAIT) >= 0)
         return true;
+
     int error = errno;
     zmq_msg_close (&part);
     errno = error;

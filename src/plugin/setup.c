@@ -166,7 +166,8 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
 static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 {
     setup_t *self = arg;
-    self->n_tasks += kind == TXC_RM_SAY_TASK;
+    if (kind == TXC_RM_SAY_TASK)
+        self->n_tasks++;
     fprintf (kind == TXC_RM_SAY_SQL ? self->options->out : self->options->notes, "%s%s\n",
              kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
 }
@@ -203,7 +204,8 @@ bool setup_print_line (FILE *out, int depth, const char *key, const char *value)
 
 static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
 {
-    self->is_writable &= setup_print_line (to, depth, key, value);
+    if (!setup_print_line (to, depth, key, value))
+        self->is_writable = false;
 }
 
 static void s_setting (void *arg, const char *key, const char *value)

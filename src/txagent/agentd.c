@@ -71,6 +71,7 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
     const char *rm;
     if (!s_uses_tcp (config))
         return TXC_OK;
+
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
     own_key_t key = {.directory = DEFAULT_KEY_STEM,
@@ -116,12 +117,14 @@ static int s_listen (agentd_t *self, errinfo_t *error)
     self->net = net_new (&config);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
+
     int rc = agentd_use_keys (self->config, self->net, OWN_KEY_SERVE, error);
     if (rc == TXC_OK)
         s_warn_of_unknown_accounts (self);
     const char *endpoint = config_nth (self->config, "agent/listen", 0);
     if (rc == TXC_OK && !endpoint)
         return s_bind (self, DEFAULT_BIND, error);
+
     for (size_t i = 0; rc == TXC_OK && (endpoint = config_nth (self->config, "agent/listen", i)); i++)
         rc = s_bind (self, endpoint, error);
     return rc;
@@ -161,8 +164,10 @@ int agentd_check (const config_t *config, errinfo_t *error)
 {
     const char *first = config_nth (config, "agent/listen", 0);
     int rc = s_check_endpoints (config, "agent/listen", true, error);
-    rc = rc ? rc : s_check_endpoints (config, "agent/coordinator", false, error);
-    rc = rc ? rc : endpoint_check_group (config_string (config, "agent/socket_group"), error);
+    if (rc == TXC_OK)
+        rc = s_check_endpoints (config, "agent/coordinator", false, error);
+    if (rc == TXC_OK)
+        rc = endpoint_check_group (config_string (config, "agent/socket_group"), error);
     if (rc == TXC_OK && config_nth (config, "agent/coordinator", REPLICAS_MAX))
         rc = error_set (error, TXC_ECONFIG, "agent/coordinator: at most %d endpoints are allowed",
                         REPLICAS_MAX);
@@ -174,6 +179,7 @@ int agentd_check (const config_t *config, errinfo_t *error)
             "agent/listen %s stands for all addresses of this host: set agent/advertise to the one "
             "that clients must use",
             first);
+
     bool names_id = config_string (config, "agent/cluster") && !agentd_config_keeps_cluster (config);
     if (rc == TXC_OK && names_id && !s_cluster (config))
         rc = error_set (error, TXC_ECONFIG,
@@ -230,10 +236,12 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
     self->scheduler = scheduler_new();
     if (!self->scheduler)
         return error_set (error, TXC_EIO, "cannot create an eventfd: raise the limit of open files");
+
     size_t result_size = 0;
     for (uint32_t i = 0; i < self->served.n; i++)
         if (self->served.items[i].target.result_size > result_size)
             result_size = self->served.items[i].target.result_size;
+
     self->budget = budget_new (result_size);
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
@@ -261,7 +269,9 @@ agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, erri
         copy_text (self->endpoint, sizeof self->endpoint, s_advertised (self));
         s_make_agent (self);
     }
-    rc = rc ? rc : s_start_pools (self, error);
+
+    if (rc == TXC_OK)
+        rc = s_start_pools (self, error);
     if (rc != TXC_OK)
         agentd_destroy (&self);
     return self;
@@ -281,10 +291,12 @@ bool agentd_destroy (agentd_t **self_p)
                 self->served.items[i].target.name);
             clean = false;
         }
+
     if (self->net)
         net_destroy (&self->net);
     if (!clean)
         return false; /* a thread still uses the remaining objects */
+
     if (self->scheduler)
         scheduler_destroy (&self->scheduler);
     budget_destroy (&self->budget);
@@ -331,6 +343,7 @@ static void s_revoke (agentd_t *self)
     size_t count = revoked.ids.size / sizeof *ids;
     for (size_t i = 0; i < count; i++)
         agentd_step (self, &(agent_event_t){.type = AGENT_REVOKED, .id = ids[i]});
+
     if (count > 0)
         report_line (REPORT_NOTICE, NULL, "rolling back %zu open branches of revoked keys", count);
     free (revoked.ids.bytes);
@@ -359,6 +372,7 @@ static void s_drain (agentd_t *self)
         self->stop = true;
         return;
     }
+
     notify ("STOPPING=1");
     report_line (REPORT_NOTICE, NULL,
                  "stopping: the agent hands its databases over when its branches have ended");
@@ -438,6 +452,7 @@ static void s_tell_silence (agentd_t *self)
         report_line (REPORT_NOTICE, NULL, "the coordinator answers again");
         return;
     }
+
     const char *endpoint = config_nth (self->config, "agent/coordinator", 0);
     report_line (REPORT_WARNING, NULL,
                  "no coordinator that leads has answered for %d s: check that it is running, and that "
@@ -466,6 +481,7 @@ static void s_tell_changes (agentd_t *self)
         watch_view (&self->served.items[i].watch, &view);
         up += agent_rm_is_up (self->agent, i);
     }
+
     if (up == self->n_up)
         return;
     self->n_up = up;
@@ -481,6 +497,7 @@ static void s_turn (agentd_t *self)
     self->now_ms = clock_ms();
     while (s_results (self))
         continue; /* the pool answers some of the new work at once */
+
     net_flush_due (self->net, self->now_ms);
     crash_sent();
     self->reads_large = budget_review (self->budget, self->net);
@@ -503,6 +520,7 @@ static uint64_t s_next_ms (const agentd_t *self)
     s_sooner (&next, net_next_ms (self->net));
     for (uint32_t i = 0; i < self->served.n; i++)
         s_sooner (&next, pool_next_ms (self->served.items[i].pool));
+
     if (self->reads_large)
         s_sooner (&next, self->now_ms + BUDGET_MS);
     if (self->watchdog_ms)
@@ -516,6 +534,7 @@ static void s_tell_paused (agentd_t *self)
     bool is_due = self->reads_large ? self->now_ms >= self->readers_ms : self->readers_ms != 0;
     if (!is_due)
         return;
+
     self->readers_ms = self->reads_large ? self->now_ms + PAUSED_MS : 0;
     for (uint8_t rm = 0; rm < self->served.n; rm++) {
         buffer_t paused = {0};
@@ -533,6 +552,7 @@ static void s_ticks (agentd_t *self)
         agentd_step (self, &event);
         agentd_close_others (self); /* often enough, because every heartbeat is a tick */
     }
+
     for (uint32_t i = 0; i < self->served.n; i++)
         pool_tick (self->served.items[i].pool, self->now_ms);
     memory_give_back (self->now_ms);
@@ -588,6 +608,7 @@ int agentd_run (agentd_t *self)
     notify ("READY=1");
     while (!self->stop && !agent_has_stopped (self->agent))
         s_round (self);
+
     net_flush (self->net);
     s_tell_stop (self);
     report_set_label (NULL);

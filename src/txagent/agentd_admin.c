@@ -354,6 +354,7 @@ static const char *s_not_ready (const agentd_t *self, const status_agent_t *stat
         return agent_refusal (self->agent);
     if (!status->registered)
         return "the agent is not registered with a leader";
+
     for (size_t i = 0; i < status->rms.n; i++) {
         const status_database_t *database = &status->rms.items[i];
         bool is_usable = database->attached && database->rm_state != RM_STATE_REJECTED;
@@ -373,6 +374,7 @@ static json_t *s_status (agentd_t *self, const request_t *request)
     status_database_t *rms = region_alloc (&region, self->served.n, sizeof *rms);
     for (uint32_t i = 0; i < self->served.n; i++)
         rms[i] = s_database (self, i, status.incarnation, looks, &region);
+
     status_agent_t answer = {
         .ok = true,
         .role = STATUS_OF_AGENT,
@@ -488,7 +490,8 @@ static answer_unserved_list_t s_unserved (agentd_t *self, const request_t *reque
                                       .looking = view.attached,
                                       .standby = rm->watch.is_locked_out};
         answer_unserved_list_add (&list, unserved, region);
-        must_scan |= view.attached;
+        if (view.attached)
+            must_scan = true;
     }
 
     if (must_scan)
@@ -705,6 +708,7 @@ static json_t *s_committed (agentd_t *self, const request_t *request)
         return s_no (TXC_EINVAL, NOT_SERVED);
     if (!gtrid_parse (text, strlen (text), &gtrid))
         return s_no (TXC_EINVAL, "the gtrid does not have the form txc-CLUSTER.SESSION.NMODE");
+
     database_view_t view;
     agent_database (self->agent, index, &view);
     if (!view.attached || !self->served.items[index].target.plugin->markers)
@@ -828,6 +832,7 @@ static bool s_resolve_one (agentd_t *self, const wanted_t *wanted, uint32_t i, c
         *text = "cannot be ended by hand at this agent now; \"branches\" tells what it waits for";
         return false;
     }
+
     if (wanted->branches[i].phase == BRANCH_ACTIVE)
         *text = "is rolled back: it had not voted, so its transaction can no longer commit";
     else if (wanted->branches[i].phase == BRANCH_READ_ONLY)
@@ -887,6 +892,7 @@ void agentd_foreign_finished (agentd_t *self, const item_t *item)
     else
         snprintf (text, sizeof text, "%s %016" PRIx64 " %s %s: %s", item->foreign_rm, item->work.id.token,
                   item->done.status == WORK_LOST ? "may not be" : "was not", verdict, item->done.error.text);
+
     report_line (REPORT_WARNING, &item->work.id.gtrid, "%s", text);
     s_reply (self, item->route, is_ended ? s_changed (text) : s_no (item->done.error.code, text));
     s_look (self); /* the next scan removes the branch from the list */
@@ -901,6 +907,7 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
     agent_each (self->agent, s_match, &wanted);
     if (!wanted.n)
         return s_resolve_foreign (self, request, &wanted);
+
     s_tell_resolve (request, &wanted);
     char text[RESOLVED_MAX * 256] = "";
     size_t size = 0;
@@ -908,10 +915,12 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
     for (uint32_t i = 0; i < wanted.n && size < sizeof text; i++) {
         const branch_id_t *id = &wanted.branches[i].id;
         const char *what;
-        done |= s_resolve_one (self, &wanted, i, &what);
+        if (s_resolve_one (self, &wanted, i, &what))
+            done = true;
         size += (size_t) snprintf (text + size, sizeof text - size, "%s%s %016" PRIx64 " %s", i ? "\n" : "",
                                    self->served.items[id->rm].target.name, id->token, what);
     }
+
     if (done)
         return s_changed (text);
     bool ends_by_itself = wanted.branches[0].phase == BRANCH_ENDING && !wanted.branches[0].has_obstacle;
@@ -971,6 +980,7 @@ static json_t *s_answer (agentd_t *self, const request_t *request)
         report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
         return s_no (TXC_EPERM, refused);
     }
+
     if (*audit)
         report_line (REPORT_NOTICE, NULL, "%s", audit);
     return command->name ? command->answer (self, request) : s_unknown_command();
@@ -985,6 +995,7 @@ void agentd_admin (agentd_t *self, const msg_t *message)
         s_reply (self, message->route, s_no (TXC_ELIMIT, "the command is longer than 4096 bytes"));
         return;
     }
+
     /* The last step of an idle core is long ago.  With its time, an old scan would look fresh. */
     self->now_ms = clock_ms();
     agentd_step (self, &(agent_event_t){.type = AGENT_CLOCK});

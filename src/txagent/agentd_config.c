@@ -120,6 +120,7 @@ static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin
                           "%s/markers: markers can no longer be turned off. Remove the key, and run txctl "
                           "setup if it was 0",
                           path);
+
     const char *key;
     for (size_t i = 0; (key = config_child (section->config, path, i)); i++)
         if (!s_is_common (key) && !s_is_plugins (plugin, key)) {
@@ -175,6 +176,7 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
                               path, name);
         s_add_login (target, section, name);
     }
+
     if (target->n_logins == 0)
         return TXC_OK;
     const txc_rm_connection_t *calls = target->plugin->connection;
@@ -187,12 +189,14 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
             "%.60s: with insecure = 1 clients have no keys, and all use the work account; remove "
             "one of the two",
             path);
+
     if (strncmp (agentd_config_endpoint (section->config), "tcp:", 4) != 0)
         return error_set (
             error, TXC_ECONFIG,
             "%.60s: on a Unix socket clients have no keys, also behind txgate, and all use the work "
             "account; make a tcp:// endpoint the first agent/listen, or agent/advertise",
             path);
+
     txc_rm_error_t rm_error = {0};
     if (calls->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
         return error_set (error, TXC_ECONFIG, "%.45s: %.200s", path, rm_error.text);
@@ -208,6 +212,7 @@ static int s_check_secret (const section_t *section, const char *key, bool is_li
     const char *file = config_string (section->config, s_path (section, key, path));
     if (!file || !*file)
         return TXC_OK;
+
     int fd = -1;
     const char *why = is_line ? secret_read_line (file, line) : secret_open (file, &fd);
     explicit_bzero (line, sizeof line);
@@ -223,6 +228,7 @@ static int s_check_secrets (const target_t *target, const config_t *config, erri
     int rc = s_check_secret (&section, "ssl_key", false, error);
     for (size_t i = 0; rc == TXC_OK && i < sizeof lines / sizeof *lines; i++)
         rc = s_check_secret (&section, lines[i], true, error);
+
     for (uint32_t i = 0; rc == TXC_OK && i < target->n_logins; i++) {
         char key[64];
         snprintf (key, sizeof key, "accounts/%.31s/password_file", target->logins[i].key);
@@ -285,6 +291,7 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
 {
     section_t section = {config, name};
     char path[128];
+
     /* The environment can replace the configured directories, for a build that is not installed. */
     const char *directories = getenv ("TXC_PLUGIN_PATH");
     directories = directories && *directories ? directories : config_string (config, "agent/plugins");
@@ -305,6 +312,7 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
         if (status != TXC_RM_OK)
             rc = error_set (error, TXC_ECONFIG, "rm/%s: %.200s", name, rm_error.text);
     }
+
     if (rc == TXC_OK)
         rc = s_read_accounts (&self->target, &section, error);
     if (rc == TXC_OK)
@@ -328,8 +336,10 @@ int served_open (served_list_t *self, const config_t *config, errinfo_t *error)
                             RM_NAME_MAX);
         else
             rc = s_open (&self->items[self->n], config, name, error);
-        self->n += rc == TXC_OK;
+        if (rc == TXC_OK)
+            self->n++;
     }
+
     if (rc == TXC_OK && self->n == 0)
         rc = error_set (error, TXC_ECONFIG, "no resource manager is configured: add a section below 'rm'");
     if (rc != TXC_OK)

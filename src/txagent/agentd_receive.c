@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* agentd_receive.c - checks where each message has come from, and passes it to the core or to the commands.
- */
+/* agentd_receive.c - checks where each message has come from, and passes it to the core or to the
+ * commands. */
 #include "config.h"
 
 #include "txagent/agentd.h"
@@ -52,6 +52,7 @@ void agentd_received (void *arg, const msg_t *message)
         agentd_admin (self, message);
         return;
     }
+
     if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)
         report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
@@ -63,6 +64,7 @@ void agentd_received (void *arg, const msg_t *message)
         copy.route = ROUTE_LEADER;
         message = &copy;
     }
+
     agent_event_t event = {.type = AGENT_MESSAGE, .message = message, .from = coordinator};
     if (agentd_step (self, &event) != TXC_OK)
         s_refuse (self, message);

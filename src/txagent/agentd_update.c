@@ -59,6 +59,7 @@ static void s_note_activity (agentd_t *self, const agent_event_t *event)
     if (event->type == AGENT_WORK_DONE && event->done->op == WORK_COMMIT_ONE_PHASE &&
         event->done->status == WORK_OK)
         activity_commit (self->activity, clock_wall_ms(), false);
+
     for (uint32_t i = 0; i < self->update.n_messages; i++) {
         const msg_t *message = &self->update.messages[i];
         if (s_reports_rollback (message) && !agent_is_snapshot (self->agent, &message->gtrid))
@@ -86,6 +87,7 @@ static uint64_t s_peer_route (agentd_t *self, const char *endpoint)
     for (uint32_t i = 0; i < ARRAY_COUNT (peer_t, self->peers); i++)
         if (strcmp (peers[i].endpoint, endpoint) == 0)
             return peers[i].route;
+
     peer_t peer = {.route = net_connect_fresh (self->net, endpoint, NULL)};
     copy_text (peer.endpoint, sizeof peer.endpoint, endpoint);
     if (peer.route)

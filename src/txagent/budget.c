@@ -67,6 +67,7 @@ void budget_destroy (budget_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     ASSERT (list_is_empty (&self->readers));
     LIST_EACH (&self->holds, link)
         free (CONTAINER (link, hold_t, link));
@@ -87,6 +88,7 @@ void budget_hold_back (budget_t *self, uint64_t route, bool holds)
     hold_t *hold = s_find_hold (self, route); /* Only this thread changes the list. */
     if (holds == (hold != NULL))
         return;
+
     pthread_mutex_lock (&self->lock);
     if (holds) {
         hold = mem_alloc (sizeof *hold);
@@ -106,13 +108,15 @@ bool budget_review (budget_t *self, net_t *net)
         if (!net_has_route (net, route))
             budget_hold_back (self, route, false);
     }
+
     bool has_reader = false;
     pthread_mutex_lock (&self->lock);
     self->unsent = send_quota_all();
     LIST_EACH (&self->readers, link) {
         reader_t *reader = CONTAINER (link, reader_t, link);
         reader->unsent = net_unsent (net, reader->route);
-        has_reader |= reader->reading > 0;
+        if (reader->reading > 0)
+            has_reader = true;
     }
     pthread_mutex_unlock (&self->lock);
     return has_reader;
@@ -176,6 +180,7 @@ static const reader_t *s_blocker (const reader_t *self)
         return NULL;
     if (usage.running >= budget->result_size)
         return usage.runner;
+
     for (list_t *link = budget->readers.next; link != &self->link; link = link->next) {
         const reader_t *older = CONTAINER (link, reader_t, link);
         if (older->reading > 0 && s_has_room (older, &usage))

@@ -139,6 +139,7 @@ static bool s_wait (int fd, short events, int timeout_ms)
             continue;
         return awaited.revents != 0;
     }
+
     self->awaited = awaited;
     self->until_ms = timeout_ms < 0 ? UINT64_MAX : clock_ms() + (uint64_t) timeout_ms + 1; /* rounded up */
     s_suspend (self, WAITING, &self->scheduler->waiting);
@@ -173,7 +174,8 @@ static bool s_start_thread (fiber_t *self)
     static report_limit_t limit;
     pthread_attr_t attributes;
     int rc = pthread_attr_init (&attributes);
-    rc = rc ? rc : pthread_attr_setstacksize (&attributes, STACK);
+    if (rc == TXC_OK)
+        rc = pthread_attr_setstacksize (&attributes, STACK);
     ASSERT (rc == 0);
     self->has_thread = pthread_create (&self->thread, &attributes, s_thread, self) == 0;
     pthread_attr_destroy (&attributes);
@@ -189,6 +191,7 @@ void fiber_block (fiber_fn *call, void *arg)
         call (arg);
         return;
     }
+
     while (!self->has_thread && !s_start_thread (self))
         s_wait (-1, 0, THREAD_AGAIN_MS);
     self->call = call;
@@ -210,7 +213,7 @@ void fiber_end_thread (void)
 
 const txc_rm_loop_t fiber_waiting = {.wait = s_wait, .yield = s_yield, .block = fiber_block};
 
-/* --- a fiber's life ------------------------------------------------------------------------- */
+/* --- starting and ending a fiber --- */
 
 static void s_begin (void)
 {
@@ -272,6 +275,7 @@ scheduler_t *scheduler_new (void)
     int returned = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (returned < 0)
         return NULL;
+
     scheduler_t *self = mem_calloc (1, sizeof *self);
     self->returned = returned;
     list_init (&self->ready);
@@ -309,6 +313,7 @@ static int s_add_awaited (scheduler_t *self, uint64_t until_ms)
         if (fiber->until_ms < until_ms)
             until_ms = fiber->until_ms;
     }
+
     uint64_t now_ms = clock_ms();
     if (!list_is_empty (&self->ready) || until_ms <= now_ms)
         return 0;
@@ -334,6 +339,7 @@ void scheduler_poll (scheduler_t *self, struct pollfd *fds, size_t n, uint64_t u
     buffer_add (&self->polled, &(struct pollfd){.fd = self->returned, .events = POLLIN}, sizeof *fds);
     for (size_t i = 0; i < n; i++)
         buffer_add (&self->polled, &(struct pollfd){.fd = fds[i].fd, .events = fds[i].events}, sizeof *fds);
+
     int timeout_ms = s_add_awaited (self, until_ms);
     struct pollfd *polled = (struct pollfd *) (void *) self->polled.bytes;
     uint64_t polled_ms = clock_ms();

@@ -75,6 +75,7 @@ txc_rm_status_t participants_write (job_t *job)
                                           .roster_size = row.roster_size}};
         buffer_add (&changes, &change, sizeof change);
     }
+
     txc_rm_status_t status = job->target->plugin->markers->write_participants (
         job->conn, ARRAY_COUNT (txc_rm_change_t, changes), ARRAY_OF (txc_rm_change_t, changes), &job->error);
     free (changes.bytes);

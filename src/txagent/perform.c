@@ -124,7 +124,8 @@ static void s_call_init (execution_t *self, const statement_list_t *list, const 
         self->sinks[i] = (txc_rm_sink_t){self->results[i],    rows_builder_columns,   rows_builder_row,
                                          rows_builder_done,   rows_builder_insert_id, rows_builder_matched,
                                          rows_builder_expect, rows_builder_stalled};
-        self->expects_rows |= statement->rows != ANY_ROWS;
+        if (statement->rows != ANY_ROWS)
+            self->expects_rows = true;
     }
 }
 
@@ -170,6 +171,7 @@ static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, co
         work->first ? branch->start (job->conn, job->xid, &options, &job->error) : TXC_RM_OK;
     if (status != TXC_RM_OK)
         return status;
+
     /* A restarted agent votes yes for every prepared branch, so the rows are checked before the prepare. */
     bool prepares_at_once = work->last && !call->expects_rows;
     int n_done = 0;
@@ -182,6 +184,7 @@ static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, co
         done->error.statement = n_good < call->n ? (uint32_t) n_good + 1 : 0;
         return status;
     }
+
     if (work->last) {
         if (!prepares_at_once)
             prepared = branch->prepare (job->conn, job->xid, &job->error);
@@ -190,9 +193,11 @@ static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, co
         done->prepare_status = done->status;
         done->status = WORK_OK;
     }
+
     int rc = rows_list_finish (call->n, call->results, &done->body);
     if (rc == TXC_OK)
         return TXC_RM_OK;
+
     /* After a last statement the branch may be prepared, which ERROR would deny. */
     return job_fail (job, work->last ? TXC_RM_LOST : TXC_RM_ERROR, rc,
                      "the result is larger than the agent's result_size");
@@ -212,6 +217,7 @@ static txc_rm_status_t s_exec (job_t *job)
         return job_fail (job, TXC_RM_ERROR, rc,
                          rc == TXC_ELIMIT ? "the statement is larger than the agent's statement_size"
                                           : "the statement cannot be read");
+
     execution_t call;
     txc_rm_status_t status;
     s_call_init (&call, list, job);
@@ -220,6 +226,7 @@ static txc_rm_status_t s_exec (job_t *job)
                            "a service takes one call in a transaction, without an expected number of rows");
     else
         status = s_exec_list (job, list, &call);
+
     s_call_fini (&call);
     statement_list_destroy (&list);
     return status;
@@ -271,6 +278,7 @@ static txc_rm_status_t s_end_session (job_t *job)
     const work_t *work = &job->item->work;
     if (!sessions)
         return TXC_RM_OK;
+
     txc_rm_status_t status = sessions->end_session (job->conn, job->xid, work->prepared, &job->error);
     if (status == TXC_RM_OK && job->error.text[0])
         report_line (REPORT_WARNING, &work->id.gtrid,

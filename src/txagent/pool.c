@@ -121,6 +121,7 @@ static worker_t *s_new_worker (pool_t *self, worker_kind_t kind)
                                            [WORKER_BRANCH] = self->connections};
     if (self->n_of_kind[kind] >= limits[kind])
         return NULL;
+
     self->n_of_kind[kind]++;
     if (kind == WORKER_BRANCH && !list_is_empty (&self->retired))
         return CONTAINER (list_take_first (&self->retired), worker_t, node);
@@ -169,6 +170,7 @@ static void s_release (pool_t *self, worker_t *worker)
         s_retire (self, worker);
         return;
     }
+
     list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
         node = s_take_waiting (self, worker->kind);
@@ -200,8 +202,8 @@ static bool s_is_finish (const work_t *work)
     return work->op == WORK_COMMIT || work->op == WORK_ROLLBACK;
 }
 
-/* A vote is urgent because its transaction can time out, and the end of a branch because it releases locks.
- */
+/* A vote is urgent because its transaction can time out, and the end of a branch because it releases
+ * locks. */
 static list_t *s_queue_for (pool_t *self, worker_kind_t kind, const item_t *item)
 {
     bool ends_branch = s_is_finish (&item->work) || item->work.op == WORK_END_SESSION;
@@ -231,6 +233,7 @@ static void s_run_unpinned (pool_t *self, item_t *item)
         s_run_on (self, WORKER_SERVICE, s_queue_for (self, WORKER_SERVICE, item), item);
         return;
     }
+
     worker_t *worker = s_fitting_worker (self, WORKER_BRANCH, item);
     if (worker)
         s_post (self, worker, item);
@@ -279,8 +282,8 @@ static bool s_is_bloated (const pool_t *self, const worker_t *worker)
     return worker->conn && calls->is_bloated && calls->is_bloated (worker->conn);
 }
 
-/* A connection that still has a prepared branch is closed, so that other connections can finish this branch.
- */
+/* A connection that still has a prepared branch is closed, so that other connections can finish this
+ * branch. */
 static void s_unpin (pool_t *self, worker_t *worker)
 {
     ASSERT (!worker->item);
@@ -303,6 +306,7 @@ static void s_cancel (pool_t *self, item_t *item, uint64_t now_ms)
         item->due_ms = s_schedule (self, now_ms + CANCEL_AGAIN_MS);
         return;
     }
+
     item->due_ms = UINT64_MAX;
     list_remove (&item->node);
     target_fail (self->group.target, item, TXC_RM_ERROR, TXC_ECANCELED,
@@ -317,6 +321,7 @@ static item_t *s_find_cancelable (const pool_t *self, uint64_t branch)
     item_t *item = worker ? worker->item : NULL;
     if (item)
         return item->work.op == WORK_EXEC || item->work.op == WORK_PREPARE ? item : NULL;
+
     LIST_EACH (&self->waiting[WORKER_BRANCH], node) {
         if (CONTAINER (node, item_t, node)->work.branch == branch)
             return CONTAINER (node, item_t, node);
@@ -350,6 +355,7 @@ void pool_submit (pool_t *self, work_t *work)
             s_cancel (self, victim, clock_ms());
         return;
     }
+
     item_t *item = s_item_new (self, ITEM_CORE, work);
     lost_t *lost = s_needs_open_branch (work) ? NULL : s_find_lost (self, work->branch);
     if (item_is_for_recovery_worker (item))
@@ -420,18 +426,21 @@ static void s_waits_finished (pool_t *self, item_t *item)
     const enlisted_session_t *enlisted = ARRAY_OF (enlisted_session_t, item->sessions);
     for (uint32_t i = 0; i < ARRAY_COUNT (enlisted_session_t, item->sessions); i++)
         s_name_session (item, enlisted[i].session, &enlisted[i].id);
+
     LIST_EACH (&self->group.workers, node) {
         const worker_t *worker = CONTAINER (node, worker_t, owned);
         bool is_waiter = worker->branch && s_name_session (item, worker->session, &worker->id);
         if (is_waiter && worker->item)
             worker->item->lock_wait_ms = self->waits_asked_ms;
     }
+
     if (item->purpose == ITEM_CORE) {
         if (item->done.status == WORK_OK)
             item->done.body = waits_between_branches (ARRAY_OF (seen_wait_t, item->waits),
                                                       ARRAY_COUNT (seen_wait_t, item->waits));
         return;
     }
+
     self->describing = false;
     self->described.seen_ms = self->waits_asked_ms;
     array_move (&self->described.waits, &item->waits);
@@ -447,6 +456,7 @@ void pool_describe_waits (pool_t *self)
         return;
     if (clock_ms() - self->waits_asked_ms <= sessions->lock_waits_ms)
         return; /* the server would repeat its last answer */
+
     work_t work = {.op = WORK_LOCK_WAITS, .id.gtrid.cluster = self->cluster, .lock = self->lock};
     self->describing = true;
     s_run_unpinned (self, s_item_new (self, ITEM_DESCRIBE, &work));
@@ -522,6 +532,7 @@ static void s_examined (pool_t *self, item_t *item)
         self->is_probing = false;
     if (item->purpose != ITEM_EXAMINE)
         return;
+
     self->examined.began_ms = self->examining_ms;
     self->examining_ms = 0;
     const char *error = item->done.error.text;
@@ -554,6 +565,7 @@ static void s_take_dead (pool_t *self, item_t *item)
         *lost = (lost_t){.branch = item->work.branch, .id = item->work.id};
         list_append (&self->lost, &lost->node);
     }
+
     lost->conn = item->dead;
     item->dead = NULL;
     if (lost->next)
@@ -575,6 +587,7 @@ static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
             s_unpin (self, worker);
         return;
     }
+
     if (s_pinned (self, item->work.branch))
         item->done.connection_lost = false; /* the item has used another connection than its branch */
     s_release (self, worker);
@@ -626,8 +639,8 @@ static bool s_finished (pool_t *self, item_t *item)
     if (item->done.is_server_full) /* Idle connections of other keys may be what fills the server. */
         s_close_idle (self, item->work.sender);
 
-    /* The server may have no room for another work connection, because all of them wait for this very commit.
-     */
+    /* The server may have no room for another work connection, because all of them wait for this very
+     * commit. */
     if (item->unconnected && worker->kind == WORKER_BRANCH && s_is_finish (&item->work)) {
         item->work.own = false;
         pool_submit (self, &item->work);
@@ -693,6 +706,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
     MAGIC_CHECK (self, POOL_MAGIC);
     if (now_ms < self->next_ms)
         return;
+
     self->next_ms = UINT64_MAX;
     LIST_EACH (&self->items, node) {
         item_t *item = CONTAINER (node, item_t, owned);
@@ -706,6 +720,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
             s_look_later (self, item, now_ms);
         }
     }
+
     LIST_EACH (&self->lost, node) {
         lost_t *lost = CONTAINER (node, lost_t, node);
         if (lost->due_ms > now_ms)
@@ -716,7 +731,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
     s_close_unused (self, now_ms);
 }
 
-/* --- life -------------------------------------------------------------------------------------- */
+/* --- creation and destruction --- */
 
 pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budget)
 {
@@ -731,6 +746,7 @@ pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budg
         list_init (&self->waiting[kind]);
         list_init (&self->urgent[kind]);
     }
+
     self->connections = target->connections;
     self->progress = progress_new (target->plugin->connection->examine != NULL);
     list_init (&self->retired);
@@ -753,6 +769,7 @@ static void s_discard_items_and_lost (pool_t *self)
             calls->disconnect (&item->dead);
         item_destroy (&item);
     }
+
     LIST_EACH (&self->lost, node) {
         lost_t *lost = CONTAINER (node, lost_t, node);
         if (lost->conn)
@@ -787,6 +804,7 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     MAGIC_CHECK (self, POOL_MAGIC);
     if (!s_stop_workers (self, clock_ms() + timeout_ms))
         return false;
+
     *self_p = NULL;
     s_discard_items_and_lost (self);
     hash_fini (&self->pinned);
@@ -795,6 +813,7 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     free (self->described.texts.bytes);
     for (int scope = 0; scope < SCOPES; scope++)
         free (self->examined.findings[scope].bytes);
+
     worker_group_fini (&self->group);
     MAGIC_CLEAR (self, POOL_MAGIC);
     free (self);

@@ -43,8 +43,8 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms);
 /* Starts an item of the core.  Takes work->body. */
 void pool_submit (pool_t *self, work_t *work);
 
-/* Commits or rolls back a branch of another cluster.  Its item comes back with ITEM_FOREIGN and this route.
- */
+/* Commits or rolls back a branch of another cluster.  Its item comes back with ITEM_FOREIGN and this
+ * route. */
 void pool_finish_foreign (pool_t *self, const listed_t *branch, bool commit, uint64_t route);
 
 /* Reads the markers of the transaction's cluster for an operator.  The item comes back as ITEM_MARKERS. */

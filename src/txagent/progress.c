@@ -72,8 +72,8 @@ static bool s_persists (const streak_t *streak, uint64_t span_ms, uint64_t now_m
 
 /* --- evidence ------------------------------------------------------------------------------ */
 
-/* A program commits its enlisted branches itself.  The agent sees those commits when it sweeps their markers.
- */
+/* A program commits its enlisted branches itself.  The agent sees those commits when it sweeps their
+ * markers. */
 static bool s_shows_commit (const item_t *item)
 {
     if (item->done.status != WORK_OK)
@@ -124,16 +124,20 @@ static void s_note_connection (progress_t *self, uint64_t now_ms)
 static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
 {
     bool is_slow = now_ms >= item->began_ms + DATABASE_SLOW_MS && item->lock_wait_ms == 0;
+
     /* A resource manager without a probe can be a service, whose calls may normally take seconds. */
     if (is_slow && s_shows_write (item) && self->has_probe) {
         self->slow = (slow_write_t){.ended_ms = now_ms, .took_ms = now_ms - item->began_ms};
         return;
     }
+
     if (s_is_statement (item))
         self->slow.has_work_followed = true;
+
     /* A sweep finds earlier commits, and cannot tell how long they took. */
     if (item->work.op == WORK_SWEEP && s_is_within (self->slow.ended_ms, DOUBT_MS, now_ms))
         return;
+
     if (s_shows_commit (item)) {
         self->committed_ms = now_ms;
         self->slow = (slow_write_t){0};

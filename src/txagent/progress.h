@@ -38,8 +38,8 @@ typedef struct progress_verdict {
     char text[2 * TEXT_MAX]; /* the reason, unless the progress is ok */
 } progress_verdict_t;
 
-/* has_probe: the plugin can examine its resource manager.  Otherwise the agent's scans stand for the probe.
- */
+/* has_probe: the plugin can examine its resource manager.  Otherwise the agent's scans stand for the
+ * probe. */
 progress_t *progress_new (bool has_probe);
 void progress_destroy (progress_t **self_p);
 

@@ -40,6 +40,7 @@ static void s_add_prepared (void *arg, const txc_rm_found_t *branch)
     listed_t listed;
     if (!target_parse (branch, &listed))
         return;
+
     if (s_cluster (item) && listed.found.gtrid.cluster != s_cluster (item))
         buffer_add (&item->foreign, &listed, sizeof listed);
     else if (strcmp (listed.rm, job->target->name) == 0)
@@ -66,6 +67,7 @@ static void s_add_session (void *arg, const txc_rm_session_t *session)
         .prepared = session->prepared};
     if (session->key.session == 0 || !gtrid_set_letter (&one.id.gtrid, session->key.mode))
         return;
+
     buffer_add (&item->sessions, &one, sizeof one);
     marker_t open = marker_of (&one.id.gtrid, one.id.token, MARKER_OPEN);
     if (!one.prepared)
@@ -154,6 +156,7 @@ txc_rm_status_t recovery_settle (job_t *job)
     txc_rm_status_t status = job->target->plugin->markers ? s_settle_quickly (job) : TXC_RM_UNKNOWN;
     if (status != TXC_RM_UNKNOWN)
         return status;
+
     job->item->done.marked = false; /* the quick attempt must leave no trace in the answer */
     job->error = (txc_rm_error_t){0};
     status = s_list_sessions (job);
@@ -161,6 +164,7 @@ txc_rm_status_t recovery_settle (job_t *job)
         status = s_list_prepared (job);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
     status = s_is_prepared (job->item) ? s_settle_prepared (job) : TXC_RM_ABSENT;
     if (status != TXC_RM_ABSENT)
         return status;
@@ -186,6 +190,7 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *found)
     gtrid_t gtrid;
     if (++reader->n_markers > MARKERS_MAX)
         return;
+
     switch (found->kind) {
     case TXC_RM_MARKER_COMMITTED:
         marker.kind = MARKER_COMMITTED;
@@ -223,6 +228,7 @@ static txc_rm_status_t s_list_markers (job_t *job)
     item_t *item = job->item;
     if (!job->target->plugin->markers || !s_cluster (item))
         return TXC_RM_OK;
+
     reader_t reader = {.item = item};
     txc_rm_cursor_t cursor = {0};
     txc_rm_status_t status = job->target->plugin->markers->list_markers (
@@ -345,6 +351,7 @@ txc_rm_status_t recovery_scan (job_t *job)
         *scan = (scan_t){0};
         return status;
     }
+
     scan->connections = job->target->shares_connections ? identity.connections : 0;
     scan->logs_prepares = identity.logs_prepares;
     scan->needs_prepare = identity.needs_prepare;
@@ -385,6 +392,7 @@ txc_rm_status_t recovery_sweep (job_t *job)
     const work_t *work = &job->item->work;
     if (!job->target->plugin->markers)
         return TXC_RM_OK;
+
     ASSERT (markers_are_valid (work->body));
     uint64_t rm = rm_key (s_cluster (job->item), job->target->name);
     txc_rm_marker_t *markers = mem_calloc (markers_count (work->body) + 1, sizeof *markers);
@@ -395,6 +403,7 @@ txc_rm_status_t recovery_sweep (job_t *job)
             markers[n++] =
                 (txc_rm_marker_t){{rm, one.session, one.n, one.token, one.letter}, s_swept_as[one.kind]};
     }
+
     txc_rm_cursor_t from = s_cursor (&work->from), to = s_cursor (&work->to);
     txc_rm_status_t status =
         job->target->plugin->markers->sweep (job->conn, rm, &from, &to, n, markers, &job->error);
@@ -421,12 +430,14 @@ static void s_add_wait (void *arg, const txc_rm_wait_t *wait)
     bool describe = item->purpose == ITEM_DESCRIBE;
     if (ARRAY_COUNT (seen_wait_t, item->waits) == (describe ? DESCRIBED_MAX : WAITS_MAX))
         return;
+
     seen_wait_t seen = {.waiter.session = wait->waiter, .blocker.session = wait->blocker};
     if (wait->blocker == 0 && wait->prepared)
         s_name_prepared (job, wait->prepared, &seen.blocker);
     buffer_add (&item->waits, &seen, sizeof seen);
     if (!describe)
         return;
+
     wait_text_t text = {.waits_ms = wait->waits_ms};
     copy_text (text.waiter_is, sizeof text.waiter_is, wait->waiter_is);
     copy_text (text.blocker_is, sizeof text.blocker_is, wait->blocker_is);
@@ -439,6 +450,7 @@ txc_rm_status_t recovery_lock_waits (job_t *job)
     item_t *item = job->item;
     if (!sessions)
         return job_fail (job, TXC_RM_UNKNOWN, TXC_ERM, "this kind of resource manager shows no waits");
+
     txc_rm_status_t status =
         sessions->lock_waits (job->conn, item->purpose == ITEM_DESCRIBE, s_add_wait, job, &job->error);
     if (status == TXC_RM_OK && item->waits.size > 0) /* usually nobody waits, which saves this query */
@@ -468,6 +480,7 @@ void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope
     txc_rm_error_t error = {0};
     if (!calls->examine)
         return;
+
     txc_rm_status_t status = calls->examine (conn, scope, s_add_finding, findings, &error);
     if (status != TXC_RM_OK && item->purpose == ITEM_PROBE) {
         findings->size = 0;

@@ -25,8 +25,8 @@ txc_rm_status_t recovery_sweep (job_t *job);
  * branches.  The pool adds the branches of sessions, and makes done.body. */
 txc_rm_status_t recovery_lock_waits (job_t *job);
 
-/* Fills in item->findings[scope], unless the connection is lost.  Only a probe gets a failure in item->done.
- */
+/* Fills in item->findings[scope], unless the connection is lost.  Only a probe gets a failure in
+ * item->done. */
 void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item);
 
 #endif

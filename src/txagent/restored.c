@@ -33,6 +33,7 @@ static json_t *s_read_point (const char *path, s_point_t *point, errinfo_t *erro
         json_decref (json);
         return NULL;
     }
+
     point->cluster = strtoull (cluster, NULL, 16);
     point->slot = (uint64_t) slot;
     const char *taken = json_string_value (json_object_get (json, "time"));
@@ -137,6 +138,7 @@ static int s_roll_back (const target_t *target, const s_point_t *point, txc_rm_c
         else if (strcmp (listed.rm, target->name) == 0)
             status = is_dump ? s_refuse_branch (&why) : s_finish (target, conn, &listed.found, &why);
     }
+
     free (list.bytes);
     if (status != TXC_RM_OK)
         return s_fail (target, &why, error);
@@ -189,6 +191,7 @@ int restored_roll_back (const served_list_t *served, const char *path, errinfo_t
     json_t *json = s_read_point (path, &point, error);
     if (!json)
         return error->code;
+
     txc_rm_conn_t *conns[RMS_MAX] = {0};
     uint32_t n_included = 0;
     int rc = TXC_OK;
@@ -200,6 +203,7 @@ int restored_roll_back (const served_list_t *served, const char *path, errinfo_t
         } else
             printf ("%s is not in the point, and stays as it is\n", target->name);
     }
+
     if (n_included == 0)
         rc = error_set (error, TXC_EINVAL, "the point has none of this agent's databases: check the file");
     for (uint32_t i = 0; i < served->n; i++) {

@@ -95,6 +95,7 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
         done->heur = s_heur (error->native);
     if (done->status == WORK_OK || done->status == WORK_READ_ONLY)
         return;
+
     int code = error->code ? error->code : done->status == WORK_LOST ? TXC_ERMFAIL : TXC_ERM;
     done->error.code = code;
     done->error.native = error->native;

@@ -53,9 +53,11 @@ static int s_serve (config_t *config, served_list_t *served)
         error_set (&error, TXC_EIO, "cannot create a signalfd: raise the limit of open files");
         return s_fail (&error);
     }
+
     agentd_t *agentd = agentd_new (config, served, signals, &error);
     if (!agentd)
         return s_fail (&error);
+
     int status = agentd_run (agentd);
     if (!agentd_destroy (&agentd))
         _exit (status); /* a thread hangs in a database's library, so exit handlers must not run */
@@ -80,12 +82,14 @@ int main (int argc, char **argv)
     config_t *config = options_start (&s_daemon, argc, argv, &options, &status);
     if (!config)
         return status;
+
     s_set_level (config, &options);
     static served_list_t served;
     errinfo_t error;
     bool makes_key = s_init && !options.check_config;
     int rc = agentd_check (config, &error);
-    rc = rc ? rc : served_open (&served, config, &error);
+    if (rc == TXC_OK)
+        rc = served_open (&served, config, &error);
     if (rc == TXC_OK)
         rc = makes_key ? s_make_key (config, &error) : served_check_secrets (&served, config, &error);
     if (rc == TXC_OK && !s_init && !options.check_config) {
@@ -94,6 +98,7 @@ int main (int argc, char **argv)
         signal (SIGPIPE, SIG_IGN);
         rc = restored_roll_back (&served, s_point, &error);
     }
+
     if (rc == TXC_OK && options.check_config)
         rc = agentd_use_keys (config, NULL, OWN_KEY_CHECK, &error);
     if (rc == TXC_OK && options.check_config)

@@ -94,6 +94,7 @@ static blob_t *s_pairs (const graph_t *self)
             if (i != j && s_has (self->reached[i], j))
                 buffer_add (&pairs, &(wait_pair_t){self->parties[i].id, self->parties[j].id},
                             sizeof (wait_pair_t));
+
     blob_t *blob = blob_new (pairs.bytes, pairs.size);
     free (pairs.bytes);
     return blob;
@@ -109,6 +110,7 @@ blob_t *waits_between_branches (const seen_wait_t *waits, uint32_t n_waits)
         if (waiter < PARTIES_MAX && blocker < PARTIES_MAX)
             s_set (self->waits[waiter], blocker);
     }
+
     for (uint32_t i = 0; i < self->n; i++)
         if (s_is_branch (&self->parties[i]))
             s_follow (self, i);

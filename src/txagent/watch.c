@@ -37,7 +37,8 @@ size_t watch_count (const blob_t *markers, marker_kind_t kind)
 {
     size_t count = 0;
     for (size_t i = 0; i < markers_count (markers); i++)
-        count += markers_at (markers, i).kind == kind;
+        if (markers_at (markers, i).kind == kind)
+            count++;
     return count;
 }
 
@@ -93,6 +94,7 @@ static void s_take_suspects (watch_t *self, buffer_t *list)
         for (uint32_t k = 0; k < ARRAY_COUNT (suspect_t, self->suspects); k++)
             if (s_is_same (&now[i].found, &before[k].found))
                 forged = &now[i];
+
     if (forged && !self->forged)
         report_line (REPORT_WARNING, NULL,
                      "resource manager %s: a transaction is prepared as %s, but lacks the marker, and is "
@@ -108,11 +110,13 @@ static void s_scanned (watch_t *self, item_t *item)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: %s", self->rm,
                      self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
     self->is_locked_out = false;
+
     /* A scan that cannot read the markers may not know which branches of the server are in this database. */
     if (!item->done.is_blocked || item->foreign.size > 0) {
         s_tell_foreign (self, &item->foreign);
         array_move (&self->foreign, &item->foreign);
     }
+
     s_take_suspects (self, &item->suspects);
     array_move (&self->others, &item->others);
     array_move (&self->sessions, &item->sessions);
@@ -163,6 +167,7 @@ static void s_tell_rm_state (watch_t *self, const database_view_t *view)
     self->rm_state = view->rm_state;
     if (view->rm_state == before)
         return;
+
     if (view->rm_state == RM_STATE_REJECTED)
         report_line (REPORT_ERROR, NULL,
                      "resource manager %s rejects the coordinator's log: %s; see txctl status", self->rm,
@@ -206,18 +211,21 @@ static void s_tell_lost (watch_t *self, const database_view_t *view)
             "resource manager %s lacks %zu committed transactions, and may lack %zu more; run txctl lost %s",
             self->rm, watch_count (view->lost, MARKER_LOST), watch_count (view->lost, MARKER_UNSURE),
             self->rm);
+
     if (n_unlogged > self->n_unlogged)
         report_line (
             REPORT_ERROR, NULL,
             "resource manager %s has %zu commits for which the coordinator's log has no outcome; run txctl "
             "lost %s",
             self->rm, n_unlogged, self->rm);
+
     if (view->cursor.gap && !self->gap)
         report_line (
             REPORT_ERROR, NULL,
             "resource manager %s is older than the coordinator's history, so it may lack commits that "
             "nobody can list; run txctl lost %s",
             self->rm, self->rm);
+
     self->n_lost = n_lost;
     self->n_unlogged = n_unlogged;
     self->gap = view->cursor.gap;

@@ -59,8 +59,8 @@ static bool s_backs_off (const outage_t *outage, txc_rm_error_t *error)
 
 /* --- calls of the plugin ------------------------------------------------------------ */
 
-/* The arguments and the result of a call that may run on another thread.  That thread touches nothing else.
- */
+/* The arguments and the result of a call that may run on another thread.  That thread touches nothing
+ * else. */
 typedef struct plugin_call {
     enum { CONNECT, DISCONNECT, CANCEL, CUT_OFF, PING, EXAMINE, PERFORM } function;
     const target_t *target;
@@ -179,6 +179,7 @@ static bool s_connect (worker_t *self, txc_rm_error_t *error)
     txc_rm_conn_t *conn = s_dial (self, s_account (self), error);
     if (!conn)
         return false;
+
     s_drop_connection (self);
     self->conn = conn;
     self->session = sessions ? sessions->session (self->conn) : 0;
@@ -214,7 +215,9 @@ static bool s_connect_and_ping (worker_t *self, uint64_t lock, txc_rm_error_t *e
     txc_rm_status_t status = s_ping (self, error);
     if (status == TXC_RM_OK)
         return true;
+
     s_drop_connection (self);
+
     /* A client can make the query fail, with a setting of its account.  That must not cost the agent its
      * lock. */
     if (status == TXC_RM_ERROR && error->code != TXC_ECONFIG && error->code != TXC_ERM) {
@@ -234,6 +237,7 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     bool is_for_other_key = self->kind == WORKER_BRANCH && self->sender != work->sender;
     if (!is_for_other_key && s_is_usable (self, work->lock))
         return true;
+
     s_drop_connection (self);
     self->sender = work->sender;
     if (work->op == WORK_EXEC && s_outage (self)->lock == work->lock && s_backs_off (s_outage (self), error))
@@ -241,6 +245,7 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     bool is_connected = s_connect_and_ping (self, work->lock, error);
     if (!is_connected && error->code == TXC_EPERM)
         return false; /* The agent is meant to have no work account, so this is no outage. */
+
     s_outage (self)->lock = work->lock;
     const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
     if (s_set_outage (s_outage (self), text) && !is_connected)
@@ -308,7 +313,9 @@ static void s_run (worker_t *self, item_t *item)
         item->done.is_server_full = error.code == TXC_EOVERLOAD;
         return;
     }
+
     ASSERT (self->conn != NULL);
+
     /* A connection with a branch cannot be pinged.  After a change of the lock, it may lead to an old
      * primary, so the agent may only end an open branch there. */
     if (self->lock != work->lock && work->op != WORK_END)
@@ -317,6 +324,7 @@ static void s_run (worker_t *self, item_t *item)
         target_fail (target, item, TXC_RM_ERROR, TXC_ECANCELED, txc_strerror (TXC_ECANCELED));
     else
         s_call (self, (plugin_call_t){.function = PERFORM});
+
     self->used_ms = clock_ms();
     if (item->done.connection_lost)
         s_connection_lost (self, item);
@@ -344,6 +352,7 @@ static bool s_test_work_account (worker_t *self, txc_rm_error_t *error)
     txc_rm_conn_t *conn = s_dial (self, TXC_RM_WORK, error);
     if (!conn && error->code == TXC_ECONFIG)
         return false;
+
     self->recovery_worker.work_account_works = conn != NULL;
     s_disconnect (self, conn);
     *error = (txc_rm_error_t){0};
@@ -367,12 +376,14 @@ static void s_recover (worker_t *self, item_t *item)
         target_answer (group->target, item, TXC_RM_LOST, &error);
         return;
     }
+
     item->dead = self->recovery_worker.lost;
     s_call (self, (plugin_call_t){.function = PERFORM});
     self->recovery_worker.lost = item->dead;
     item->dead = NULL;
     if (item->done.status != WORK_OK)
         return;
+
     self->lock = item->work.lock;
     self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
     for (uint32_t i = 0; i < s_n_outages (group); i++)
@@ -409,6 +420,7 @@ static void s_keep (worker_t *self, item_t *item)
                 "new connections reach another server than the one on which the agent holds its lock");
     else {
         s_call (self, (plugin_call_t){.function = PERFORM});
+
         /* If this loses the connection, the next item reports it. */
         if (work->op == WORK_SCAN && done->status == WORK_OK &&
             clock_ms() >= self->recovery_worker.examine_ms) {
@@ -437,6 +449,7 @@ static void s_interrupt (worker_t *worker)
 {
     uint64_t canceled_ms = worker->item->canceled_ms;
     bool is_canceled = canceled_ms != 0, can_cut_off = s_calls (worker)->cut_off != NULL;
+
     /* The recovery worker's own items can be repeated, so they are also cut off if the server cannot be
      * asked. */
     txc_rm_cut_t when =
@@ -478,7 +491,7 @@ void worker_interrupt (worker_t *self)
         canceler->fiber = fiber_new (self->group->scheduler, s_canceler, canceler, false);
 }
 
-/* --- life ---------------------------------------------------------------------------------------- */
+/* --- creation and destruction --- */
 
 static void s_worker (void *arg)
 {
@@ -490,6 +503,7 @@ static void s_worker (void *arg)
         }
         (self->kind == WORKER_RECOVERY ? s_keep : s_run) (self, self->item);
         s_await_canceler (self);
+
         /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.
          * The thread ends first.  The worker still has its item then, and so gets no other one meanwhile. */
         bool ends = self->kind == WORKER_BRANCH && !self->conn;
@@ -529,6 +543,7 @@ void worker_post (worker_t *self, item_t *item)
         fiber_wake (self->fiber);
         return;
     }
+
     /* MySQL's client library has state for each thread, and XA ties a connection to its thread. */
     bool keeps_thread = !s_runs_on_loop (self);
     self->fiber = fiber_new (self->group->scheduler, s_worker, self, keeps_thread);

@@ -65,8 +65,8 @@ typedef struct worker_group {
     uint32_t connections; /* that are open now */
     uint32_t losses;      /* of connections; after a loss, the others are pinged before they are used */
     uint64_t missed_lock; /* a new connection has reached a server on which this lock is not held */
-    /* One for each kind of worker, and then one for each login, so that a broken account stops only its key.
-     */
+    /* One for each kind of worker, and then one for each login, so that a broken account stops only its
+     * key. */
     outage_t *outages;
     canceler_t canceler;
     canceler_t

@@ -48,6 +48,7 @@ void children_begin (int lock_fd, const char *ready_socket)
                                           "TXCOORD_CONFIG"};
     for (size_t i = 0; i < sizeof foreign / sizeof *foreign; i++)
         unsetenv (foreign[i]);
+
     struct sigaction hangup;
     s_ignores_hangup = sigaction (SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler == SIG_IGN; /* nohup */
     signal (SIGCHLD, SIG_DFL); /* waitpid reports nothing while SIGCHLD is ignored */
@@ -80,6 +81,7 @@ static pid_t s_spawn (const char *const *argv, int output_fd, int error_fd)
         dev_fail (DEV_FAILED, "cannot start %s: %s", argv[0], strerror (errno));
     if (pid > 0)
         return pid;
+
     if (prctl (PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit (DEV_FAILED);
     setsid();
@@ -101,8 +103,8 @@ static bool s_has_ended (child_t *child)
     return child->pid == 0;
 }
 
-/* Waits at most timeout_ms for a signal, or until fd is readable.  True if a signal asks the program to stop.
- */
+/* Waits at most timeout_ms for a signal, or until fd is readable.  True if a signal asks the program to
+ * stop. */
 static bool s_wait (int fd, int timeout_ms)
 {
     poll ((struct pollfd[]){{.fd = s_signals, .events = POLLIN}, {.fd = fd, .events = POLLIN}}, 2,
@@ -147,6 +149,7 @@ static _Noreturn void s_report_end (const child_t *child)
     else
         dev_say ("%s has ended with status %d. The end of %s:", child->name, WEXITSTATUS (child->status),
                  child->log);
+
     for (fseek (child->messages, child->start, SEEK_SET); s_read_line (child, line);)
         n_lines++;
     for (fseek (child->messages, child->start, SEEK_SET); s_read_line (child, line); n_lines--)
@@ -245,8 +248,10 @@ bool children_start (const char *name, const char *log, const char *const *argv)
     close (log_fd);
     while (!s_hears_ready (notifications) && !s_has_ended (child))
         s_watch (notifications);
+
     close (notifications);
-    s_n_daemons += child->pid != 0;
+    if (child->pid != 0)
+        s_n_daemons++;
     return child->pid != 0;
 }
 
@@ -263,6 +268,7 @@ json_t *children_ask (const char *const *argv)
     child_t child = {.pid = s_spawn (argv, fileno (output), STDERR_FILENO)};
     while (!s_has_ended (&child))
         children_watch();
+
     rewind (output);
     json_t *answer = json_loadf (output, 0, NULL);
     fclose (output);

@@ -82,6 +82,7 @@ static void s_start_gateway (instance_t *self)
     const char *program = text_keep (program_find ("txgate"));
     if (!program)
         return;
+
     for (int i = 0; i < PORT_TRIES; i++) {
         self->port = i == 0 && !self->is_temporary ? USUAL_PORT : s_free_port();
         const char *argv[] = {program,
@@ -126,8 +127,8 @@ static progress_t s_ask_progress (const instance_t *self, const database_t *data
     return progress;
 }
 
-/* Sends a command to the coordinator, and takes ownership of the request.  Returns true if it has succeeded.
- */
+/* Sends a command to the coordinator, and takes ownership of the request.  Returns true if it has
+ * succeeded. */
 static bool s_command (const instance_t *self, json_t *request)
 {
     errinfo_t error;
@@ -175,8 +176,8 @@ static void s_refuse_peer_authentication (const instance_t *self, const database
             text_for_shell (text_of ("%s/databases/%s.json", self->shown, database->name)));
 }
 
-/* The agent must not stay as a standby: it would take the database when the other cluster's agent restarts.
- */
+/* The agent must not stay as a standby: it would take the database when the other cluster's agent
+ * restarts. */
 static _Noreturn void s_refuse_standby (const instance_t *self, const database_t *database)
 {
     dev_fail (DEV_FAILED,

@@ -65,12 +65,14 @@ void databases_add (instance_t *self, const char *argument)
             dev_fail (DEV_USAGE, "the NAME of database %zu must have 1 to %d characters of a-z, 0-9, _ and -",
                       number, RM_NAME_MAX);
     }
+
     url_t url;
     if (!url_split (argument, &url))
         dev_fail (
             DEV_USAGE,
             "the URL of database %zu must begin with postgresql://, postgres://, mysql:// or mariadb://",
             number);
+
     if (url.is_ambiguous)
         dev_fail (DEV_USAGE, "the URL of database %zu is ambiguous: %s", number, URL_AMBIGUITY_REMEDY);
     database->url = text_of ("%s://%s", url.scheme, url.address);
@@ -97,8 +99,10 @@ static json_t *s_options (const database_t *database)
         char *to = equals + 1;
         *equals = '\0';
         for (from = to; *from && *from != ' '; *to++ = *from++)
-            from += from[0] == '\\' && from[1];
-        from += *from == ' ';
+            if (from[0] == '\\' && from[1])
+                from++;
+        if (*from == ' ')
+            from++;
         json_object_set_new (options, key, json_stringn (value, (size_t) (to - value)));
     }
     return options;
@@ -168,6 +172,7 @@ static const char *s_example_url (const database_t *database)
         parameters =
             text_of ("%s%s", s_parameter (database, "unix_socket", "socket"), s_tls_parameters (database));
     }
+
     const char *own_name = s_is_postgresql (database) ? "dbname" : "database";
     return text_of ("%s://%s:%s@%s/?%s%s", database->driver, database->accounts[TXC_RM_WORK],
                     database->passwords[TXC_RM_WORK], server,
@@ -191,7 +196,8 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
     run_t *run = arg;
     (void) user, (void) error;
     ASSERT (account == TXC_RM_WORK || account == TXC_RM_RECOVERY);
-    run->has_new_account |= is_new;
+    if (is_new)
+        run->has_new_account = true;
     return run->database->passwords[account];
 }
 
@@ -241,6 +247,7 @@ static const char *s_login_advice (const database_t *database, const txc_rm_erro
     bool is_refused_by_my = strstr (error->text, "Access denied") || strstr (error->text, "command denied");
     if (error->code != TXC_EPERM && !is_refused_by_pg && !is_refused_by_my)
         return "";
+
     return text_of ("\nThe URL needs an administrator who logs in with a password. To create one on this "
                     "machine, with a\n"
                     "password of your own in place of SECRET:\n"
@@ -276,6 +283,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
     errinfo_t problem;
     if (module_load (&module, self->plugins, database->plugin, &problem) != TXC_OK)
         dev_fail (DEV_FAILED, "%s", problem.text);
+
     for (;;) {
         run_t run = {.database = database, .sql = "", .tasks = ""};
         txc_rm_setup_t request = {.url = database->url,
@@ -327,6 +335,7 @@ static bool s_recall (const instance_t *self, const char *name, database_t *data
     const char *path = directory_path (self, s_file (name, "json")), *plugin, *driver;
     if (access (path, F_OK) != 0)
         return false;
+
     json_t *settings, *all = json_load_file (path, 0, NULL);
     if (json_unpack (all, "{s:s, s:s, s:O}", "plugin", &plugin, "driver", &driver, "settings", &settings) !=
         0)
@@ -366,6 +375,7 @@ static void s_add_remembered (instance_t *self)
     int n_files = scandir (directory_path (self, "databases"), &files, NULL, alphasort);
     if (n_files < 0)
         dev_fail (DEV_FAILED, "cannot read %s/databases: %s", self->shown, strerror (errno));
+
     for (int i = 0; i < n_files; i++) {
         database_t database;
         const char *name = text_of ("%.*s", (int) strcspn (files[i]->d_name, "."), files[i]->d_name);
@@ -416,12 +426,14 @@ static void s_inspect (instance_t *self, database_t *database)
             dev_fail (DEV_USAGE,
                       "two databases are named %s: give them different names, as in %s1=URL %s2=URL",
                       database->name, database->name, database->name);
+
     directory_load_logins (self, database);
     run_t run = s_run_setup (self, database, true);
     for (const database_t *other = self->databases; other < database; other++)
         if (strcmp (database_describe (other), database_describe (database)) == 0)
             dev_fail (DEV_USAGE, "%s and %s are the same database: give each database only once", other->name,
                       database->name);
+
     database_t earlier = {0};
     bool is_known = s_recall (self, database->name, &earlier);
     const char *place = database_describe (database),
@@ -437,6 +449,7 @@ static void s_inspect (instance_t *self, database_t *database)
                   "  rm %s",
                   database->name, earlier_place, place,
                   text_for_shell (text_of ("%s/%s", self->shown, s_file (database->name, "json"))));
+
     database->needs_consent = !is_known || run.has_new_account;
     if (database->needs_consent)
         directory_write (self, s_file (database->name, "sql"), run.sql);
@@ -454,6 +467,7 @@ static bool s_print_plan (const instance_t *self)
                 database_describe (database), database->accounts[TXC_RM_WORK]);
         is_first = false;
     }
+
     if (is_first)
         return false;
     printf ("Each database gets:\n"
@@ -480,8 +494,8 @@ static void s_ask_consent (void)
         dev_fail (DEV_FAILED, "nothing was changed");
 }
 
-/* A signal must not end a temporary instance before it can clean up.  children_watch finds the signal later.
- */
+/* A signal must not end a temporary instance before it can clean up.  children_watch finds the signal
+ * later. */
 static void s_postpone_signals (void)
 {
     sigset_t signals;
@@ -502,13 +516,16 @@ void databases_prepare (instance_t *self)
     s_reach_all (self);
     for (size_t i = 0; i < self->n_databases; i++)
         s_inspect (self, &self->databases[i]);
+
     if (self->is_temporary)
         s_postpone_signals();
     else if (s_print_plan (self) && !self->yes)
         s_ask_consent();
+
     for (size_t i = 0; i < self->n_databases; i++) {
         database_t *database = &self->databases[i];
         run_t run = s_try_setup (self, database, SET_UP, false);
+
         /* A failed setup can leave a part behind, unless another process has set the database up first. */
         database->is_changed = run.code != TXC_ECONFLICT;
         if (run.failure)
@@ -552,7 +569,8 @@ bool databases_remove (instance_t *self)
         const char *failure = s_retry_removal (self, database, false, TXC_ELOCKED, clock_ms() + SESSIONS_MS);
         if (failure)
             dev_say ("cannot undo the setup of %s", failure);
-        is_clean &= !failure;
+        if (failure)
+            is_clean = false;
     }
     return is_clean;
 }

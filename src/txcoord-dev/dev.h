@@ -124,8 +124,8 @@ const char *database_describe (const database_t *database);
 /* Takes over the signals that stop the program.  To be called before any thread exists. */
 void children_begin (int lock_fd, const char *ready_socket);
 
-/* Starts a daemon whose messages go to this file, and waits until it is ready.  False: it has ended instead.
- */
+/* Starts a daemon whose messages go to this file, and waits until it is ready.  False: it has ended
+ * instead. */
 bool children_start (const char *name, const char *log, const char *const *argv);
 
 /* Prints the messages of the daemon that children_start could not start, and fails. */
@@ -156,8 +156,8 @@ void daemons_find (instance_t *self);
 /* Starts the daemons, and waits until they serve the databases. */
 void daemons_start (instance_t *self);
 
-/* Prints the checks of txctl doctor that did not pass.  False if one has failed, and is not only a warning.
- */
+/* Prints the checks of txctl doctor that did not pass.  False if one has failed, and is not only a
+ * warning. */
 bool daemons_examine (const instance_t *self);
 
 /* --- welcome.c --- */

@@ -105,6 +105,7 @@ static void s_claim (instance_t *self)
         dev_fail (DEV_FAILED,
                   "another txcoord dev already runs in %s: stop it, or choose another --directory", absolute);
     }
+
     if (s_is_empty (absolute)) {
         if (fchmod (self->directory_fd, 0700) != 0)
             s_fail ("change the mode of", absolute);
@@ -126,6 +127,7 @@ static void s_await_earlier_daemons (instance_t *self)
         s_fail ("open", path);
     if (flock (self->daemons_fd, LOCK_EX | LOCK_NB) == 0)
         return;
+
     dev_say ("waiting for the daemons of the last start to end ...");
     if (flock (self->daemons_fd, LOCK_EX) != 0)
         s_fail ("lock", path);
@@ -170,6 +172,7 @@ static void s_choose_endpoints (instance_t *self)
                       "%s is not your private directory: remove it, or choose a shorter --directory",
                       sockets);
     }
+
     self->endpoint = text_of ("ipc://%s/socket", sockets);
     self->agent_endpoint = text_of ("ipc://%s/%s", sockets, s_agent_socket);
     self->ready_socket = text_of ("%s/%s", sockets, s_ready_socket);
@@ -289,6 +292,7 @@ static const char *s_section (const database_t *database)
         const char *value = json_string_value (setting);
         text = text_of ("%s%s", text, s_line (2, key, value ? value : ""));
     }
+
     /* The setup has warned of these risks, which concern only replicas and restores. */
     const char *risks = strcmp (database->plugin, "mysql") == 0
                             ? "        accept = binlog_format\n        accept = primary_keys\n"

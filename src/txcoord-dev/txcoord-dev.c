@@ -61,6 +61,7 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
         } else
             exit (DEV_USAGE);
     }
+
     if (self->is_temporary && (self->shown || self->tutorial))
         dev_fail (DEV_USAGE, "--temporary leaves nothing behind, so leave out --directory and --tutorial");
     if (self->is_temporary && optind == argc)
@@ -95,6 +96,7 @@ static int s_clean_up (int status)
         s_explain_leftovers (self);
         return DEV_FAILED;
     }
+
     if (directory_is_deleted (self)) /* A daemon can notice the deletion first, and die of it. */
         dev_say ("stopped, because %s was deleted with the log of the decisions", self->shown);
     else
@@ -131,6 +133,7 @@ int main (int argc, char **argv)
         welcome_without_databases();
         dev_exit (DEV_USAGE);
     }
+
     if (self->is_temporary)
         s_outlive_tests();
     daemons_find (self);
@@ -140,6 +143,7 @@ int main (int argc, char **argv)
         welcome_without_databases();
         dev_exit (DEV_USAGE);
     }
+
     directory_configure (self);
     daemons_start (self);
     if (self->is_temporary)

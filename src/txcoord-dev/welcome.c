@@ -110,6 +110,7 @@ static void s_print_example (const instance_t *self)
             self->directory);
     for (size_t i = 0; s_is_in_example (self, i); i++)
         printf ("%s\"%s\"", i ? ", " : "", self->databases[i].name);
+
     printf (
         "]}\n"
         "with txcoord.Client(\"%s\") as client, GlobalSession(engines=names, client=client) as session:\n"
@@ -147,6 +148,7 @@ void welcome_print (const instance_t *self, bool is_healthy)
                 self->port, self->port, self->key.secret_key);
     else
         puts ("  Console    none, because txgate is not installed (Debian: txcoord-gate)");
+
     const char *txsql = s_installed ("bin/txsql"), *txctl = s_installed ("bin/txctl");
     printf ("  Tools      export TXCOORD=%s    # then %s, or %s status\n", text_for_shell (self->endpoint),
             txsql ? txsql : "txsql", txctl ? txctl : "txctl");
@@ -155,6 +157,7 @@ void welcome_print (const instance_t *self, bool is_healthy)
         printf ("  Python     %s program.py\n\n", s_python());
     else
         s_print_packages (self);
+
     if (self->tutorial)
         s_print_tutorial (self);
     else

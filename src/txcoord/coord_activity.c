@@ -21,6 +21,7 @@ static void s_count_conditional (coord_t *self)
     gtx_view_t view;
     if (!own->conditional_ms)
         return;
+
     if (replica_find (self->replica, &own->conditional, &view) && view.decision == DECIDED_ROLLBACK)
         activity_rollback (own->recent, own->conditional_ms, &own->conditional, view.label, NULL);
     else
@@ -53,8 +54,8 @@ void coord_activity_sent (coord_t *self, const msg_t *message)
                            replica_label (self->replica, &message->gtrid), message->error);
 }
 
-/* A replica that has just lost the leadership takes the notice, too, because the library does not repeat it.
- */
+/* A replica that has just lost the leadership takes the notice, too, because the library does not repeat
+ * it. */
 void coord_activity_notice (coord_t *self, const msg_t *message)
 {
     const char *label = message->rollback_notice.label;
@@ -74,10 +75,12 @@ void coord_activity_round (coord_t *self, const replica_status_t *status)
     s_count_conditional (self);
     if (!status->leading)
         return;
+
     if (epoch_compare (own->epoch, status->epoch) != 0) { /* each leadership begins with an empty histogram */
         own->epoch = status->epoch;
         own->latency = (latency_t){0};
     }
+
     /* PHASE_ENDED would mislead: agents delay their acknowledgements, for which no application waits. */
     const latency_t *latency = replica_latency (self->replica, PHASE_DECIDED);
     if (memcmp (latency, &own->latency, sizeof *latency) == 0)

@@ -267,6 +267,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
         coord_answer (self, route, answer);
         return;
     }
+
     event.vote = commit ? VOTE_YES : VOTE_NO;
     event.if_undecided = json_is_true (json_object_get (request, "if_undecided"));
     event.text = who ? who : "operator";
@@ -288,6 +289,7 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
         coord_answer (self, route, coord_answer_busy());
         return;
     }
+
     int rc = coord_step (self, &event);
     if (rc) {
         coord_answer (self, route,
@@ -298,6 +300,7 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
                                                   : txc_strerror (rc)));
         return;
     }
+
     report_line (REPORT_WARNING, NULL,
                  "agent %s is forgotten: an operator says that the resource managers which it no longer "
                  "serves are gone",
@@ -315,6 +318,7 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
         coord_answer (self, route, coord_answer_busy());
         return;
     }
+
     int rc = coord_step (self, &(event_t){.type = EVENT_ACCEPT_LOG});
     if (rc) {
         const char *why = rc == TXC_ENOTA ? "there is nothing to accept: no database has rejected the log"
@@ -322,6 +326,7 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
         coord_answer (self, route, coord_answer_error (rc, why));
         return;
     }
+
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
                  who ? who : "?");
     coord_answer_hold (
@@ -355,6 +360,7 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
         coord_answer (self, route, coord_answer_busy());
         return;
     }
+
     int rc = rm && agent
                  ? coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent})
                  : TXC_EINVAL;
@@ -362,6 +368,7 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
         coord_answer (self, route, coord_answer_error (rc, s_why_no_consent (rc)));
         return;
     }
+
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts the database of agent %s as %s",
                  who ? who : "?", agent, rm);
     coord_answer_hold (self, route,
@@ -471,6 +478,7 @@ static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
         coord_answer (self, route, coord_answer_busy());
         return;
     }
+
     int rc = coord_step (self, &(event_t){.type = EVENT_LOCK_BREAK, .text = lock ? lock : ""});
     if (rc) {
         const char *why = rc == TXC_ENOTA
@@ -481,6 +489,7 @@ static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
         coord_answer (self, route, coord_answer_error (rc, why));
         return;
     }
+
     report_line (REPORT_WARNING, NULL, "operator %.60s breaks the lock %s", who ? who : "?", lock);
     coord_answer_hold (
         self, route,

@@ -66,10 +66,12 @@ static int s_member (const char *text, member_t *member, errinfo_t *error)
                           "group/member: '%.60s' must be a number from 1 to %d, a blank and an endpoint, for "
                           "example 2 tcp://10.0.0.2:7400",
                           text, MEMBER_ID_MAX);
+
     end += strspn (end, " ");
     errinfo_t form;
     if (net_check_endpoint (end, false, &form))
         return error_set (error, TXC_ECONFIG, "group/member: %.200s", form.text);
+
     member->id = (uint32_t) id;
     member->disk = 0;
     copy_text (member->endpoint, sizeof member->endpoint, end);
@@ -142,6 +144,7 @@ static int s_check_list (const config_t *config, const member_t *me, uint32_t n,
         return error_set (error, TXC_ECONFIG,
                           "group/member does not list this replica (coordinator/replica = %u)",
                           (uint32_t) config_int (config, "coordinator/replica"));
+
     if (n > 0 && n % 2 == 0)
         return error_set (
             error, TXC_ECONFIG,
@@ -157,6 +160,7 @@ static int s_check_group (const config_t *config, errinfo_t *error)
     int rc = s_members (config, members, &n, error);
     if (rc)
         return rc;
+
     const member_t *me = s_find (members, n, (uint32_t) config_int (config, "coordinator/replica"));
     const char *advertise = config_string (config, "coordinator/advertise");
     if (advertise && net_check_endpoint (advertise, false, NULL))
@@ -181,8 +185,10 @@ int coord_config_check (const config_t *config, errinfo_t *error)
             if (strcmp (config_nth (config, "coordinator/listen", k), endpoint) == 0)
                 return error_set (error, TXC_ECONFIG, "coordinator/listen: %s is listed twice", endpoint);
     }
+
     if (endpoint_check_group (config_string (config, "coordinator/socket_group"), error))
         return TXC_ECONFIG;
+
     /* Two checkpoints and what comes between them have to find room, or the log runs full. */
     int64_t room = config_int (config, "log/segment_size") * (config_int (config, "log/max_segments") - 2);
     if (config_int (config, "log/checkpoint_size") > room)
@@ -200,6 +206,7 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
     ASSERT (rc == TXC_OK);
     copy_text (settings->endpoint, sizeof settings->endpoint,
                s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
+
     /* Limit the history to a fifth of the log, which must hold two checkpoints and the entries between them.
      * The checkpoint must also stay below CHECKPOINT_MAX, or other replicas could not receive it. */
     uint64_t fifth =
@@ -235,6 +242,7 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
     char name[16];
     if (!s_uses_tcp (config, replica))
         return TXC_OK;
+
     snprintf (name, sizeof name, "%u", replica->id);
     own_key_t key = {.directory = config_string (config, "log/directory"),
                      .file = config_string (config, "coordinator/key"),

@@ -99,6 +99,7 @@ void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *requ
         coord_answer (self, route, coord_answer_busy());
         return;
     }
+
     int rc = coord_step (self, &(event_t){.type = EVENT_ACKNOWLEDGE, .number = (uint64_t) number});
     if (rc) {
         coord_answer (self, route,
@@ -106,6 +107,7 @@ void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *requ
                                                                : txc_strerror (rc)));
         return;
     }
+
     report_line (REPORT_WARNING, NULL, "operator %.60s acknowledges the damage up to number %lld",
                  who ? who : "?", (long long) number);
     coord_answer_hold (

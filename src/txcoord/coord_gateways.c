@@ -41,6 +41,7 @@ bool coord_gateways_take (coord_t *self, const json_t *request)
         copy_text (gateway->host, sizeof gateway->host, report->host);
         copy_text (gateway->reload_error, sizeof gateway->reload_error, report->reload_error);
     }
+
     bool is_valid = report != NULL;
     region_clear (&region);
     return is_valid;

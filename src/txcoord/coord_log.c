@@ -60,6 +60,7 @@ static bool s_offer (coord_t *self, coord_entry_t *entry, const uint8_t *bytes, 
         report_limited (&limit, REPORT_ERROR, NULL,
                         "the log is full: no transaction can be decided; free space on its disk, or raise "
                         "log/max_segments");
+
     if (rc)
         entry->lsn = 0;
     return rc == TXC_OK;
@@ -76,6 +77,7 @@ void coord_log_append (coord_t *self, const entry_t *entry)
     crash_point ("append.before", queued->name);
     if (!queue->waiting && s_offer (self, queued, bytes, size))
         return;
+
     queued->bytes = memcpy (mem_alloc (size), bytes, size);
     queued->size = (uint32_t) size;
     queue->waiting++;
@@ -121,6 +123,7 @@ int coord_log_checkpoint (coord_t *self)
     uint64_t slot;
     parts_t parts = replica_checkpoint (self->replica, &slot);
     size_t size = parts.size;
+
     /* The checkpoint covers every entry that the core has produced, including the queued ones.  The log keeps
      * the queued entries all the same: they are the only copy until the checkpoint is durable, and the core
      * still waits to hear that they are durable.  Replaying them after the checkpoint does no harm. */
@@ -132,6 +135,7 @@ int coord_log_checkpoint (coord_t *self)
         parts_clear (&parts);
         return rc;
     }
+
     self->checkpointing = true;
     self->checkpoint_wanted = false;
     self->checkpoint_slot = slot;
@@ -212,6 +216,7 @@ static int s_check_group (const coord_t *self, const char *directory, uint64_t e
             "Otherwise its disk is lost or not mounted. After a loss it needs a new number: run "
             "txctl replace (doc/operations/cluster.md)",
             directory, self->group.id);
+
     return error_set (error, TXC_ECONFIG,
                       "%.100s: the log is empty. For a new coordinator, run txcoord --init once. Otherwise "
                       "the disk of the log is lost or not mounted",
@@ -228,6 +233,7 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     self->log = log_open (directory, &options, error);
     if (!self->log)
         return error->code;
+
     s_replay_t replay = {.replica = self->replica};
     error_set (error, TXC_OK, "%s", "");
     int rc = log_replay (self->log, s_replay_entry, &replay, error);
@@ -244,10 +250,12 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
                         "%.120s: this log was written by version 0.3, which is no longer supported: "
                         "end its transactions with that version, and start anew with an empty directory",
                         directory);
+
     if (rc == TXC_OK)
         rc = s_check_group (self, directory, replay.entries, init, error);
     if (rc)
         return rc;
+
     log_stats_t stats;
     log_stats (self->log, &stats);
     if (stats.cut_bytes)

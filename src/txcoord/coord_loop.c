@@ -55,13 +55,16 @@ static void s_message (void *arg, const msg_t *message)
         self->refused++;
         return;
     }
+
     if (message->type == MSG_AGENT_HELLO)
         message = s_granted_hello (self, message);
     int rc = coord_step (self, &(event_t){.type = EVENT_MESSAGE, .message = message});
     if (rc == TXC_OK)
         return;
+
     self->refused++;
-    self->denied += rc == TXC_EPERM;
+    if (rc == TXC_EPERM)
+        self->denied++;
     report_limited (&limit, REPORT_DEBUG, &message->gtrid, "%s dropped: %s", msg_name (message->type),
                     txc_strerror (rc));
 }
@@ -153,6 +156,7 @@ static int s_check_log (coord_t *self, errinfo_t *error)
     int rc = log_error (self->log, error);
     if (rc)
         return rc;
+
     coord_log_retry (self);
     bool low = log_is_low (self->log);
     if (low != self->space_low) {
@@ -163,12 +167,15 @@ static int s_check_log (coord_t *self, errinfo_t *error)
                          : "the log has space again: new sessions and commits are accepted");
         coord_step (self, &(event_t){.type = EVENT_SPACE, .low = low});
     }
+
     uint64_t slot;
     if (coord_log_checkpointed (self, &slot))
         coord_step (self, &(event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
+
     /* A running checkpoint is about to shrink the log, so the size counts only after that has ended. */
     if (log_is_checkpointing (self->log))
         return TXC_OK;
+
     if ((low && log_can_shrink (self->log)) || self->checkpoint_wanted || s_log_has_grown (self))
         rc = coord_log_checkpoint (self);
     if (rc == TXC_OK || rc == TXC_PENDING)
@@ -229,6 +236,7 @@ static int s_round (coord_t *self, errinfo_t *error)
         net_receive (self->net, s_message, self, FRAMES_A_ROUND);
     else if (s_is_blocked (self))
         net_receive (self->net, s_message_while_blocked, self, FRAMES_A_ROUND);
+
     if (replica_next_ms (self->replica) <= self->now_ms)
         coord_step (self, &(event_t){.type = EVENT_TICK});
     coord_admin_held (self);
@@ -236,6 +244,7 @@ static int s_round (coord_t *self, errinfo_t *error)
     int rc = s_check_log (self, error);
     if (rc)
         return rc;
+
     /* Flush the network before the log, so that the messages travel to the other replicas while the log's
      * thread wakes up.  The disks of all replicas then work at the same time. */
     net_flush_due (self->net, self->now_ms);

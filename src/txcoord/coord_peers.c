@@ -69,10 +69,12 @@ static void s_connect (coord_t *self, uint32_t id, const char *endpoint)
     peer->wanted = true;
     if (peer->route && strcmp (peer->endpoint, endpoint) == 0)
         return;
+
     s_disconnect (self, peer);
     copy_text (peer->endpoint, sizeof peer->endpoint, endpoint);
     if (!endpoint[0])
         return;
+
     errinfo_t error;
     peer->route = net_connect_fresh (self->net, endpoint, &error);
     if (peer->route)
@@ -120,10 +122,12 @@ void coord_peers_update (coord_t *self, const replica_status_t *status)
     memcpy (self->members, status->members, sizeof self->members);
     for (size_t i = 0; i < self->n_peers; i++)
         self->peers[i].wanted = false;
+
     /* The members in the log take precedence, because the configuration may be out of date.  Only a replica
      * that is not a member also needs the configured endpoints, to find the group. */
     for (uint32_t i = 0; !status->voter && i < self->group.n_members; i++)
         s_connect (self, self->group.members[i].id, self->group.members[i].endpoint);
+
     for (uint32_t i = 0; i < self->n_members; i++)
         s_connect (self, self->members[i].id, self->members[i].endpoint);
     for (size_t i = 0; i < self->n_peers; i++)

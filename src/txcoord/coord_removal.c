@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* coord_removal.c - forgets the agents and databases that an operator has removed from the cluster's files.
- */
+/* coord_removal.c - forgets the agents and databases that an operator has removed from the cluster's
+ * files. */
 #include "config.h"
 
 #include <string.h>

@@ -25,6 +25,7 @@ void coord_report_entry (const entry_t *entry)
         return;
     if (!entry->size || !record_codec.decode (entry->bytes, entry->size, &record))
         return;
+
     if (record.type == REC_HEURISTIC)
         report_line (REPORT_WARNING, &record.gtrid, "heuristic outcome of the branch at %s: %s (%s)",
                      record.rm, heur_name (record.heuristic.heur), record.heuristic.text);
@@ -56,11 +57,13 @@ void coord_report_message (const msg_t *message)
         report_limited (&refused, REPORT_WARNING, NULL, "agent %s is refused: %s",
                         message->agent_welcome.agent,
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
+
     if (message->type == MSG_INQUIRY_PENDING && message->inquiry_pending.code == TXC_EFOREIGN)
         report_limited (&foreign, REPORT_WARNING, &message->gtrid,
                         "a prepared branch at %s belongs to a session that this log never opened; it stays "
                         "prepared until an operator resolves it",
                         message->rm);
+
     if (message->type == MSG_OUTCOME &&
         (message->outcome.code == TXC_MIXED || message->outcome.code == TXC_HAZARD))
         report_limited (&heuristic, REPORT_WARNING, &message->gtrid, "%s",
@@ -74,6 +77,7 @@ static void s_report_leader (coord_t *self, const replica_status_t *status)
     bool same_epoch = epoch_compare (self->told_epoch, status->epoch) == 0;
     if (leader == self->told_leader && (same_epoch || !leader))
         return;
+
     self->told_leader = leader;
     self->told_epoch = status->epoch;
     if (status->leading)
@@ -103,6 +107,7 @@ static bool s_report_waiting (void *unused, const gtx_view_t *view)
     static report_limit_t limit;
     char text[2 * TEXT_MAX], age[DURATION_SIZE];
     (void) unused;
+
     for (uint32_t i = 0; s_is_due (view->age_ms) && i < view->n_branches; i++) {
         gtx_branch_explain (&view->branches[i], text, sizeof text);
         if (text[0])
@@ -128,12 +133,14 @@ static void s_report_agents (const coord_t *self)
 void coord_report_state (coord_t *self, const replica_status_t *status)
 {
     s_report_leader (self, status);
+
     /* A replica of a group reports readiness without waiting for a leader, because the other replicas may be
      * started only after this one is ready. */
     if (!self->ready && (status->leading || self->group.n_members > 0 || status->n_members > 1)) {
         self->ready = true;
         notify ("READY=1");
     }
+
     if (self->now_ms >= self->status_due_ms) {
         self->status_due_ms = self->now_ms + STATUS_MS;
         if (status->leading) {
@@ -149,6 +156,7 @@ void coord_report_state (coord_t *self, const replica_status_t *status)
                                          : "looking for a leader",
                 status->agents, status->sessions, status->transactions);
     }
+
     if (self->watchdog_ms && self->now_ms >= self->watchdog_due_ms) {
         self->watchdog_due_ms = self->now_ms + self->watchdog_ms;
         notify ("WATCHDOG=1");

@@ -145,6 +145,7 @@ static status_latency_list_t s_latencies (const coord_t *self, region_t *region)
     uint64_t *bounds = region_alloc (region, LATENCIES, sizeof *bounds);
     for (size_t i = 0; i < LATENCIES; i++)
         bounds[i] = latency_bounds_ms[i];
+
     status_latency_t *items = region_alloc (region, PHASES, sizeof *items);
     for (phase_t phase = 0; phase < PHASES; phase++) {
         const latency_t *latency = replica_latency (self->replica, phase);
@@ -180,7 +181,8 @@ typedef struct s_waiting {
 static bool s_count_waiting (void *arg, const acquisition_view_t *view)
 {
     s_waiting_t *waiting = arg;
-    waiting->acquisitions += view->sequencer == 0;
+    if (view->sequencer == 0)
+        waiting->acquisitions++;
     if (view->released && strcmp (view->lock, waiting->counted) != 0) {
         waiting->counted = view->lock;
         waiting->locks++;

@@ -21,6 +21,7 @@ void coord_carry_out (coord_t *self)
         coord_report_entry (&update->entries[i]);
         coord_log_append (self, &update->entries[i]);
     }
+
     for (uint32_t i = 0; i < update->n_messages; i++) {
         const msg_t *message = &update->messages[i];
         if (message->type == MSG_NONE)
@@ -37,6 +38,7 @@ void coord_carry_out (coord_t *self)
         else
             net_send (self->net, message->route, message);
     }
+
     if (update->checkpoint) {
         self->checkpoint_wanted = true;
         report_line (REPORT_NOTICE, NULL,

@@ -62,6 +62,7 @@ bool coord_stop_is_over (coord_t *self, const replica_status_t *status)
     bool over = status->n_members > 1 ? s_is_handed_over (self, status) : status->transactions == 0;
     if (!over && !self->hurry && self->now_ms < self->stop_until_ms)
         return false;
+
     if (status->transactions)
         report_line (REPORT_WARNING, NULL, "stopped with %u running transactions; %s", status->transactions,
                      status->n_members > 1 ? "the next leader continues them"

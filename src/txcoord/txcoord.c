@@ -47,10 +47,12 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
     self->net = net_new (&config);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: %s", strerror (errno));
+
     int rc = coord_config_keys (self->config, &self->group, self->net, quiet ? OWN_KEY_INIT : OWN_KEY_SERVE,
                                 error);
     if (rc)
         return rc;
+
     const char *endpoint; /* A process that only creates the log (quiet) does not listen. */
     for (size_t i = 0; !quiet && (endpoint = config_nth (self->config, "coordinator/listen", i)); i++) {
         rc = net_bind (self->net, endpoint, insecure, error);
@@ -77,6 +79,7 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     self->signal_fd = signals_open();
     if (self->signal_fd < 0)
         return error_set (error, TXC_EIO, "cannot create a signalfd: %s", strerror (errno));
+
     bool join = config_bool (self->config, "group/join") && !force;
     self->group = (replica_config_t){.seed = random64(),
                                      .new_cluster = join ? 0 : random64() | 1,
@@ -105,6 +108,7 @@ static void s_checkpoint (coord_t *self)
             log_durable (self->log);
         }
     } while (rc == TXC_PENDING && clock_ms() < end_ms);
+
     if (rc)
         report_line (REPORT_WARNING, NULL,
                      "cannot write the last checkpoint: %s; nothing is lost, but the next start takes longer",
@@ -145,6 +149,7 @@ static int s_force (coord_t *self, const char *word, errinfo_t *error)
     int rc = replica_force_new_group (self->replica, &cluster); /* in memory only */
     if (rc)
         return error_set (error, TXC_ECONFIG, "--force-new-group: the log belongs to no group");
+
     snprintf (name, sizeof name, "%016" PRIx64, cluster);
     replica_status (self->replica, &status);
     if (strcmp (word, name) != 0)
@@ -153,6 +158,7 @@ static int s_force (coord_t *self, const char *word, errinfo_t *error)
                           ". Decisions that only the other replicas have will be lost. If those replicas "
                           "will never run again, use --force-new-group=%s",
                           status.id, n_members, name, status.applied_slot, name);
+
     rc = coord_log_checkpoint (self);
     int fd = log_fd (self->log);
     while (rc == TXC_OK && !coord_log_checkpointed (self, &slot)) {
@@ -160,9 +166,11 @@ static int s_force (coord_t *self, const char *word, errinfo_t *error)
         log_durable (self->log);
         rc = log_error (self->log, error);
     }
+
     if (rc)
         return error_set (error, rc, "--force-new-group failed, and the log is unchanged: %s",
                           txc_strerror (rc));
+
     report_line (REPORT_WARNING, NULL,
                  "replica %u is now a group of one: cluster %016" PRIx64 " instead of %s, at slot %" PRIu64
                  ", %u recorded outcomes. It will finish the commits that it knows. txctl in-doubt will list "
@@ -183,6 +191,7 @@ static int s_run (coord_t *self, bool init, const char *force)
         puts ("the configuration is valid");
         return rc;
     }
+
     if (rc == TXC_OK)
         rc = s_open (self, init, force != NULL, &error);
     if (rc == TXC_OK)
@@ -195,6 +204,7 @@ static int s_run (coord_t *self, bool init, const char *force)
         notify ("STATUS=%.200s", error.text);
         return rc;
     }
+
     if (!force)
         s_checkpoint (self);
     rc = log_close (&self->log);
@@ -220,6 +230,7 @@ static int s_run_dev (char **argv)
                stderr);
         return EXIT_FAILURE;
     }
+
     argv[0] = program;
     execv (program, argv);
     fprintf (stderr, "txcoord: cannot run %s: %s\n", program, strerror (errno));
@@ -254,6 +265,7 @@ int main (int argc, char **argv)
         fputs ("To try txcoord without a configuration, run: txcoord dev\n", stderr);
     if (!self.config)
         return status;
+
     self.watchdog_ms = notify_watchdog_ms();
     update_init (&self.update);
     self.update.refused = report_refused;

@@ -117,8 +117,8 @@ void ctl_table_print (tool_table_t **table_p);
 /* ctl_agents.c: prints the branches, the commands that end them, and then what ctl_print_agents prints. */
 void ctl_print_branches (const cluster_branches_t *found);
 
-/* Prints the branches of other clusters, and the agents and databases about which the report is incomplete.
- */
+/* Prints the branches of other clusters, and the agents and databases about which the report is
+ * incomplete. */
 void ctl_print_agents (const cluster_branches_t *found);
 
 /* Prints the branches of one transaction at all agents, and the commands that end them.  Returns true if
@@ -144,8 +144,8 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
 /* ctl_setup.c */
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
 
-/* Sets up the database of these options, and asks for the administrator's password if the server wants one.
- */
+/* Sets up the database of these options, and asks for the administrator's password if the server wants
+ * one. */
 ctl_status_t ctl_setup_database (setup_options_t *setup);
 /* Points to the rules for an administrator's other tools, which no check can see. */
 void ctl_setup_note_jobs (void);
@@ -179,8 +179,8 @@ ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words);
 /* ctl_lock.c */
 ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words);
 
-/* Prints each lock among these acquisitions that waits for a transaction, and what the transaction waits for.
- */
+/* Prints each lock among these acquisitions that waits for a transaction, and what the transaction waits
+ * for. */
 void ctl_print_obstructed (answer_acquisition_list_t acquisitions);
 
 /* ctl_lock_run.c.  command ends with NULL. */

@@ -8,8 +8,8 @@
 #include "txctl/apply/steps.h"
 #include "txctl/apply/store.h"
 
-/* Returns what keeps the revision from being verified, or "".  Only pods can reach the daemons of Kubernetes.
- */
+/* Returns what keeps the revision from being verified, or "".  Only pods can reach the daemons of
+ * Kubernetes. */
 static const char *s_ask_daemons (store_t *store, uint32_t wait_ms)
 {
     if (store->layout.is_kubernetes)
@@ -17,6 +17,7 @@ static const char *s_ask_daemons (store_t *store, uint32_t wait_ms)
     char *endpoints = store_use_operator (store);
     if (!endpoints)
         return "The operator's files are incomplete.\n";
+
     const char *keyring = files_path (&store->files, ".", "keyring");
     const char *problems =
         ctl_verify_wait (endpoints, keyring, store->layout.keyring, wait_ms, &store->description.region);

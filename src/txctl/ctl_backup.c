@@ -120,6 +120,7 @@ static json_t *s_position (const s_backup_t *self, const char *rm)
         if (!txc_result_is_null (row, 0, i))
             json_object_set_new (position, txc_result_name (row, i),
                                  json_string (txc_result_value (row, 0, i, NULL)));
+
     if (s_swept_slot (self->before, rm) > 0)
         json_object_set_new (position, "swept", json_integer ((json_int_t) s_swept_slot (self->before, rm)));
     return position;
@@ -278,6 +279,7 @@ static bool s_plan (s_backup_t *self, const char *directory, int n, char **datab
         return ctl_refuse ("name the directory before the databases");
     if (n > SNAPSHOT_RMS_MAX)
         return ctl_refuse ("a dump has at most %d databases", SNAPSHOT_RMS_MAX);
+
     for (int i = 0; i < n; i++) {
         dumper_t *dumper = dumper_new (databases[i], directory);
         if (!dumper)
@@ -299,6 +301,7 @@ static bool s_covers (const s_backup_t *self)
         if (!s_has_dumper (self, rm))
             return ctl_refuse ("%s has no URL: add %s=URL, or list only the other databases with --rm", rm,
                                rm);
+
     return n == self->n_dumpers ||
            ctl_refuse (
                "a NAME=URL is no database of this cluster, or is not listed in --rm: see txctl status");
@@ -415,6 +418,7 @@ static ctl_status_t s_check_tables (s_backup_t *self, const dumper_t *dumper)
     while (s_show_progress (self) && dumper_view (dumper).is_running && !*dumper_view (dumper).table)
         if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
             return CTL_REFUSED;
+
     const char *rm = dumper_view (dumper).rm;
     txc_result_t *changed = NULL;
     ctl_status_t status = s_told (self, txc_tx_exec (self->tx, rm, sql, 0, NULL, &changed));
@@ -455,21 +459,25 @@ static ctl_status_t s_dump (s_backup_t *self, const char *directory)
         if (!dumper_choose (self->dumpers[i], s_is_mysql (self->before, rm)))
             status = CTL_REFUSED;
     }
+
     if (status == CTL_OK)
         status = s_take_snapshot (self);
     if (status == CTL_OK)
         status = s_describe (self, directory);
+
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
         dumper_t *dumper = self->dumpers[i];
         status = dumper_view (dumper).database ? s_check_mariadb (self, dumper)
                                                : s_start_postgresql (self, dumper);
     }
+
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
         if (!dumper_view (self->dumpers[i]).database)
             status = s_check_tables (self, self->dumpers[i]);
     while (status == CTL_OK && s_show_progress (self))
         if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
             status = CTL_REFUSED;
+
     if (status != CTL_OK)
         return status;
     s_leave_point_behind (self);
@@ -496,6 +504,7 @@ ctl_status_t ctl_dump (const ctl_options_t *options, int n, char **words)
         ctl_print_json (self.point);
     else if (status == CTL_OK)
         s_print_files (&self, directory);
+
     s_end (&self);
     for (size_t i = 0; i < self.n_dumpers; i++)
         dumper_destroy (&self.dumpers[i], status == CTL_OK);

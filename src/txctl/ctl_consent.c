@@ -36,6 +36,7 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
                  question);
         return false;
     }
+
     char answer[16];
     const char *progress = tool_progress_stop();
     fprintf (stderr, "%s\nType \"yes\" to continue: ", question);
@@ -85,6 +86,7 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
             "restored from a backup. If a newer log still exists, put it back instead. If you accept this\n"
             "log, all sessions are closed, and txctl in-doubt says how to end their prepared branches."))
         return CTL_USAGE;
+
     char who[160];
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s}", "command", "accept-log", "operator", who);
@@ -126,6 +128,7 @@ ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **wo
               words[0], words[1]);
     if (!ctl_confirm (options, question))
         return CTL_USAGE;
+
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", words[0],
                                  "agent", words[1], "operator", who);
@@ -188,6 +191,7 @@ ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
     if (!ctl_confirm (options,
                       "The damage up to this number will no longer be shown. Nothing is repaired by that."))
         return CTL_USAGE;
+
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:I, s:s}", "command", "acknowledge", "number", (json_int_t) number,
                                  "operator", who);

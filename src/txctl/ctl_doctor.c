@@ -45,7 +45,8 @@ static size_t s_count (health_finding_list_t checks, status_result_t result)
 {
     size_t count = 0;
     for (size_t i = 0; i < checks.n; i++)
-        count += checks.items[i].result == result;
+        if (checks.items[i].result == result)
+            count++;
     return count;
 }
 

@@ -50,10 +50,12 @@ static int s_entry (void *arg, const log_dump_entry_t *entry)
         line = json_pack ("{s:s, s:I}", "type", "CHECKPOINT", "bytes", (json_int_t) entry->size);
     else
         line = tool_dump_record (entry->bytes, entry->size);
+
     if (!line) {
         dump->unreadable++;
         line = json_pack ("{s:s, s:I}", "type", "UNREADABLE", "bytes", (json_int_t) entry->size);
     }
+
     dump->entries++;
     if (dump->options->json)
         s_print_json (entry, line);
@@ -80,6 +82,7 @@ ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words)
         fprintf (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));
         return rc == TXC_ECORRUPT ? CTL_REFUSED : CTL_USAGE;
     }
+
     if (dump.unreadable > 0)
         fprintf (stderr, "txctl: %" PRIu64 " of %" PRIu64 " entries cannot be read\n", dump.unreadable,
                  dump.entries);

@@ -69,6 +69,7 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
         fprintf (stderr, "txctl: an entry can have at most %d bytes\n", TXC_ENTRY_MAX);
         return CTL_USAGE;
     }
+
     int rc =
         txc_entry_put (client, words[0], words[1] ? words[1] : input, size, options->expected, 0, &version);
     if (rc == TXC_OK && options->json)

@@ -34,6 +34,7 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
         json_object_set_new (request, "replica", json_integer (replica));
     if (options->if_needed)
         json_object_set_new (request, "if_needed", json_true());
+
     /* member-add can wait for minutes, and the keyring may change meanwhile.  A daemon that revokes a key
      * cuts all connections, so a request can get lost.  With an id, it is sent again. */
     if (strcmp (command, "member-add") == 0)
@@ -102,6 +103,7 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
     int replica = s_number (words[1]);
     if (!replica)
         return CTL_USAGE;
+
     char question[128], command[32];
     snprintf (question, sizeof question,
               "This removes replica %d from the group. Its number and its log can never be used again.",

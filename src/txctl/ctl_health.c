@@ -80,6 +80,7 @@ static void s_print_snapshots (const status_snapshots_t *snapshots)
     char total[DURATION_SIZE], longest[DURATION_SIZE];
     if (snapshots->whole + snapshots->voided + snapshots->requests + snapshots->pauses == 0)
         return;
+
     s_print_label ("snapshots", TOOL_BOLD);
     printf ("%" PRIu64 " taken, %" PRIu64 " tried again, %" PRIu64
             " waiting; commits paused for %s, at most %s at a time\n",
@@ -98,6 +99,7 @@ static void s_print_coordinator (const survey_t *survey)
         printf ("%zu of %zu replicas answer; ", survey_count_answers (survey->replicas), survey->replicas.n);
     else if (status->members.n > 1)
         printf ("only 1 of %zu replicas was asked; ", status->members.n);
+
     if (status->members.n == 2) /* as between txctl replace and txctl member add */
         fputs ("a group of 2 survives no failure; ", stdout);
     printf ("version %s\n", status->version);
@@ -110,7 +112,8 @@ static size_t s_count_unaccepted (status_finding_list_t warnings)
 {
     size_t n = 0;
     for (size_t i = 0; i < warnings.n; i++)
-        n += warnings.items[i].result == RESULT_WARNING;
+        if (warnings.items[i].result == RESULT_WARNING)
+            n++;
     return n;
 }
 
@@ -119,9 +122,11 @@ static void s_print_databases (const survey_t *survey)
     const survey_rm_t *rms = survey->rms.items;
     size_t n = survey->rms.n, up = 0, warnings = 0, shown = 0;
     for (size_t i = 0; i < n; i++) {
-        up += rms[i].condition == CONDITION_UP;
+        if (rms[i].condition == CONDITION_UP)
+            up++;
         warnings += s_count_unaccepted (rms[i].warnings);
     }
+
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)
         printf ("%zu of %zu up", up, n);
@@ -129,6 +134,7 @@ static void s_print_databases (const survey_t *survey)
         fputs ("none: no agent has registered a database", stdout);
     else
         fputs ("not known: only the leader knows them", stdout);
+
     for (size_t i = 0; i < n; i++)
         if (rms[i].condition == CONDITION_UP && shown++ < NAMES_SHOWN)
             printf ("%s%s", shown == 1 ? ": " : ", ", rms[i].entry.rm);

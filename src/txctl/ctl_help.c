@@ -83,10 +83,12 @@ static void s_print_overview (void)
             s_print_heading (headings[command->topic]);
         s_print_summary (command, stdout);
     }
+
     s_print_heading ("Options of all commands");
     for (const ctl_option_t *option = ctl_option_rows; option->name; option++)
         if (!option->commands)
             s_print_option (option);
+
     puts ("\nExit status: 0 success; 1 command line not valid, or no answer; 2 refused, or no\n"
           "such transaction; 3 status, doctor, in-doubt or lost found a problem.\n"
           "\"txctl help COMMAND\" has the command's own options, and an example.");
@@ -102,6 +104,7 @@ static void s_print_command (const ctl_command_t *command)
     for (const ctl_option_t *option = ctl_option_rows; option->name; option++)
         if (option->commands ? ctl_command_has (command, option) : !command->is_local)
             s_print_option (option);
+
     if (command->is_local)
         puts ("  \"txctl help\" lists the options of all commands.");
     s_print_heading ("Example");
@@ -141,6 +144,7 @@ static void s_explain_verb (int n, char *const *words)
     for (const ctl_command_t *command = ctl_commands; command->name; command++)
         if (ctl_command_begins (command, words[0]))
             usage_consider (&guess, s_verb (command));
+
     if (guess.best) {
         fprintf (stderr, "txctl: unknown command \"%s %s\"; did you mean \"%s %s\"?\n", words[0], words[1],
                  words[0], guess.best);
@@ -228,6 +232,7 @@ static void s_offer_literals (const char *typed, const ctl_command_t *command, i
         at = strchr (at + (*at != '\0'), ' ');
     if (!at)
         return;
+
     for (at += strspn (at, " ["); islower ((unsigned char) *at); at += *at == '|') {
         size_t size = strcspn (at, "|] ");
         s_offer (typed, "", at, size);

@@ -62,6 +62,7 @@ static void s_print (const ctl_options_t *options, const json_t *line)
         putchar ('\n');
         return;
     }
+
     printf ("%-30s %10lld  %-8s  %-9s  %s", s_text (line, "stamp"), s_number (line, "slot"),
             s_text (line, "origin"), s_text (line, "type"), s_text (line, "gtrid"));
     s_print_parties (line);
@@ -76,6 +77,7 @@ ctl_status_t ctl_history (const ctl_options_t *options, int n, char **words)
     int rc = TXC_OK;
     for (int i = 0; i < n && rc == TXC_OK; i++)
         rc = tool_history_add (history, words[i], s_note, words[i], &error);
+
     const json_t *line;
     for (size_t i = 0; rc == TXC_OK && (line = tool_history_nth (history, i)) != NULL; i++)
         s_print (options, line);

@@ -46,6 +46,7 @@ static host_t *s_host (draft_t *self, const char *address)
             return &self->hosts[i];
     if (self->n_hosts == HOSTS_MAX)
         return NULL;
+
     host_t *host = &self->hosts[self->n_hosts++];
     host->address = address;
     host->name = name_is_valid (address) ? address : region_printf (&self->region, "host%u", self->n_hosts);
@@ -80,6 +81,7 @@ static void s_print_host (FILE *out, const host_t *host)
     for (unsigned kind = 0; kind < DAEMONS; kind++)
         if (host->ports[kind] && *host->ports[kind])
             setup_print_line (out, 2, keys[kind], host->ports[kind]);
+
     if (host->ports[PRINCIPAL_REPLICA])
         fputs ("        replica_key = 1\n", out);
     fputs ("        agent_key = 1\n        monitor_key = 1\n", out);
@@ -150,14 +152,17 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
         s_print_kubernetes (self->options, out);
     else if (!s_print_machines (self, out))
         return false;
+
     fputs ("\ndatabases\n", out);
     for (int i = 0; i < n; i++)
         if (!s_print_database (self, out, databases[i]))
             return false;
+
     if (self->n_hosts > 0)
         fputs ("\nhosts\n", out);
     for (unsigned i = 0; i < self->n_hosts; i++)
         s_print_host (out, &self->hosts[i]);
+
     fputs ("\napplications\n    application\n        databases = *\n        names = /\n        key = 1\n"
            "\noperators\n    operator\n        names = /\n        key = 1\n"
            "\nmonitors\n    console\n        key = 1\n",
@@ -165,8 +170,8 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
     return true;
 }
 
-/* A description that is not valid is removed again, so that the corrected command finds an empty directory.
- */
+/* A description that is not valid is removed again, so that the corrected command finds an empty
+ * directory. */
 static bool s_write (const char *directory, const char *text)
 {
     files_t files = {.directory = directory};
@@ -176,6 +181,7 @@ static bool s_write (const char *directory, const char *text)
                            files.path);
     if (!files_begin (directory, "init", LAYOUT_PASSWORDS))
         return false;
+
     files_create (&files, ".", DESCRIPTION_FILE, 0600, text);
     description_t description = {0};
     bool is_valid = !files.failed && description_read (&description, files.path);
@@ -193,6 +199,7 @@ ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
         ctl_refuse ("name the directory before the databases");
         return CTL_USAGE;
     }
+
     draft_t self = {.options = options, .databases = ""};
     text_t text;
     bool is_valid = s_print_description (&self, text_open (&text), n - 1, words + 1);
@@ -201,6 +208,7 @@ ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
     region_clear (&self.region);
     if (!is_valid)
         return CTL_USAGE;
+
     printf (
         "%s/" DESCRIPTION_FILE
         " describes the cluster. Keep this directory safe: it has all secrets, and every change needs it.\n",

@@ -44,6 +44,7 @@ static ctl_status_t s_create (const char *path, const char *whose, const char *l
         fprintf (stderr, "txctl: %s\n", error.text);
         return CTL_USAGE;
     }
+
     printf ("%s%s\n", pair.public_key, line + KEY_TEXT);
     fprintf (stderr, "txctl: %s has the secret key; add the line above to the keyring of every machine\n",
              path);

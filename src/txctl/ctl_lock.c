@@ -15,7 +15,8 @@ static size_t s_count_waiters (answer_acquisition_list_t acquisitions, size_t in
     const char *lock = acquisitions.items[index].lock;
     size_t n = 0;
     for (size_t i = index + 1; i < acquisitions.n && strcmp (acquisitions.items[i].lock, lock) == 0; i++)
-        n += acquisitions.items[i].state == ACQUISITION_WAITS;
+        if (acquisitions.items[i].state == ACQUISITION_WAITS)
+            n++;
     return n;
 }
 

@@ -66,6 +66,7 @@ static pid_t s_parent_of (pid_t pid)
     FILE *file = fopen (path, "re");
     if (!file)
         return 0;
+
     line[fread (line, 1, sizeof line - 1, file)] = '\0';
     fclose (file);
     const char *name_end = strrchr (line, ')'); /* the name can have any characters */
@@ -86,6 +87,7 @@ static void s_signal_descendants (int number)
     DIR *directory = opendir ("/proc");
     if (!directory)
         return;
+
     for (const struct dirent *entry; (entry = readdir (directory));) {
         pid_t pid = (pid_t) strtol (entry->d_name, NULL, 10);
         if (s_is_descendant (pid))
@@ -154,6 +156,7 @@ static pid_t s_start (const s_origin_t *origin, const char *name, uint64_t seque
         pthread_sigmask (SIG_SETMASK, &origin->before, NULL);
         s_exec (keeper, name, sequencer, command);
     }
+
     if (pid < 0)
         perror ("txctl: fork");
     return pid;
@@ -238,6 +241,7 @@ static ctl_status_t s_await (s_request_t *request, s_origin_t *origin)
         fprintf (stderr, "txctl: cannot start a thread: %s\n", strerror (rc));
         return CTL_CANNOT_RUN;
     }
+
     while (!request->done) {
         int number = s_await_order (origin);
         ended_by = number ? number : ended_by;
@@ -281,6 +285,7 @@ static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, co
     s_request_t request = {.options = options, .client = ctl_client (options), .name = name};
     if (!request.client)
         return ctl_library_told (txc_last_error().code);
+
     ctl_status_t status = s_await (&request, origin);
     tool_progress_stop();
     if (status == CTL_OK)
@@ -336,6 +341,7 @@ ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char 
         fputs ("txctl: lock run cannot follow the processes of its command: mount /proc\n", stderr);
         return CTL_CANNOT_RUN;
     }
+
     s_block_signals (&origin);
     pid_t keeper = fork();
     if (keeper == 0)
@@ -344,6 +350,7 @@ ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char 
         perror ("txctl: fork");
         return CTL_CANNOT_RUN;
     }
+
     int status = s_watch_keeper (&origin, keeper);
     if (WIFSIGNALED (status))
         s_kill_orphans (&origin);

@@ -103,7 +103,8 @@ static size_t s_count_common (json_t *set, const json_t *other)
     size_t n = 0;
     json_object_foreach (set, gtrid, value)
     {
-        n += json_object_get (other, gtrid) != NULL;
+        if (json_object_get (other, gtrid) != NULL)
+            n++;
     }
     return n;
 }
@@ -125,7 +126,8 @@ static void s_print_other_parts (const report_t *self)
         if (n > 0)
             printf ("%zu of them %s also lost in %s\n", n, n == 1 ? "is" : "are", other->rm);
         n_others++;
-        n_equal += n == self->losses->n_lost;
+        if (n == self->losses->n_lost)
+            n_equal++;
     }
 
     if (n_others > 0 && n_equal == n_others)
@@ -190,6 +192,7 @@ static const char *s_why_incomplete (const report_t *self)
                "accept-log";
     if (!losses->served)
         return "the agent does not serve the database now";
+
     if (losses->looking)
         return "the agent has not finished comparing the database with the log; try again";
     if (losses->truncated)
@@ -323,8 +326,8 @@ static void s_print (const report_t *self)
     }
 }
 
-/* Prints the report.  With --json, the object also gets the member `key`, and takes ownership of its value.
- */
+/* Prints the report.  With --json, the object also gets the member `key`, and takes ownership of its
+ * value. */
 static ctl_status_t s_tell (const report_t *self, const char *key, json_t *value)
 {
     const status_losses_t *losses = self->losses;

@@ -60,7 +60,8 @@ static ctl_status_t s_check_who_runs (const replacement_t *self)
                                                   self->options.timeout_ms, region);
     size_t n_running = 0;
     for (size_t i = 0; i < n_others; i++)
-        n_running += replies[i].kind == REPLY_VALID;
+        if (replies[i].kind == REPLY_VALID)
+            n_running++;
     bool is_running = replies[n_others].kind == REPLY_VALID;
 
     if (is_running)
@@ -119,6 +120,7 @@ static const layout_principal_t *s_find_lost (const layout_t *layout, const char
         if (strcmp (principal->name, host) == 0 || strcmp (principal->address, host) == 0)
             lost = principal;
     }
+
     if (!lost)
         ctl_refuse ("%s: there is no replica on this host or pod", host);
     else if (n_replicas == 1)
@@ -133,14 +135,17 @@ static ctl_status_t s_replace (replacement_t *self)
     const layout_principal_t *lost = s_find_lost (&store->layout, self->host);
     if (!lost)
         return CTL_USAGE;
+
     bool is_pod = store->layout.is_kubernetes;
     if (is_pod && lost->joins && lost->phase == PRINCIPAL_NEW) {
         ctl_refuse ("%s has a new number already: txctl apply prints the remaining steps", self->host);
         return CTL_USAGE;
     }
+
     self->endpoint = principal_endpoint (lost, region);
     if (!plan_renumber (&store->layout, lost->name, is_pod, region))
         return CTL_USAGE;
+
     ctl_status_t status = is_pod ? CTL_OK : s_leave_group (self);
     if (status == CTL_OK)
         status = store_advance (store, &self->options);

@@ -23,6 +23,7 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     }
     if (rc == TXC_OK)
         return n_tasks > 0 ? CTL_FOUND : CTL_OK;
+
     fprintf (stderr, "txctl: %s\n", error.text);
     bool is_in_use = rc == TXC_ENOTREADY || rc == TXC_ELOCKED;
     return rc == TXC_ERM || is_in_use ? CTL_REFUSED : CTL_USAGE;
@@ -42,7 +43,8 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup_options_t setup = options->setup;
     setup.database.url = words[0];
     setup.database.force = options->force;
-    setup.database.dry_run |= setup.database.is_offline;
+    if (setup.database.is_offline)
+        setup.database.dry_run = true;
     setup.rm = options->rm;
     setup.out = stdout;
     ctl_status_t status = ctl_setup_database (&setup);

@@ -11,8 +11,8 @@
 
 /* --- transactions ------------------------------------------------------------------- */
 
-/* Adds a cell with the application's process, and with the transaction's label unless that is NULL or empty.
- */
+/* Adds a cell with the application's process, and with the transaction's label unless that is NULL or
+ * empty. */
 static void s_add_client (tool_table_t *table, const char *client, const char *label)
 {
     if (label && *label)

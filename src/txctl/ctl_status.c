@@ -47,6 +47,7 @@ static void s_print_notes (const survey_rm_t *rm)
         printf ("%s: %s: %s: %s (see txctl doctor)\n", rm->entry.rm, status_result_names[warning->result],
                 warning->text, warning->consequence);
     }
+
     for (size_t i = 0; i < rm->entry.standby.n; i++) {
         const status_standby_t *standby = &rm->entry.standby.items[i];
         if (!standby->misconfigured)
@@ -193,6 +194,7 @@ static void s_ask_others (survey_t *survey, const cluster_t *cluster)
         fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
         return;
     }
+
     if (first->members.n > 1)
         survey_ask_replicas (survey, cluster_others_ms (cluster));
     const char *refusal = s_refusal (survey);

@@ -23,8 +23,8 @@ typedef struct check {
     const char *problems; /* one line each */
 } check_t;
 
-/* A principal has several keys, and a gateway reports to several replicas, so a problem can be found twice.
- */
+/* A principal has several keys, and a gateway reports to several replicas, so a problem can be found
+ * twice. */
 static void s_add (check_t *self, const char *subject, const char *text, const char *detail)
 {
     const char *line = region_printf (self->region, "  %s: %s%s\n", subject, text, detail);
@@ -58,15 +58,18 @@ static void s_check_daemon (check_t *self, const principal_t *principal)
         s_add (self, subject, *daemon->error ? daemon->error : "it does not answer", "");
         return;
     }
+
     const status_replica_t *replica = daemon->replica;
     const status_agent_t *agent = daemon->agent;
     if (replica)
         s_check_files (self, subject, replica->keyring.digest, replica->reload_error, replica->needs_restart);
     else
         s_check_files (self, subject, agent->keyring.digest, agent->reload_error, agent->needs_restart);
+
     const char *not_ready = replica ? replica->not_ready : agent->not_ready;
     if (not_ready)
         s_add (self, subject, not_ready, "");
+
     for (size_t i = 0; replica && i < replica->gateways.n; i++) {
         const status_gateway_t *gateway = &replica->gateways.items[i];
         s_check_files (self, region_printf (self->region, "txgate on %s", gateway->host), gateway->keyring,
@@ -79,7 +82,8 @@ static void s_check_gateways (check_t *self, const principal_t *principal)
     const status_replica_t *leader = self->survey->coordinator;
     uint32_t n_heard = 0;
     for (size_t i = 0; leader && i < leader->gateways.n; i++)
-        n_heard += strcmp (leader->gateways.items[i].name, principal->name) == 0;
+        if (strcmp (leader->gateways.items[i].name, principal->name) == 0)
+            n_heard++;
     if (n_heard < principal->gates)
         s_add (self, region_printf (self->region, "txgate of %s", principal->name),
                "the leader does not hear it", "");
@@ -135,6 +139,7 @@ static void s_check_leftovers (check_t *self)
         if (!principal || strcmp (principal->name, member->name) != 0)
             s_add (self, member->subject, "it is still a member, but the keyring lacks it", "");
     }
+
     for (size_t i = 0; i < self->survey->rms.n; i++) {
         const status_rm_t *rm = &self->survey->rms.items[i].entry;
         if (rm->retired && keyring_has_agent_for (self->keyring, rm->rm))
@@ -152,6 +157,7 @@ static void s_check_cluster (check_t *self)
         s_add (self, "cluster", error.text, "");
         return;
     }
+
     self->survey = survey;
     survey_ask_replicas (survey, ASK_MS);
     survey_ask_agents (survey, &self->cluster, SURVEY_ALL, ASK_MS);
@@ -212,6 +218,7 @@ ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words)
     uint64_t digest = 0;
     if (n > 0 && !ctl_verify_digest (words[0], &digest))
         return CTL_USAGE;
+
     region_t region = {0};
     const char *file = getenv ("TXCOORD_KEYRING");
     const char *problems = ctl_verify_wait (options->endpoints, file && *file ? file : SYSCONF_DIR "/keyring",

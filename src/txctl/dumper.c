@@ -83,12 +83,14 @@ static bool s_read_mariadb (dumper_t *self)
     txc_rm_error_t error;
     if (!my_url_parse (&self->my, self->url, false, &error))
         return ctl_refuse ("%s: %s", self->rm, error.text);
+
     const char *file = my_url_value (url, "default_file"), *verify = my_url_value (url, "ssl_verify");
     if (my_url_value (url, "default_group") || (verify && strcmp (verify, "1") != 0))
         return ctl_refuse (
             "%s: the dump program has nothing like default_group or ssl_verify=0: write its options "
             "into the group [client] of a default_file",
             self->rm);
+
     char **next = self->login;
     *next++ = file ? s_option ("defaults-file", file) : mem_strdup ("--no-defaults");
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
@@ -104,6 +106,7 @@ static bool s_read_word (dumper_t *self, const char *word)
     snprintf (self->rm, sizeof self->rm, "%.*s", (int) size, word);
     if (!word[size] || size > RM_NAME_MAX || !name_is_valid (self->rm))
         return ctl_refuse ("write each database as NAME=URL, with the name that txctl status shows");
+
     self->url = word + size + 1;
     url_t url;
     if (!url_split (self->url, &url) || *url.driver)
@@ -123,6 +126,7 @@ dumper_t *dumper_new (const char *word, const char *directory)
         dumper_destroy (&self, false);
         return NULL;
     }
+
     if (snprintf (self->path, sizeof self->path, "%s/%s.%s", directory, self->rm,
                   self->my.text ? "sql" : "dump") >= (int) sizeof self->path) {
         ctl_refuse ("%s: %s", directory, strerror (ENAMETOOLONG));
@@ -161,6 +165,7 @@ static pid_t s_spawn (const dumper_t *self, const char *const *words, int out, i
         *next++ = self->maker->verify;
     while (*words)
         *next++ = *words++;
+
     const char **environment = s_environment (self);
     pid_t parent = getpid(), pid = fork();
     if (pid == 0) {
@@ -169,6 +174,7 @@ static pid_t s_spawn (const dumper_t *self, const char *const *words, int out, i
             execvpe (arguments[0], (char *const *) arguments, (char *const *) environment);
         _exit (CTL_NO_COMMAND);
     }
+
     if (pid < 0)
         ctl_refuse ("cannot start %s: %s", arguments[0], strerror (errno));
     free (environment);
@@ -213,6 +219,7 @@ void dumper_destroy (dumper_t **self_p, bool keeps)
     s_close_file (self, keeps);
     for (char **option = self->login; *option; option++)
         free (*option);
+
     free (self->my.text);
     explicit_bzero (self->password, sizeof self->password);
     free (self);
@@ -230,8 +237,8 @@ bool dumper_start (dumper_t *self, const char *snapshot)
                                    "--dbname",      self->url,    NULL};
     const char *const mariadb_dump[] = {s_mariadb.dump, MY_OPTIONS, "--", database, NULL};
 
-    /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same one.
-     */
+    /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same
+     * one. */
     const char *const mysqldump[] = {
         s_mysql.dump, MY_OPTIONS, "--set-gtid-purged=OFF", "--no-tablespaces", "--", database, NULL};
     const char *const *my_dump = self->maker == &s_mysql ? mysqldump : mariadb_dump;
@@ -260,6 +267,7 @@ static bool s_capture (const dumper_t *self, const char *const *words, char line
     line[0] = '\0';
     if (pipe2 (answer, O_CLOEXEC) != 0)
         return ctl_refuse ("cannot start %s: %s", words[0], strerror (errno));
+
     pid_t pid = s_spawn (self, words, answer[1], STDERR_FILENO);
     close (answer[1]);
     bool has_answered = pid && s_collect (self, pid, words[0]);
@@ -285,6 +293,7 @@ bool dumper_choose (dumper_t *self, bool is_mysql)
     self->maker = self->my.text ? &s_mariadb : &s_postgresql;
     if (!self->my.text || !is_mysql)
         return true;
+
     self->maker = &s_mysql;
     dumper_t without_login = {.maker = self->maker};
     memcpy (without_login.rm, self->rm, sizeof self->rm);
@@ -292,6 +301,7 @@ bool dumper_choose (dumper_t *self, bool is_mysql)
     if (!s_capture (&without_login, (const char *const[]){s_mysql.dump, "--no-defaults", "--version", NULL},
                     version))
         return false;
+
     return !strstr (version, "MariaDB") || ctl_refuse ("%s: the server is MySQL, but mysqldump is MariaDB's "
                                                        "program: put MySQL's client programs first in PATH",
                                                        self->rm);
@@ -351,6 +361,7 @@ bool dumper_follow (dumper_t *const *dumpers, size_t n, int timeout_ms)
     ASSERT (n <= SNAPSHOT_RMS_MAX);
     for (size_t i = 0; i < n; i++)
         polled[i] = (struct pollfd){.fd = dumpers[i]->pid ? dumpers[i]->messages : -1, .events = POLLIN};
+
     if (poll (polled, n, timeout_ms) < 0 && errno != EINTR)
         return ctl_refuse ("cannot wait for the dumps: %s", strerror (errno));
     for (size_t i = 0; i < n; i++)

@@ -40,10 +40,12 @@ bool files_begin (const char *directory, const char *command, const char *kept)
     DIR *list = mkdir (directory, 0700) == 0 || errno == EEXIST ? opendir (directory) : NULL;
     if (!list)
         return ctl_refuse ("%s: %s", directory, strerror (errno));
+
     bool is_used = false;
     for (const struct dirent *entry; !is_used && (entry = readdir (list)) != NULL;)
         is_used = strcmp (entry->d_name, ".") != 0 && strcmp (entry->d_name, "..") != 0 &&
                   strcmp (entry->d_name, kept) != 0;
+
     closedir (list);
     return !is_used || ctl_refuse ("%s is not empty, and %s overwrites nothing: name a new directory",
                                    directory, command);
@@ -111,6 +113,7 @@ char *files_read (files_t *self, const char *below, const char *name)
     FILE *in = fopen (files_path (self, below, name), "re");
     for (int byte; in && (byte = getc (in)) != EOF;)
         putc (byte, text.out);
+
     if (!in || ferror (in))
         files_fail (self, strerror (errno));
     if (in)

@@ -69,10 +69,12 @@ static void s_applied (void *arg, uint64_t slot, const rec_t *record)
     default:
         return;
     }
+
     if (self->count == self->room) {
         self->room = self->room ? self->room * 2 : 256;
         self->decisions = mem_realloc (self->decisions, self->room * sizeof *self->decisions);
     }
+
     json_t *line = tool_dump_value (slot, record);
     int code = record->type == REC_KV ? kv_request_code (replica_kv (read->replica, NULL), record) : TXC_OK;
     if (code < 0)
@@ -113,6 +115,7 @@ static int s_collect (void *arg, const log_dump_entry_t *entry)
         read->first = read->first ? read->first : entry->lsn;
         return TXC_OK;
     }
+
     replica_t *replica = replica_new (&(replica_config_t){.codec = &record_codec});
     int rc = replica_restore (replica, entry->bytes, entry->size);
     if (rc == TXC_OK) {
@@ -187,6 +190,7 @@ static int s_replay (void *arg, const log_dump_entry_t *entry)
                   read->next - 1, entry->lsn, entry->file);
         return TXC_ENOTREADY;
     }
+
     read->next++;
     if (!entry_unpack (entry->bytes, entry->size, &value))
         return TXC_ECORRUPT;
@@ -222,6 +226,7 @@ static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error
     static const log_dump_visitor_t visitor = {.entry = s_replay, .note = s_ignore};
     int rc = TXC_OK;
     size_t base = 0;
+
     /* Skip each checkpoint whose following entries have already been recycled. */
     while (base < read->count && read->checkpoints[base].keep < read->first)
         base++;
@@ -237,6 +242,7 @@ static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error
                   "uses it, it is damaged)");
         return TXC_ENOTREADY;
     }
+
     while (rc == TXC_OK) {
         read->again = false;
         rc = log_dump (directory, &visitor, read, error);
@@ -279,6 +285,7 @@ static int s_arrange (tool_history_t *self, const char *directory, errinfo_t *er
     int rc = TXC_OK;
     if (self->count)
         qsort (self->decisions, self->count, sizeof *self->decisions, s_compare);
+
     for (size_t i = 0; i < self->count; i++) {
         s_decision_t *last = kept ? &self->decisions[kept - 1] : NULL;
         if (!last || last->slot != self->decisions[i].slot) {
@@ -323,10 +330,12 @@ static int s_add (tool_history_t *self, const char *directory, void (*note) (voi
         error_set (error, rc,
                    "%.200s: %s: the log is in use, and changes too fast to be read; run the command again",
                    directory, read.gap);
+
     errinfo_t ignored = {0};
     int arranged = s_arrange (self, directory, rc ? &ignored : error);
     for (size_t i = 0; i < read.count; i++)
         free (read.checkpoints[i].bytes);
+
     free (read.checkpoints);
     replica_destroy (&read.replica);
     return rc ? rc : arranged;
@@ -336,10 +345,12 @@ int tool_history_add (tool_history_t *self, const char *directory, void (*note) 
                       void *arg, errinfo_t *error)
 {
     int rc = TXC_ENOTREADY;
+
     /* Try again if the replica has recycled a segment during the read.  s_arrange removes the decisions that
      * were read twice. */
     for (int tries = 0; rc == TXC_ENOTREADY && tries < TRIES; tries++)
         rc = s_add (self, directory, note, arg, error);
+
     if (rc && !error->text[0])
         error_set (error, rc, "%.200s: not the log of a replica, or not readable: %s", directory,
                    txc_strerror (rc));

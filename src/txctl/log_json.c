@@ -229,12 +229,14 @@ json_t *tool_dump_record (const void *bytes, size_t size)
     memset (&record, 0, offsetof (rec_t, branches));
     if (!whole || (entry.size && !record_codec.decode (entry.bytes, entry.size, &record)))
         return NULL;
+
     json_t *line = json_object();
     s_set_number (line, "slot", entry.slot);
     s_set_epoch (line, "epoch", entry.epoch);
     s_set_text (line, "form", entry_form_name (entry.form));
     if (!entry.size)
         return line;
+
     s_set_record (line, &record);
     if (record.type == REC_COMMIT &&
         record.n_items) /* only a replay tells whether it was applied as an Abort */

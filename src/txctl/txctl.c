@@ -150,7 +150,8 @@ static bool s_takes (const ctl_command_t *command, int n)
 {
     int min = 0, max = 0;
     for (const char *at = command->arguments; *at; at += strspn (at, " ")) {
-        min += *at != '[';
+        if (*at != '[')
+            min++;
         max++;
         at += strcspn (at, " ");
     }

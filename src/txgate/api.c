@@ -39,6 +39,7 @@ static const char *s_split_path (const char *path, char id[GTRID_MAX + 1])
     gtrid_t gtrid;
     if (strncmp (path, prefix, strlen (prefix)) != 0)
         return NULL;
+
     path += strlen (prefix);
     size_t size = strcspn (path, "/");
     if (!gtrid_parse (path, size, &gtrid))
@@ -79,8 +80,8 @@ static size_t s_count_values (const char *text, size_t size)
             i++;
         else if (text[i] == '"')
             in_string = !in_string;
-        else
-            count += !in_string && (text[i] == ',' || text[i] == '[' || text[i] == '{');
+        else if (!in_string && (text[i] == ',' || text[i] == '[' || text[i] == '{'))
+            count++;
     return count;
 }
 
@@ -100,6 +101,7 @@ static answer_t s_read_body (const api_request_t *request, json_t **body)
         return api_problem (415, TXC_EINVAL, RETRY_NO, "send the header Content-Type: application/json");
     if (s_count_values (request->body, request->size) > API_VALUES_MAX)
         return api_problem (413, TXC_ELIMIT, RETRY_NO, "the body has more than %d values", API_VALUES_MAX);
+
     *body = request->size ? json_loadb (request->body, request->size, JSON_REJECT_DUPLICATES, &error)
                           : json_object();
     if (!*body)
@@ -150,6 +152,7 @@ static bool s_is_fatal (const api_request_t *request, const char *rest, answer_t
     bool only_reads = strcmp (request->method, "GET") == 0 || strcmp (request->method, "HEAD") == 0;
     if (only_reads && !rest[0])
         return false;
+
     /* The program is told to repeat the request.  If it does not, api_expect stops the commit. */
     const char *retry = json_string_value (json_object_get (answer.body, "retry"));
     return strcmp (retry, "request") != 0 || !s_find_route (request->method, rest);
@@ -171,9 +174,11 @@ answer_t api_serve (const api_request_t *request)
         return s_create (request, transaction_begin);
     if (strcmp (request->path, "/oneshot") == 0 && strcmp (request->method, "POST") == 0)
         return s_create (request, oneshot_run);
+
     const char *rest = s_split_path (request->path, id);
     if (!rest)
         return s_unknown (request);
+
     const struct route *route = s_find_route (request->method, rest);
     operation_t operation = {request->caller, id, route ? rest + strlen (route->path) : "", NULL, NULL};
     answer_t answer = route ? s_operate (route, request, operation) : s_unknown (request);

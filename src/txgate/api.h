@@ -117,15 +117,15 @@ void clients_stop (void);
 void clients_reload (void);
 /* True if the keyring exists, or has existed since the start. */
 bool keys_are_used (void);
-/* Returns the digest of the keyring in use, or 0.  *refusal says why a newer file was refused, or is empty.
- */
+/* Returns the digest of the keyring in use, or 0.  *refusal says why a newer file was refused, or is
+ * empty. */
 uint64_t keys_digest (errinfo_t *refusal);
 /* Returns the token in a header Authorization, which may be NULL; "" if it has no bearer token. */
 const char *key_of_bearer (const char *authorization);
 /* True if the keyring, as it is now, has a monitor or an operator with this secret key. */
 bool key_may_monitor (const char *secret);
-/* Finds the owner of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must follow.
- */
+/* Finds the owner of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must
+ * follow. */
 answer_t caller_find (const char *authorization, caller_t *caller);
 /* Status 0: the caller may use this resource manager. */
 answer_t caller_check_rm (const caller_t *caller, const char *rm);

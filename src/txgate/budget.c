@@ -58,6 +58,7 @@ void budget_claim (claim_t *self, txc_client_t *client, size_t size)
     ASSERT (self->size == 0);
     if (size < API_LARGE_RESULT)
         return;
+
     struct timespec until = {.tv_sec = time (NULL) + WAIT_MAX_S};
     pthread_mutex_lock (&s.lock);
     *self = (claim_t){.client = client, .size = size};
@@ -67,6 +68,7 @@ void budget_claim (claim_t *self, txc_client_t *client, size_t size)
         if (pthread_cond_timedwait (&s.freed, &s.lock, &until) != 0)
             break;
     }
+
     list_remove (&self->link);
     list_append (&s.granted, &self->link);
     if (s_first_waiting (client))

@@ -66,6 +66,7 @@ static int s_copy_keyring (void)
         close (copy);
         copy = -1;
     }
+
     if (from >= 0)
         close (from);
     return copy;
@@ -82,6 +83,7 @@ static bool s_read_keyring (void)
         error_set (&error, TXC_EIO, "cannot read the keyring %s: %s", s.config.keyring, strerror (errno));
     else
         keyring = keyring_load (s.config.keyring, &error);
+
     if (keyring)
         dup3 (copy, s.copy_fd, O_CLOEXEC);
     if (copy >= 0)
@@ -91,6 +93,7 @@ static bool s_read_keyring (void)
         s.refusal = error;
         return false;
     }
+
     report_line (REPORT_NOTICE, NULL, "read the keyring %s", s.config.keyring);
     keyring_destroy (&s.keyring);
     s.keyring = keyring;
@@ -102,14 +105,17 @@ static bool s_follow_keyring (void)
 {
     struct stat file = {0};
     bool exists = stat (s.config.keyring, &file) == 0;
-    s.uses_keys |= exists || errno != ENOENT;
+    if (exists || errno != ENOENT)
+        s.uses_keys = true;
     if (file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
         memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
         return false;
+
     s.file = file;
     s.refusal = (errinfo_t){.code = TXC_OK};
     if (exists)
         return s_read_keyring();
+
     report_line (REPORT_NOTICE, NULL, "the keyring %s is gone", s.config.keyring);
     keyring_destroy (&s.keyring);
     return false;
@@ -179,6 +185,7 @@ bool key_may_monitor (const char *secret)
     key_pair_t key;
     if (strlen (secret) != KEY_TEXT || !s_make_pair (secret, &key))
         return false;
+
     pthread_mutex_lock (&s.lock);
     const principal_t *owner = s_find_owner (&key);
     bool may = owner && (owner->role == ROLE_MONITOR || owner->role == ROLE_OPERATOR);
@@ -195,6 +202,7 @@ answer_t caller_find (const char *authorization, caller_t *caller)
             401, TXC_EPERM, RETRY_NO,
             "send the header Authorization: Bearer KEY, with the last line of a file that \"txctl key "
             "new client\" has made");
+
     bool is_key = s_make_pair (secret, &caller->key);
     pthread_mutex_lock (&s.lock);
     const principal_t *owner = is_key ? s_find_owner (&caller->key) : NULL;
@@ -204,6 +212,7 @@ answer_t caller_find (const char *authorization, caller_t *caller)
         caller->principal.rms = mem_strdup (owner->rms);
         caller->principal.endpoints = NULL;
     }
+
     pthread_mutex_unlock (&s.lock);
     if (may)
         return (answer_t){0};
@@ -276,6 +285,7 @@ static gateway_client_t *s_take_open (const caller_t *caller, client_use_t use)
             strcmp (client->key.public_key, caller->key.public_key) == 0)
             found = client;
     }
+
     if (found)
         found->users++;
     pthread_mutex_unlock (&s.lock);
@@ -293,6 +303,7 @@ gateway_client_t *client_take (const caller_t *caller, client_use_t use, answer_
             api_problem (503, TXC_ECONN, RETRY_REQUEST, "no coordinator answers at %s", s.config.endpoints);
         return NULL;
     }
+
     self = s_take_open (caller, use);
     if (!self && (self = s_new (caller, use, problem))) {
         pthread_mutex_lock (&s.lock);
@@ -318,6 +329,7 @@ txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options,
                                 role_name (caller->principal.role), caller->principal.name);
         return NULL;
     }
+
     *client_p = client_take (caller, FOR_TRANSACTIONS, problem);
     txc_tx_t *tx = *client_p ? txc_tx_begin ((*client_p)->library, options) : NULL;
     if (*client_p && !tx) {
@@ -351,6 +363,7 @@ static void s_close_unused (uint64_t idle_ms)
             list_append (&unused, link);
         }
     }
+
     pthread_mutex_unlock (&s.lock);
     for (list_t *link; (link = list_take_first (&unused));)
         s_destroy (CONTAINER (link, gateway_client_t, link));

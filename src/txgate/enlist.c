@@ -66,6 +66,7 @@ answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply)
         return api_problem (400, TXC_EINVAL, RETRY_NO,
                             "values must be a list of at most %d strings, integers, booleans or nulls",
                             TXC_SQL_VALUES);
+
     copy_text (reply->text, sizeof reply->text, text);
     copy_text (reply->sqlstate, sizeof reply->sqlstate, sqlstate);
     reply->lost = text && !sqlstate[0] && !reply->native; /* each error of a server has a code */
@@ -80,6 +81,7 @@ answer_t own_read_connection (json_t *body, txc_connection_t *connection)
     if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?b}", "dialect", &dialect, "session", &session,
                         "read_only", &connection->read_only))
         return api_invalid (&error);
+
     if (strcmp (dialect, "postgresql") == 0)
         connection->dialect = TXC_DIALECT_POSTGRESQL;
     else if (strcmp (dialect, "mariadb") == 0 || strcmp (dialect, "mysql") == 0)
@@ -100,6 +102,7 @@ answer_t own_check_done (json_t *done)
         return api_invalid (&error);
     if (!json_is_object (replies))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "replies must be an object, by resource manager");
+
     answer_t answer = {0};
     txc_sql_reply_t reply;
     for (void *at = json_object_iter (replies); at && !answer.status;
@@ -153,7 +156,9 @@ int own_advance (own_t *self, txc_tx_t *tx)
         self->task = OWN_IDLE;
         return rc;
     }
-    self->has_one_phase |= self->steps->phase == TXC_PHASE_ONE_PHASE;
+
+    if (self->steps->phase == TXC_PHASE_ONE_PHASE)
+        self->has_one_phase = true;
     snprintf (self->round, sizeof self->round, "%u%s", ++self->rounds,
               self->has_one_phase ? "" : TWO_PHASE_SUFFIX);
     return TXC_PENDING;
@@ -173,6 +178,7 @@ answer_t own_answer (const own_t *self)
             json_array_append_new (sqls, json_string (step->sqls[i]));
         json_object_set_new (steps, step->rm, sqls);
     }
+
     return (answer_t){202,
                       json_pack ("{ss ss so sb}", "round", self->round, "phase", phases[self->steps->phase],
                                  "steps", steps, "last", self->steps->is_last)};

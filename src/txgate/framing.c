@@ -40,18 +40,21 @@ static enum MHD_Result s_add_field (void *arg, enum MHD_ValueKind kind, const ch
 {
     fields_t *self = arg;
     (void) kind;
-    self->has_bad_character |= !s_is_token (name) || s_has_control_character (value);
+    if (!s_is_token (name) || s_has_control_character (value))
+        self->has_bad_character = true;
     self->has_gap |= (uintptr_t) name != self->line_end + CRLF;
     self->line_end = (uintptr_t) value + strlen (value);
     if (strcasecmp (name, MHD_HTTP_HEADER_HOST) == 0)
         self->hosts++;
     else if (strcasecmp (name, MHD_HTTP_HEADER_CONTENT_LENGTH) == 0) {
         self->lengths++; /* libmicrohttpd has refused a first one that is not a number */
-        self->has_body |= value[strspn (value, "0")] != '\0';
+        if (value[strspn (value, "0")] != '\0')
+            self->has_body = true;
     } else if (strcasecmp (name, MHD_HTTP_HEADER_TRANSFER_ENCODING) == 0) {
         self->encodings++;
         self->has_body = true;
-        self->has_other_encoding |= strcasecmp (value, "chunked") != 0;
+        if (strcasecmp (value, "chunked") != 0)
+            self->has_other_encoding = true;
     }
     return MHD_YES;
 }

@@ -294,7 +294,8 @@ static unsigned s_count_standbys (const status_rm_t *rm)
 {
     unsigned count = 0;
     for (size_t i = 0; i < rm->standby.n; i++)
-        count += !rm->standby.items[i].misconfigured;
+        if (!rm->standby.items[i].misconfigured)
+            count++;
     return count;
 }
 
@@ -316,6 +317,7 @@ static void s_print_rms (FILE *out, status_rm_list_t rms)
     row_t *rows = mem_calloc (rms.n + 1, sizeof *rows);
     for (size_t i = 0; i < rms.n; i++)
         rows[i] = (row_t){rms.items[i].rm, &rms.items[i]};
+
     s_columns (out, "rm", rows, rms.n, COLUMNS (columns));
     free (rows);
     family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
@@ -338,7 +340,8 @@ static void s_print_warnings (FILE *out, const survey_t *survey, bool accepted, 
             continue;
         unsigned count = 0;
         for (size_t k = 0; k < own->warnings.n; k++)
-            count += (own->warnings.items[k].result == RESULT_ACCEPTED) == accepted;
+            if ((own->warnings.items[k].result == RESULT_ACCEPTED) == accepted)
+                count++;
         s_sample (&family, "rm", own->rm, NULL, NULL, count);
     }
 }
@@ -373,6 +376,7 @@ static void s_print_databases (FILE *out, const survey_t *survey)
     row_t *rows = mem_calloc (survey->rms.n + 1, sizeof *rows);
     for (size_t i = 0; i < survey->rms.n; i++)
         rows[i] = (row_t){survey->rms.items[i].entry.rm, survey->rms.items[i].own};
+
     s_columns (out, "rm", rows, survey->rms.n, COLUMNS (columns));
     free (rows);
     s_print_warnings (out, survey, false, "txcoord_rm_warnings",
@@ -391,8 +395,8 @@ typedef struct tally {
     uint64_t n_waits, longest_wait_ms;
 } tally_t;
 
-/* Returns the element of `tallies` for this name, and adds a missing one.  It is valid until the next call.
- */
+/* Returns the element of `tallies` for this name, and adds a missing one.  It is valid until the next
+ * call. */
 static tally_t *s_tally_of (buffer_t *tallies, const char *rm)
 {
     tally_t *all = (void *) tallies->bytes;
@@ -471,6 +475,7 @@ static void s_print_tallies (FILE *out, buffer_t tallies)
         rows[i] = (row_t){all[i].rm, &all[i]};
         json_decref (all[i].gtrids);
     }
+
     s_columns (out, "rm", rows, n, COLUMNS (columns));
     free (rows);
     free (all);
@@ -532,6 +537,7 @@ char *metrics_text (const char *endpoints, size_t *size)
         has_leader = survey_leader (survey) != 0;
         s_print_replicas (out, survey->replicas);
     }
+
     s_print_health (out, survey ? s_print_problems (out, survey) : HEALTH_UNKNOWN);
     family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
     if (has_leader || (survey && survey_is_leaderless (survey)))
@@ -545,6 +551,7 @@ char *metrics_text (const char *endpoints, size_t *size)
         s_print_databases (out, survey);
         s_print_branches (out, &cluster, survey);
     }
+
     region_clear (&region);
     fclose (out);
     return text;
@@ -563,6 +570,7 @@ char *metrics_readiness (const char *endpoints, size_t *size)
         snprintf (text, sizeof text, "txgate has no valid monitor key: %s\n", key_problem);
     else if (!answer)
         snprintf (text, sizeof text, "no leader serves the group\n");
+
     region_clear (&region);
     *size = strlen (text);
     return mem_strdup (text);

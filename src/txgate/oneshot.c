@@ -29,10 +29,12 @@ static answer_t s_read_options (oneshot_t *self, const api_request_t *request, j
     json_error_t error;
     if (json_unpack_ex (body, &error, 0, "{s?b s?b}", "batch", &self->options.batch, "wait", &waits))
         return api_invalid (&error);
+
     self->options.commit_return = waits ? TXC_COMPLETED : TXC_DECISION_LOGGED;
     json_t *others = json_copy (body); /* shares its values with the body */
     for (size_t i = 0; i < sizeof own_members / sizeof *own_members; i++)
         json_object_del (others, own_members[i]);
+
     answer_t problem = transaction_options (request, others, &self->options);
     json_decref (others);
     return problem;
@@ -69,6 +71,7 @@ static answer_t s_not_committed (const txc_tx_t *tx, int rc)
         return api_error (rc == TXC_EINVAL ? 400 : 413, &error, RETRY_NO);
     if (rc == TXC_ROLLED_BACK || rc < 0) /* after an error, no commit was requested */
         return answer_not_committed (TXC_ROLLED_BACK, &error);
+
     /* The status is not 504, because proxies and HTTP libraries may repeat a request after 502 to 504. */
     answer_t answer = api_problem (500, TXC_UNKNOWN, RETRY_NO,
                                    "the transaction may be committed, so do not send it again: ask GET "
@@ -99,12 +102,14 @@ static answer_t s_run (const oneshot_t *self, const caller_t *caller)
     oneshot_permit_t permit = {.tx = client_begin (caller, &self->options, &client, &answer)};
     if (!permit.tx)
         return answer;
+
     list_init (&permit.link);
     answer = transactions_enter (caller, self->options.timeout_ms, &permit);
     if (!answer.status) {
         answer = s_execute (self, client_library (client), permit.tx, caller->claim);
         transactions_leave (&permit);
     }
+
     txc_tx_destroy (&permit.tx);
     client_give_back (&client);
     return answer;

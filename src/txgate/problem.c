@@ -23,6 +23,7 @@ static json_t *s_text (const char *text)
         if (json)
             return json;
     }
+
     snprintf (ascii, sizeof ascii, "%s", text);
     for (char *at = ascii; *at; at++)
         if (*at & 0x80)

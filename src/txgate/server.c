@@ -199,6 +199,7 @@ static bool s_is_own_host (const char *host)
     struct in_addr address;
     if (!host || host[0] == '[')
         return true; /* no browser, or an IPv6 address */
+
     for (const char *const *own = s_config->hosts; *own; own++)
         if (s_is_named (host, *own))
             return true;
@@ -250,6 +251,7 @@ static bool s_console_needs_key (struct MHD_Connection *connection, const char *
         return true;
     if (s_config->console == CONSOLE_REMOTE)
         return false;
+
     /* A proxy on this machine need not show itself.  So a site that has keys uses them here, too. */
     if (s_config->console == CONSOLE_DEFAULT && keys_are_used())
         return true;
@@ -314,6 +316,7 @@ static char *s_share (shared_t *self, size_t *size)
         self->latest = self->ask (s_config->endpoints, &self->size);
         self->until_ms = clock_ms() + self->keep_ms;
     }
+
     char *text = mem_alloc (self->size + 1);
     memcpy (text, self->latest, self->size + 1);
     *size = self->size;
@@ -329,6 +332,7 @@ static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection)
     char *text = s_share (&s_readiness, &size);
     if (size > 0)
         return s_give (connection, MHD_HTTP_SERVICE_UNAVAILABLE, s_plain, text, size);
+
     free (text);
     text = mem_strdup ("ok\n");
     return s_give (connection, MHD_HTTP_OK, s_plain, text, strlen (text));
@@ -359,6 +363,7 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
         s_report_refusal (&limit, connection, kind, s_other_host);
         return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
     }
+
     /* The files are the same everywhere, and the page needs them to ask for the key. */
     if (!file && s_console_needs_key (connection, version) && !s_has_console_key (connection)) {
         s_report_refusal (&limit, connection, kind, "it has no key of a monitor or an operator");
@@ -424,6 +429,7 @@ static upload_t *s_upload_new (struct MHD_Connection *connection, const char *fr
         snprintf (self->base, sizeof self->base, "%s", s_config->url);
     else
         snprintf (self->base, sizeof self->base, "http%s://%s", s_config->tls ? "s" : "", host ? host : "");
+
     answer_t unknown = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
     self->has_caller = !unknown.status;
     self->caller.socket = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
@@ -434,6 +440,7 @@ static upload_t *s_upload_new (struct MHD_Connection *connection, const char *fr
         json_decref (unknown.body);
     else
         self->refusal = unknown;
+
     if (!self->refusal.status)
         s_trust (connection);
     else if (!framing)
@@ -452,6 +459,7 @@ static void s_upload_add (upload_t *self, const char *data, size_t size)
             api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "too many large requests are running");
     if (self->refusal.status)
         return;
+
     s_uploaded += size;
     self->body = mem_realloc (self->body, self->size + size);
     memcpy (self->body + self->size, data, size);
@@ -465,6 +473,7 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
     (void) arg, (void) connection, (void) why;
     if (!self)
         return;
+
     json_decref (self->refusal.body);
     caller_clear (&self->caller);
     budget_release (&self->claim);

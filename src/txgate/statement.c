@@ -32,6 +32,7 @@ static answer_t s_read_call (txc_statement_t *self, statement_data_t *data, json
     if (json_unpack_ex (json, &error, JSON_STRICT, "{ss ss s?o}", "rm", &self->rm, "call", &self->sql, "body",
                         &content))
         return api_invalid (&error);
+
     self->flags = TXC_LAST_STATEMENT;
     s_make_params (self, data, 1);
     data->owned[0] = json_dumps (content, JSON_COMPACT | JSON_ENCODE_ANY);
@@ -54,6 +55,7 @@ static answer_t s_read_sql (txc_statement_t *self, statement_data_t *data, json_
     if (params && (!json_is_array (params) || json_array_size (params) > PARAMS_MAX))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "params must be an array of at most %d values",
                             PARAMS_MAX);
+
     self->rows = json_object_get (json, "rows") ? TXC_ROWS (rows) : TXC_ANY_ROWS;
     self->flags = is_last ? TXC_LAST_STATEMENT : 0;
     s_make_params (self, data, json_array_size (params));
@@ -90,6 +92,7 @@ answer_t statements_read_list (statements_t *self, const caller_t *caller, const
     if (json_array_size (list) == 0)
         return api_problem (400, TXC_EINVAL, RETRY_NO,
                             "statements must be an array of at least one statement");
+
     s_allocate (self, json_array_size (list));
     for (int i = 0; i < self->n; i++) {
         answer_t problem = s_read (self, i, caller, json_array_get (list, (size_t) i));
@@ -106,6 +109,7 @@ answer_t statements_read_body (statements_t *self, const caller_t *caller, json_
         s_allocate (self, 1);
         return s_read (self, 0, caller, body);
     }
+
     json_t *list;
     json_error_t error;
     if (json_unpack_ex (body, &error, JSON_STRICT, "{so}", "statements", &list))
@@ -122,6 +126,7 @@ void statements_clear (statements_t *self)
         free (self->data[i].params);
         txc_result_destroy (&self->results[i]);
     }
+
     free (self->data);
     free (self->results);
     free (self->all);
@@ -165,6 +170,7 @@ answer_t statements_result (const statements_t *self, int index, int64_t *room)
         return api_problem (409, TXC_ELIMIT, RETRY_NO,
                             "the answer would have more than %d rows and values: read the result in parts",
                             API_VALUES_MAX);
+
     json_t *json = statements_is_call (self, index) ? s_call_result (result) : values_result (result);
     if (!json)
         return api_problem (409, TXC_EINVAL, RETRY_NO,
@@ -178,6 +184,7 @@ answer_t statements_answer (const statements_t *self)
     int64_t room = API_VALUES_MAX;
     if (!self->is_list)
         return statements_result (self, 0, &room);
+
     json_t *list = json_array();
     for (int i = 0; i < self->n; i++) {
         answer_t one = statements_result (self, i, &room);

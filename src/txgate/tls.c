@@ -34,6 +34,7 @@ static char *s_read (const char *path, bool is_secret, errinfo_t *error)
             close (fd);
         return NULL;
     }
+
     if (getdelim (&text, &size, '\0', file) <= 0) {
         error_set (error, TXC_ECONFIG, "cannot read %s: %s", path,
                    ferror (file) ? strerror (errno) : "the file is empty");
@@ -55,6 +56,7 @@ static bool s_fill (tls_t *self, const char *cert_file, const char *key_file, er
     self->key = self->cert ? s_read (key_file, true, error) : NULL;
     if (!self->key)
         return false;
+
     gnutls_datum_t cert = s_datum (self->cert), key = s_datum (self->key);
     int rc = gnutls_certificate_set_x509_key_mem (self->credentials, &cert, &key, GNUTLS_X509_FMT_PEM);
     if (rc < 0)
@@ -86,6 +88,7 @@ void tls_unref (tls_t **self_p)
     *self_p = NULL;
     if (!self || --self->references > 0)
         return;
+
     gnutls_certificate_free_credentials (self->credentials);
     if (self->key)
         explicit_bzero (self->key, strlen (self->key));

@@ -138,7 +138,8 @@ static unsigned s_count_permits (uint64_t owner)
 {
     unsigned count = 0;
     LIST_EACH (&s.permits, link) {
-        count += CONTAINER (link, permit_t, link)->owner == owner;
+        if (CONTAINER (link, permit_t, link)->owner == owner)
+            count++;
     }
     return count;
 }
@@ -280,11 +281,13 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
             continue;
         self->awaited = false;
     }
+
     if (self && self->held) {
         *problem = api_problem (504, TXC_PENDING, RETRY_REQUEST,
                                 "an earlier request of the transaction is still running");
         self = NULL;
     }
+
     if (self)
         self->held = true;
     pthread_mutex_unlock (&s.lock);
@@ -376,6 +379,7 @@ answer_t answer_not_committed (int outcome, const txc_error_info_t *error)
         return s_with_state (api_error (500, why, RETRY_NO), outcome);
     if (outcome == TXC_FORGOTTEN || outcome == TXC_EFOREIGN)
         return s_with_state (api_error (410, why, RETRY_NO), outcome);
+
     return s_with_state (api_problem (504, TXC_UNKNOWN, RETRY_REQUEST, "the outcome is not known yet%s%s",
                                       why == &plain ? "" : ": ", why == &plain ? "" : why->text),
                          outcome);
@@ -457,6 +461,7 @@ static int s_outcome (const operation_t *operation, uint32_t wait_ms)
         outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
     else if (client)
         outcome = txc_client_outcome (client_library (client), operation->gtrid, wait_ms);
+
     client_give_back (&client);
     json_decref (problem.body);
     return outcome;
@@ -485,6 +490,7 @@ static void s_start_rollback (transaction_t *self)
     pthread_t thread;
     if (pthread_create (&thread, NULL, s_roll_back_silent, self) != 0)
         return; /* at the next sweep */
+
     pthread_detach (thread);
     self->held = true;
     s.rolling_back++;
@@ -513,6 +519,7 @@ static void s_sweep (uint64_t idle_ms)
         list_remove (link);
         list_append (&idle, link);
     }
+
     pthread_mutex_unlock (&s.lock);
     for (list_t *link; (link = list_take_first (&idle));)
         s_destroy (CONTAINER (link, transaction_t, link));
@@ -527,6 +534,7 @@ static void s_cancel_abandoned (void)
         if (s_has_left (oneshot->socket))
             txc_tx_cancel (oneshot->tx);
     }
+
     LIST_EACH (&s.watched, link) {
         transaction_t *self = CONTAINER (link, transaction_t, watched);
         if (self->left_ms == 0 && s_has_left (self->socket))
@@ -547,6 +555,7 @@ static void *s_sweeper (void *unused)
         clients_sweep();
         pthread_mutex_lock (&s.lock);
     }
+
     while (s.rolling_back > 0)
         pthread_cond_wait (&s.stop, &s.lock);
     pthread_mutex_unlock (&s.lock);
@@ -576,10 +585,12 @@ bool transactions_drain (const drain_t *drain)
         if (self->tx && self->permit.taken_ms < oldest_ms)
             oldest_ms = self->permit.taken_ms;
     }
+
     LIST_EACH (&s.permits, link) {
         if (CONTAINER (link, permit_t, link)->taken_ms < oldest_ms)
             oldest_ms = CONTAINER (link, permit_t, link)->taken_ms;
     }
+
     s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_BEGUN : ADMITS_ALL;
     pthread_mutex_unlock (&s.lock);
     return oldest_ms == UINT64_MAX;
@@ -594,6 +605,7 @@ void transactions_interrupt (void)
         if (self->tx)
             txc_tx_cancel (self->tx);
     }
+
     LIST_EACH (&s.oneshots, link) {
         txc_tx_cancel (CONTAINER (link, oneshot_permit_t, link)->tx);
     }
@@ -669,6 +681,7 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
     const char *level = NULL, *mode = NULL;
     json_int_t timeout = 60;
     json_error_t error;
+
     /* W3C Trace Context says to ignore a header that is not valid.  The body can name another trace.  A batch
      * ignores the header, too, because requests with different traces could never share a transaction. */
     if (request->traceparent && traceparent_is_valid (request->traceparent) && !options->batch)
@@ -684,6 +697,7 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
                             "isolation must be \"read committed\", \"repeatable read\" or \"serializable\"");
     if (s_choose (mode, modes) < 0)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "mode must be \"2pc\" or \"3pc\"");
+
     options->timeout_ms = (uint32_t) timeout * 1000;
     options->isolation = (txc_isolation_t) s_choose (level, levels);
     options->mode = (txc_mode_t) s_choose (mode, modes);
@@ -720,6 +734,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     txc_tx_t *tx = answer.status ? NULL : client_begin (caller, &options, &client, &answer);
     if (!tx)
         return answer;
+
     transaction_t *self = mem_alloc (sizeof *self);
     *self = (transaction_t){.permit.owner = caller->principal.id,
                             .permit.begun_ms = clock_ms(),
@@ -754,6 +769,7 @@ answer_t transaction_begin (const api_request_t *request, json_t *body)
     const json_t *recorded = json_object_get (body, "recorded");
     if (recorded && !json_is_boolean (recorded))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "recorded must be true or false");
+
     bool is_recorded = !json_is_false (recorded);
     json_object_del (body, "recorded");
     json_t *snapshot = json_incref (json_object_get (body, "snapshot"));
@@ -838,17 +854,20 @@ static answer_t s_execute (transaction_t *self, const statements_t *list, const 
                                "the connection was closed while the first statement waited or ran"));
     if (rc != TXC_OK)
         return s_work_failed (self, list);
+
     size_t size = statements_result_size (list);
     budget_claim (operation->caller->claim, client_library (self->client), size);
     answer_t answer = statements_answer (list);
     if (answer.status != 200)
         return s_roll_back (self, answer);
+
     json_decref (self->statement);
     self->statements++;
     self->statement = json_incref (operation->body);
     s_keep_result (self, answer.body, size);
     if (self->is_snapshot) /* the end of a snapshot waits for no database */
         return answer;
+
     for (int i = 0; i < list->n; i++)
         json_object_set_new (self->rms, list->all[i].rm,
                              json_string (statements_is_call (list, i) ? "service" : "database"));
@@ -863,6 +882,7 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
         s_take_replies (self, operation);
         return s_execute (self, list, operation);
     }
+
     bool is_repeated = !*end && number == self->statements && json_equal (self->statement, operation->body);
     if (is_repeated && self->result)
         return (answer_t){200, json_incref (self->result)};
@@ -870,6 +890,7 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
         return s_roll_back (
             self, api_problem (409, TXC_EBRANCH, RETRY_TRANSACTION,
                                "the statement's result was lost on its way, and was too large to keep"));
+
     return api_problem (
         422, TXC_EPROTO, RETRY_NO,
         "the next statement has the number %lld; only the last one can be repeated, with the same body",
@@ -905,7 +926,8 @@ static answer_t s_enlist (transaction_t *self, const operation_t *operation,
         if (txc_tx_enlist_start (self->tx, rm, connection) != TXC_OK)
             return s_work_failed (self, NULL);
         self->own.task = OWN_ENLIST;
-        self->own.has_read_only |= connection->read_only;
+        if (connection->read_only)
+            self->own.has_read_only = true;
         copy_text (self->own.rm, sizeof self->own.rm, rm);
     }
     int rc = own_advance (&self->own, self->tx);
@@ -950,6 +972,7 @@ void transaction_expect_connection (const operation_t *operation)
         return;
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find_own (operation);
+
     /* At most BRANCHES_MAX connections can be added, so one more name is enough to stop the commit. */
     if (self && json_object_size (self->expected_connections) <= BRANCHES_MAX)
         json_object_set_new (self->expected_connections, operation->name, json_null());
@@ -966,6 +989,7 @@ static answer_t s_check_expected (const transaction_t *self)
         problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
                                "statement %lld was sent, but has not run: repeat a request until it succeeds",
                                (long long) self->expected_statements);
+
     for (void *at = json_object_iter (connections); at && !problem.status;
          at = json_object_iter_next (connections, at))
         if (!s_is_kind (self, json_object_iter_key (at), "connection"))
@@ -986,6 +1010,7 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal)
     json_decref (problem.body);
     if (!self)
         return;
+
     if (s_is_active (self)) {
         const char *why = json_string_value (json_object_get (refusal->body, "detail"));
         json_decref (s_roll_back (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO,
@@ -993,6 +1018,7 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal)
                                                      refusal->status, why))
                          .body);
     }
+
     if (self->outcome != TXC_PENDING)
         s_with_state (*refusal, self->outcome);
     s_release (self, *refusal);
@@ -1073,6 +1099,7 @@ static answer_t s_commit (transaction_t *self, bool waits)
         return s_keep_answer (self, TXC_OK, s_committed (self));
     if (rc == TXC_ROLLED_BACK && self->own.is_abandoned) /* the sender of DELETE wants no other try */
         return s_keep_answer (self, rc, s_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
+
     const char *database = s_awaited_database (self);
     if (rc == TXC_UNKNOWN && database && s_is_decided (self))
         return s_with_state (api_problem (504, TXC_PENDING, RETRY_REQUEST,
@@ -1080,10 +1107,12 @@ static answer_t s_commit (transaction_t *self, bool waits)
                                           "request, with {\"wait\": false} if the decision is enough",
                                           database),
                              TXC_PENDING);
+
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = answer_not_committed (rc, &error);
     if (answer.status != 504)
         return s_keep_answer (self, rc, answer);
+
     if (txc_tx_has_ended (self->tx))
         s_drop_tx (self); /* only the coordinator can tell more */
     return answer;
@@ -1124,6 +1153,7 @@ answer_t transaction_commit (const operation_t *operation)
     if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b}", "statements", &statements, "wait",
                         &waits))
         return api_invalid (&error);
+
     transaction_t *self = s_hold (operation, false, &answer);
     if (self && self->outcome != TXC_PENDING) {
         int now = s_outcome_now (self, operation);
@@ -1133,10 +1163,12 @@ answer_t transaction_commit (const operation_t *operation)
         s_take_replies (self, operation);
         return s_release (self, s_commit_checked (self, statements, waits));
     }
+
     if (self)
         s_release (self, answer);
     else if (answer.status)
         return answer;
+
     int outcome = s_outcome (operation, COMMIT_MS);
     if (outcome != TXC_OK)
         return answer_not_committed (outcome, NULL);
@@ -1149,10 +1181,12 @@ answer_t transaction_roll_back (const operation_t *operation)
     transaction_t *self = s_hold (operation, true, &problem);
     if (problem.status)
         return problem;
+
     if (self && s_is_active (self))
         s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM);
     else if (self)
         self->own.is_abandoned = true;
+
     int outcome = self ? self->outcome : s_outcome (operation, COMMIT_MS);
     answer_t answer = {.status = 204};
     if (outcome == TXC_OK || (self && outcome == TXC_PENDING))
@@ -1193,9 +1227,11 @@ static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cau
         txc_tx_rollback_start (self->tx);
         self->own.task = OWN_ROLLBACK;
     }
+
     int rc = own_advance (&self->own, self->tx);
     if (rc == TXC_PENDING)
         return false;
+
     answer_t problem = api_problem (409, TXC_ROLLED_BACK, s_retry_after (self, cause), BY_PROGRAM);
     json_decref (s_keep_rollback (self, rc, problem).body);
     return true;
@@ -1262,6 +1298,7 @@ answer_t transaction_state (const operation_t *operation)
     transaction_t *self = s_hold (operation, false, &problem);
     if (!self)
         return problem.status ? problem : s_state (s_state_name (s_outcome (operation, OUTCOME_MS)));
+
     /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
      * then show whether the program has committed a part by itself. */
     bool is_late = clock_ms() - self->permit.begun_ms >= self->permit.timeout_ms;

@@ -96,10 +96,12 @@ static bool s_parse_address (const char *text, struct sockaddr_storage *address)
     bool bracket = size > 2 && text[0] == '[' && colon[-1] == ']';
     if (size == 0 || size >= sizeof host)
         return false;
+
     snprintf (host, sizeof host, "%.*s", (int) (size - 2 * bracket), text + bracket);
     struct addrinfo *found, hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
     if (getaddrinfo (strcmp (host, "*") == 0 ? s_all_addresses() : host, colon + 1, &hints, &found) != 0)
         return false;
+
     memcpy (address, found->ai_addr, found->ai_addrlen);
     freeaddrinfo (found);
     return true;
@@ -197,6 +199,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
     for (int option; (option = usage_next_option ("txgate", argc, argv, "l:C:hV", options)) >= 0;)
         if (!s_take_option (self, option, optarg))
             return false;
+
     if (optind < argc)
         return s_refuse ("it takes no arguments, only options; see --help");
     if (!self->tls_cert != !self->tls_key)
@@ -205,7 +208,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
            s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
 }
 
-/* --- life ------------------------------------------------------------------------------- */
+/* --- creation and destruction --- */
 
 /* How many connections it can have: two for each transaction, and spare ones. */
 static unsigned s_max_connections (unsigned max_transactions)
@@ -217,9 +220,11 @@ static unsigned s_max_connections (unsigned max_transactions)
     files.rlim_cur = files.rlim_max;
     if (files.rlim_max / 2 >= wanted && setrlimit (RLIMIT_NOFILE, &files) == 0)
         return wanted;
+
     getrlimit (RLIMIT_NOFILE, &files);
     if (files.rlim_cur / 2 >= wanted)
         return wanted;
+
     report_line (REPORT_WARNING, NULL, "the limit of open files allows only %u connections: raise it to %u",
                  (unsigned) files.rlim_cur / 2, 2 * wanted);
     return (unsigned) files.rlim_cur / 2;
@@ -331,12 +336,14 @@ static int s_run (options_t *self)
         api_stop();
         return FAILED;
     }
+
     report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
                  self->server.tls ? "s" : "", self->listen, self->api.endpoints);
     if (!self->server.tls && !self->server.url && strncmp (self->listen, "127.", 4) != 0 &&
         strncmp (self->listen, "[::1]", 5) != 0)
         report_line (REPORT_WARNING, NULL,
                      "without --tls-cert, the network can read the keys in requests for transactions");
+
     s_serve_until_stopped (self, &signals);
     notify ("STOPPING=1");
     s_drain (&signals);
@@ -358,12 +365,14 @@ int main (int argc, char **argv)
         s_refuse (error.text);
         return USAGE;
     }
+
     char *endpoints =
         tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (options.coordinator, &error) : NULL;
     if (!endpoints) {
         s_refuse (error.text);
         return USAGE;
     }
+
     const char *keyring = getenv ("TXCOORD_KEYRING");
     char *usual = mem_strdup (keyring && *keyring ? keyring : SYSCONF_DIR "/keyring");
     if (!options.api.keyring)

@@ -50,6 +50,7 @@ bool values_param (const json_t *json, txc_param_t *param, char **owned)
         *param = txc_param (TXC_BOOLEAN, json_is_true (json) ? "1" : "0");
     else
         *param = txc_param (TXC_TEXT, json_string_value (json));
+
     for (int type = 0; type <= TXC_TYPE_LAST && json_object_size (json) == 1; type++) {
         const char *text = json_string_value (json_object_get (json, s_types[type]));
         if (text) {
@@ -102,12 +103,14 @@ json_t *values_result (const txc_result_t *result)
         failed |= json_array_append_new (
             columns, json_pack ("{ss ss}", "name", txc_result_name (result, i), "type", s_types[types[i]]));
     }
+
     for (int i = 0; i < txc_result_rows (result); i++) {
         json_t *row = json_array();
         for (int k = 0; k < n_columns; k++)
             failed |= json_array_append_new (row, s_value (result, i, k, types[k]));
         json_array_append_new (rows, row);
     }
+
     free (types);
     int64_t affected = txc_result_affected (result);
     json_t *json = json_pack ("{so so so}", "affected", affected < 0 ? json_null() : json_integer (affected),

@@ -73,6 +73,7 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
         sql_shell_tell (shell, &error);
         return SQL_FAILED;
     }
+
     if (rc != TXC_OK || !shell->quiet || is_late)
         fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
                  s_outcome_text (rc));
@@ -125,6 +126,7 @@ static bool s_begin_option (const char *word, txc_tx_options_t *options)
             return true;
         }
     }
+
     if (mode_of_name (word)) {
         options->mode = (txc_mode_t) (mode_of_name (word) - MODE_2PC);
         return true;
@@ -151,6 +153,7 @@ static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
         if (!s_begin_option (words->words[i], &options))
             return s_wrong (shell, "usage: \\begin [TIMEOUT] [read-committed|repeatable-read|serializable] "
                                    "[2pc|3pc]; the time-out needs a unit (500ms, 10s, 5m; at most 24h)");
+
     if (s_open (shell, &options) != SQL_OK)
         return SQL_FAILED;
     if (!shell->quiet)
@@ -168,6 +171,7 @@ static sql_status_t s_take_snapshot (sql_shell_t *shell, const char *rms)
     tool_progress_stop();
     if (rc == TXC_OK && !is_canceled)
         return SQL_OK;
+
     txc_error_info_t error = txc_tx_error (shell->tx);
     if (is_canceled)
         fputs ("\ncanceled: no snapshot was taken\n", shell->errors);
@@ -189,15 +193,18 @@ static sql_status_t s_snapshot (sql_shell_t *shell, const s_words_t *words)
         size_t used = strlen (rms);
         snprintf (rms + used, sizeof rms - used, "%s%s", used ? "," : "", rm);
     }
+
     if (s_open (shell, &options) != SQL_OK)
         return SQL_FAILED;
     if (s_take_snapshot (shell, rms[0] ? rms : NULL) != SQL_OK) {
         sql_shell_drop (shell);
         return SQL_FAILED;
     }
+
     shell->is_snapshot = true;
     if (shell->quiet)
         return SQL_OK;
+
     fprintf (shell->out, "%s is a snapshot of", txc_tx_gtrid (shell->tx));
     for (int i = 0; txc_tx_snapshot_rm (shell->tx, i); i++)
         fprintf (shell->out, "%s %s", i ? "," : "", txc_tx_snapshot_rm (shell->tx, i));
@@ -215,6 +222,7 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
     bool valid = lock && number && *number && !number[strspn (number, "0123456789")];
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
+
     /* Call txc_tx_guard even with invalid arguments, so that the transaction fails instead of committing
      * without the guard. */
     if (txc_tx_guard (shell->tx, valid ? lock : NULL, valid ? strtoull (number, NULL, 10) : 0) == TXC_OK)
@@ -222,6 +230,7 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
     shell->doomed = true;
     if (!valid)
         return s_wrong (shell, "usage: \\guard LOCK SEQUENCER, or only \\guard under txctl lock run");
+
     txc_error_info_t error = txc_tx_error (shell->tx);
     sql_shell_tell (shell, &error);
     return SQL_FAILED;
@@ -240,6 +249,7 @@ static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, 
     const char *rm = words->words[1];
     if (function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) == TXC_OK)
         return SQL_OK;
+
     txc_error_info_t error = txc_tx_error (shell->tx);
     sql_shell_tell (shell, &error);
     return SQL_FAILED;
@@ -295,8 +305,8 @@ static void s_print_rms (sql_shell_t *shell, status_rm_list_t rms)
     tool_table_destroy (&table);
 }
 
-/* Sends a command to the coordinator, as admin_ask does.  If the result is NULL, the error has been printed.
- */
+/* Sends a command to the coordinator, as admin_ask does.  If the result is NULL, the error has been
+ * printed. */
 static const void *s_ask (sql_shell_t *shell, const char *command, fields_t fields, region_t *region)
 {
     errinfo_t error;
@@ -422,10 +432,12 @@ sql_status_t sql_command_run (sql_shell_t *shell, const char *text)
         else
             too_many = true;
     }
+
     sql_status_t status = SQL_FAILED;
     size_t i = 0;
     while (i < COMMANDS && (words.n == 0 || strcmp (words.words[0], s_commands[i].name) != 0))
         i++;
+
     if (i == COMMANDS)
         s_unknown (shell, words.n ? words.words[0] : "");
     else if (too_many || (words.n > 1 && !*s_commands[i].arguments))

@@ -84,6 +84,7 @@ void sql_prompt_destroy (sql_prompt_t **self_p)
     sql_prompt_t *self = *self_p;
     if (!self)
         return;
+
     HistEvent event;
     if (self->history_file)
         history (self->history, &event, H_SAVE, self->history_file);
@@ -128,6 +129,7 @@ const char *sql_prompt_read (sql_prompt_t *self, const char *prompt, bool *inter
     }
     if (!line || size <= 0)
         return NULL;
+
     if (strspn (line, " \t\r\n") < (size_t) size)
         history (self->history, &event, H_ENTER, line);
     free (self->line);

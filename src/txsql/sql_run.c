@@ -52,6 +52,7 @@ static void s_add_value (tool_table_t *table, tool_format_t format, const txc_re
         tool_table_add (table, value);
         return;
     }
+
     char *hex = mem_alloc (2 * size + 3), *at = hex + sprintf (hex, "\\x");
     for (size_t i = 0; i < size; i++)
         at += sprintf (at, "%02x", (unsigned) (unsigned char) value[i]);
@@ -68,6 +69,7 @@ static void s_print_rows (const sql_shell_t *self, const txc_result_t *result)
         if (txc_result_kind (result, column) == TXC_BOOLEAN)
             tool_table_set_boolean (table, column);
     }
+
     for (int row = 0; row < n_rows; row++)
         for (int column = 0; column < n_columns; column++)
             s_add_value (table, self->format, result, row, column);
@@ -85,6 +87,7 @@ static void s_print_result (const sql_shell_t *self, const txc_result_t *result)
     }
     if (self->format != TOOL_ALIGNED || self->quiet)
         return;
+
     const char *tag = txc_result_tag (result);
     int64_t affected = txc_result_affected (result);
     if (*tag)
@@ -141,6 +144,7 @@ static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sq
         txc_result_destroy (&result);
         return SQL_OK;
     }
+
     txc_error_info_t error = txc_tx_error (self->tx);
     sql_shell_tell (self, &error);
     self->doomed = txc_tx_is_rollback_only (self->tx);
@@ -156,6 +160,7 @@ static sql_status_t s_execute_alone (sql_shell_t *self, const char *rm, const ch
         sql_shell_tell (self, &error);
         return SQL_FAILED;
     }
+
     sql_status_t status = s_execute (self, rm, sql, true);
     if (status == SQL_OK && sql_interrupt_is_pending()) /* the interrupt came while the rows were printed */
         status = s_tell_canceled (self, true);

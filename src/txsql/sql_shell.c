@@ -43,6 +43,7 @@ void sql_shell_end (sql_shell_t *self)
         sql_shell_drop (self);
     if (!self->tx)
         return;
+
     fprintf (self->errors, "the transaction %s was still open, and is rolled back\n",
              txc_tx_gtrid (self->tx));
     txc_tx_rollback (self->tx);

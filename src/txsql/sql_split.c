@@ -95,6 +95,7 @@ static const char *s_skip_dollar (const char *text)
         tag++;
     if (text[tag] != '$' || isdigit ((unsigned char) text[1]))
         return text + 1;
+
     tag++;
     for (const char *end = text + tag; (end = strchr (end, '$')) != NULL; end++)
         if (strncmp (end, text, tag) == 0)
@@ -133,8 +134,8 @@ static size_t s_blank (const char *text)
     return strspn (text, " \t\r\n");
 }
 
-/* Where what comes next begins: behind blanks and stray semicolons, and behind comments between statements.
- */
+/* Where what comes next begins: behind blanks and stray semicolons, and behind comments between
+ * statements. */
 static size_t s_start (const char *text)
 {
     const char *at = text;
@@ -177,6 +178,7 @@ char *sql_split_next (sql_split_t *self)
         size_t end = start + strcspn (text, "\n");
         return s_take (self, start, end, end);
     }
+
     const char *semicolon = s_find_end (self, start);
     if (semicolon) {
         size_t end = (size_t) (semicolon - self->text);

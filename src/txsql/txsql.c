@@ -108,6 +108,7 @@ static void s_run_file (sql_shell_t *shell, FILE *file, bool keep_going)
                         is_first && strncmp (line, mark, strlen (mark)) == 0 ? line + strlen (mark) : line);
         go_on = s_run_ready (shell, split, keep_going);
     }
+
     if (go_on && size >= 0 && !ferror (file))
         s_refuse_script (shell, "it has a NUL byte; save it as UTF-8");
     else if (go_on && !feof (file))
@@ -151,6 +152,7 @@ static void s_run_terminal (sql_shell_t *shell)
         if (!s_run_ready (shell, split, true))
             sql_split_reset (split); /* an interrupt also drops the rest of the line */
     }
+
     sql_interrupt_close();
     sql_split_destroy (&split);
     sql_prompt_destroy (&prompt);
@@ -252,6 +254,7 @@ static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_
         if (!s_take_option (option, arguments, shell))
             return false;
     }
+
     *status = SQL_USAGE;
     if (optind < argc) {
         fprintf (stderr, "txsql: unexpected argument %s; see --help\n", argv[optind]);
@@ -269,6 +272,7 @@ int main (int argc, char **argv)
     sql_shell_t shell = {.null = "(null)", .out = stdout, .errors = stderr};
     if (!s_parse (argc, argv, &arguments, &shell, &status))
         return status;
+
     errinfo_t error;
     char *endpoints =
         tool_endpoint_keys (&error) ? NULL : tool_endpoint_choose (arguments.coordinator, &error);
@@ -276,6 +280,7 @@ int main (int argc, char **argv)
         fprintf (stderr, "txsql: %s\n", error.text);
         return SQL_USAGE;
     }
+
     shell.endpoints = endpoints;
     tool_progress_start ("connecting to the coordinator");
     shell.client = txc_client_new (endpoints, NULL);

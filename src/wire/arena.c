@@ -66,6 +66,7 @@ static uint8_t *s_chunk (arena_t *self, size_t size)
         self->refused = TXC_ENOMEM;
         return NULL;
     }
+
     chunk->next = self->chunks;
     self->chunks = chunk;
     self->budget -= size;
@@ -78,6 +79,7 @@ void *arena_alloc (arena_t *self, size_t size)
         self->refused = TXC_ELIMIT;
         return NULL;
     }
+
     size = (size + ALIGN - 1) & ~(size_t) (ALIGN - 1);
     if (size > (size_t) (self->end - self->at)) {
         /* A large allocation gets a separate chunk, so that the rest of the current chunk stays usable. */
@@ -89,6 +91,7 @@ void *arena_alloc (arena_t *self, size_t size)
         self->at = bytes;
         self->end = bytes + CHUNK;
     }
+
     uint8_t *memory = self->at;
     self->at += size;
     return memory;

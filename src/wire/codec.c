@@ -20,6 +20,7 @@ static size_t s_encode (const shape_t *shape, const void *core, uint8_t *bytes)
     arena_init (&arena, scratch, sizeof scratch);
     ProtobufCMessage *wire = shape_store (shape, core, &arena);
     ASSERT (wire != NULL);
+
     /* A record that could not be decoded again must never reach the log. */
     ASSERT (shape_check (shape, wire, &list_size));
     ASSERT (protobuf_c_message_get_packed_size (wire) <= RECORD_MAX);
@@ -59,6 +60,7 @@ static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
     size_t list_size = 0;
     if (size == 0 || size > RECORD_MAX)
         return false;
+
     arena_init (&arena, scratch, sizeof scratch);
     const Txcoord__Record *wire = txcoord__record__unpack (&arena.allocator, size, bytes);
     const shape_t *shape = wire ? shape_of_record ((unsigned) wire->type) : NULL;

@@ -44,6 +44,7 @@ frame_t *frame_new (void)
     frame_t *self = malloc (sizeof *self);
     if (!self)
         return NULL;
+
     MAGIC_SET (self, FRAME_MAGIC);
     self->room = ROOM_FIRST;
     self->bytes = malloc (self->room);
@@ -51,6 +52,7 @@ frame_t *frame_new (void)
         free (self);
         return NULL;
     }
+
     arena_init (&self->arena, self->scratch, sizeof self->scratch);
     frame_reset (self);
     return self;
@@ -62,6 +64,7 @@ void frame_destroy (frame_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, FRAME_MAGIC);
     MAGIC_CLEAR (self, FRAME_MAGIC);
     arena_fini (&self->arena);
@@ -77,6 +80,7 @@ void frame_reset (frame_t *self)
         self->bytes = smaller;
         self->room = ROOM_KEPT;
     }
+
     self->bytes[0] = TAG_VERSION;
     self->bytes[1] = VERSION_WRITES;
     self->size = 2;
@@ -105,11 +109,13 @@ static int s_room (frame_t *self, size_t size)
     size_t need = self->size + size, room = self->room;
     if (need <= room)
         return TXC_OK;
+
     while (room < need)
         room *= 2;
     uint8_t *bytes = realloc (self->bytes, room);
     if (!bytes)
         return TXC_ENOMEM;
+
     self->bytes = bytes;
     self->room = room;
     return TXC_OK;
@@ -156,6 +162,7 @@ int frame_add (frame_t *self, const msg_t *message)
     int rc = s_store (&self->arena, message, &kind);
     if (rc)
         return rc;
+
     /* Encode the enclosing Message by hand, because protobuf-c would loop over all kinds of messages
      * twice. */
     uint8_t head[2 * VARINT_MAX], tail[VARINT_MAX + sizeof message->clock];
@@ -166,6 +173,7 @@ int frame_add (frame_t *self, const msg_t *message)
     rc = s_room (self, 1 + VARINT_MAX + size);
     if (rc)
         return rc;
+
     self->bytes[self->size++] = TAG_MESSAGE;
     self->size += s_put_varint (self->bytes + self->size, size);
     uint8_t *at = self->bytes + self->size + head_size;
@@ -204,6 +212,7 @@ void frame_reader_destroy (frame_reader_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, READER_MAGIC);
     ASSERT (!self->busy);
     MAGIC_CLEAR (self, READER_MAGIC);
@@ -218,6 +227,7 @@ static int s_check (const Txcoord__Frame *frame, size_t *list_size)
         return TXC_EVERSION;
     if (frame->n_messages > FRAME_MESSAGES_MAX)
         return TXC_ELIMIT;
+
     for (size_t i = 0; i < frame->n_messages; i++) {
         const Txcoord__Message *message = frame->messages[i];
         const shape_t *shape = shape_of_message ((unsigned) message->kind_case);
@@ -237,6 +247,7 @@ static int s_visit (frame_reader_t *self, const Txcoord__Message *wire, const lo
     if (!shape_load (shape_of_message (message->type), (ProtobufCMessage *) wire->session_open, message,
                      loan))
         return TXC_ENOMEM;
+
     visit (arg, message);
     blob_destroy (&message->body);
     return TXC_OK;
@@ -251,6 +262,7 @@ static int s_visit_all (frame_reader_t *self, const Txcoord__Frame *frame, frame
     loan_t loan = {.list = arena_alloc (&self->arena, list_size), .error = &self->error};
     if (!loan.list)
         return arena_why (&self->arena);
+
     for (size_t i = 0; i < frame->n_messages && rc == TXC_OK; i++)
         rc = s_visit (self, frame->messages[i], &loan, visit, arg);
     return rc;
@@ -262,6 +274,7 @@ int frame_reader_read (frame_reader_t *self, const void *bytes, size_t size, fra
     ASSERT (!self->busy);
     if (size > FRAME_MAX)
         return TXC_ELIMIT;
+
     self->busy = true;
     arena_reset (&self->arena, arena_budget (size));
     const Txcoord__Frame *frame = txcoord__frame__unpack (&self->arena.allocator, size, bytes);

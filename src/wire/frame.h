@@ -58,8 +58,8 @@ typedef void (frame_visit_fn) (void *arg, const msg_t *message);
 /* Checks all messages of a frame, then visits them in order.  TXC_OK; or, with none of them visited,
  * TXC_ECORRUPT: not well formed, or a field out of its bounds; TXC_EVERSION: of a version that is not read
  * (base/version.h); TXC_ELIMIT: too large, or decoding would exceed the frame's budget of memory.
- * TXC_ENOMEM: no memory for a body; the messages from that one on were not visited (as if lost on the way).
- */
+ * TXC_ENOMEM: no memory for a body; the messages from that one on were not visited (as if lost on the
+ * way). */
 int frame_reader_read (frame_reader_t *self, const void *bytes, size_t size, frame_visit_fn *visit,
                        void *arg);
 

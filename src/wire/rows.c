@@ -120,6 +120,7 @@ int rows_builder_columns (void *arg, int n, const char *const *names, const char
     s_clear (self);
     if (n < 0 || n > COLUMNS_MAX)
         return self->error = TXC_ELIMIT;
+
     self->n_columns = n;
     self->has_columns = true;
     for (int i = 0; i < n && self->error == TXC_OK; i++) {
@@ -138,16 +139,19 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
         return self->error;
     if (n != self->n_columns)
         return self->error = TXC_EINVAL;
+
     size_t row_size = 1;
     for (int i = 0; i < n; i++)
         row_size += values[i] ? sizes[i] : 0;
     if (self->pacer.grow && !self->pacer.grow (self->pacer.arg, *self->total + row_size, row_size))
         return self->error = TXC_ECANCELED;
+
     if (n == 0) {
         if (!s_spend (self, 0, EMPTY_ROW))
             return self->error = TXC_ELIMIT;
         self->empty_rows++;
     }
+
     for (int i = 0; i < n && self->error == TXC_OK; i++)
         self->error = s_add (self, &self->values, values[i], sizes[i], 5 + 1); /* varint and NUL */
     return self->error;
@@ -209,6 +213,7 @@ static Txcoord__Column **s_columns (const rows_builder_t *self)
     Txcoord__Column **columns = malloc (n * (sizeof *columns + sizeof **columns) + 1);
     if (!columns)
         return NULL;
+
     Txcoord__Column *column = (Txcoord__Column *) (void *) (columns + n);
     uint8_t *at = self->names.data;
     for (size_t i = 0; i < n; i++, column++) {
@@ -231,6 +236,7 @@ static int s_finish (rows_builder_t *self, blob_t **blob_p)
     Txcoord__Column **columns = s_columns (self);
     if (!columns)
         return TXC_ENOMEM;
+
     Txcoord__Result wire = TXCOORD__RESULT__INIT;
     Txcoord__Values values = values_wire (&self->values);
     wire.version = VERSION_WRITES;
@@ -269,6 +275,7 @@ static int s_pack_list (int n, blob_t *const *results, blob_t **blob_p)
     for (int i = 0; i < n; i++)
         wire.results[i] =
             (ProtobufCBinaryData){.len = blob_size (results[i]), .data = blob_edit (results[i])};
+
     size_t size = txcoord__results__get_packed_size (&wire);
     *blob_p = size <= BODY_MAX ? blob_new (NULL, size) : NULL;
     if (*blob_p)
@@ -284,6 +291,7 @@ int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p)
     int rc = TXC_OK;
     for (int i = 0; i < n && rc == TXC_OK; i++)
         rc = rows_builder_finish (builders[i], &results[i]);
+
     if (rc == TXC_OK)
         rc = s_pack_list (n, results, blob_p);
     for (int i = 0; i < n; i++)
@@ -315,6 +323,7 @@ static const char *s_text (const ProtobufCBinaryData *bytes, arena_t *arena)
     char *text = arena_alloc (arena, bytes->len + 1);
     if (!text)
         return NULL;
+
     if (bytes->len)
         memcpy (text, bytes->data, bytes->len);
     text[bytes->len] = '\0';
@@ -328,6 +337,7 @@ static int s_read_columns (rows_t *self, const Txcoord__Result *wire)
     self->names = arena_alloc (&self->arena, 2 * wire->n_columns * sizeof *self->names);
     if (!self->names)
         return arena_why (&self->arena);
+
     for (size_t i = 0; i < wire->n_columns; i++) {
         self->names[2 * i] = s_text (&wire->columns[i]->name, &self->arena);
         self->names[2 * i + 1] = s_text (&wire->columns[i]->type, &self->arena);
@@ -349,6 +359,7 @@ static int s_read_values (rows_t *self, const Txcoord__Result *wire)
         return wire->values && wire->values->data.len ? TXC_ECORRUPT : TXC_OK;
     if (self->n_columns == 0 || count % (size_t) self->n_columns || !values_index (wire->values))
         return TXC_ECORRUPT;
+
     self->values = wire->values;
     self->n_rows = (int) (count / (size_t) self->n_columns);
     return TXC_OK;
@@ -363,6 +374,7 @@ static int s_read (rows_t *self, const void *bytes, size_t size)
         return TXC_EVERSION;
     if (wire->tag.len > TAG_MAX)
         return TXC_ELIMIT;
+
     self->affected = wire->affected;
     self->insert_id = wire->insert_id;
     self->tag = s_text (&wire->tag, &self->arena);
@@ -380,6 +392,7 @@ int rows_read (const void *bytes, size_t size, rows_t **self_p)
     rows_t *self = malloc (sizeof *self);
     if (!self)
         return TXC_ENOMEM;
+
     memset (self, 0, offsetof (rows_t, first));
     MAGIC_SET (self, ROWS_MAGIC);
     arena_init (&self->arena, self->first, sizeof self->first);
@@ -408,6 +421,7 @@ int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
     memset (rows, 0, (size_t) n * sizeof *rows);
     if (size > BODY_MAX)
         return TXC_ELIMIT;
+
     _Alignas(max_align_t) uint8_t first[2048];
     arena_t arena;
     arena_init (&arena, first, sizeof first);
@@ -416,6 +430,7 @@ int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
     int rc = !wire ? arena_why (&arena) : wire->n_results == (size_t) n ? TXC_OK : TXC_ECORRUPT;
     for (int i = 0; i < n && rc == TXC_OK; i++)
         rc = rows_read (wire->results[i].data, wire->results[i].len, &rows[i]);
+
     for (int i = 0; i < n && rc != TXC_OK; i++)
         rows_destroy (&rows[i]);
     arena_fini (&arena);

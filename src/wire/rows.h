@@ -44,8 +44,8 @@ void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer);
 
 /* These functions have the form of txc_rm_sink_t's members, with the builder as arg; everything is borrowed
  * during the call.  A new call of columns begins a new result in place of the old one.  columns and row
- * return 0, or an error that stays: TXC_ELIMIT (too large), TXC_ENOMEM, TXC_EINVAL (a row of another width).
- */
+ * return 0, or an error that stays: TXC_ELIMIT (too large), TXC_ENOMEM, TXC_EINVAL (a row of another
+ * width). */
 int rows_builder_columns (void *self, int n, const char *const *names, const char *const *types);
 int rows_builder_row (void *self, int n, const char *const *values, const size_t *sizes);
 int rows_builder_expect (void *self, int wait_ms);
@@ -84,8 +84,8 @@ uint64_t rows_insert_id (const rows_t *self);           /* 0: none */
 const char *rows_tag (const rows_t *self);              /* "": none */
 const char *rows_name (const rows_t *self, int column); /* "" out of range */
 const char *rows_type (const rows_t *self, int column); /* "" out of range */
-/* Valid as long as the object, with a NUL behind it; NULL for SQL's NULL and out of range.  size may be NULL.
- */
+/* Valid as long as the object, with a NUL behind it; NULL for SQL's NULL and out of range.  size may be
+ * NULL. */
 const char *rows_value (const rows_t *self, int row, int column, size_t *size);
 /* Returns the bytes of all values, as txc_result_values does. */
 const char *rows_values (const rows_t *self, const uint32_t **ends);

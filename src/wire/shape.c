@@ -42,6 +42,7 @@ static bool s_check_list (const field_t *field, const ProtobufCMessage *wire, si
     ProtobufCMessage **elements = PEEK (ProtobufCMessage **, wire, field->wire + sizeof (size_t));
     if (count > field->max)
         return false;
+
     if (field->borrowed && count * field->shape->core_size > *list_size)
         *list_size = count * field->shape->core_size;
     for (size_t i = 0; i < count; i++)
@@ -101,10 +102,12 @@ static bool s_load_list (const field_t *field, const ProtobufCMessage *wire, voi
     AT (uint32_t, core, field->count) = (uint32_t) count;
     if (count == 0)
         return true;
+
     if (field->borrowed) {
         target = loan->list;
         AT (const void *, core, field->core) = target;
     }
+
     memset (target, 0, count * size);
     for (size_t i = 0; i < count; i++)
         if (!shape_load (field->shape, elements[i], target + i * size, loan))
@@ -217,6 +220,7 @@ static bool s_store_list (const field_t *field, const void *core, ProtobufCMessa
     size_t count = PEEK (uint32_t, core, field->count), size = field->shape->core_size;
     if (count == 0)
         return true;
+
     /* shape_check runs only after this copy, so a wrong count must be caught here, before the array is
      * read. */
     ASSERT (count <= field->max);
@@ -225,11 +229,13 @@ static bool s_store_list (const field_t *field, const void *core, ProtobufCMessa
     ProtobufCMessage **elements = arena_alloc (arena, count * sizeof *elements);
     if (!elements)
         return false;
+
     for (size_t i = 0; i < count; i++) {
         elements[i] = shape_store (field->shape, source + i * size, arena);
         if (!elements[i])
             return false;
     }
+
     AT (size_t, wire, field->wire) = count;
     AT (ProtobufCMessage **, wire, field->wire + sizeof (size_t)) = elements;
     return true;

@@ -31,9 +31,11 @@ static int s_pack (const char *sql, size_t size, const values_buffer_t *params, 
     size_t packed = txcoord__statements__get_packed_size (&list);
     if (packed > STATEMENT_MAX)
         return TXC_ELIMIT;
+
     blob_t *blob = blob_new (NULL, packed);
     if (!blob)
         return TXC_ENOMEM;
+
     txcoord__statements__pack (&list, blob_edit (blob));
     *blob_p = blob;
     return TXC_OK;
@@ -46,8 +48,10 @@ static int s_types (uint32_t n_params, const value_t *params, uint8_t **types_p)
     for (uint32_t i = 0; i < n_params; i++) {
         if (params[i].type > TXC_TYPE_LAST)
             return TXC_EINVAL;
-        typed |= params[i].type != TXC_TEXT;
+        if (params[i].type != TXC_TEXT)
+            typed = true;
     }
+
     *types_p = typed ? malloc (n_params) : NULL;
     for (uint32_t i = 0; i < n_params && *types_p; i++)
         (*types_p)[i] = (uint8_t) params[i].type;
@@ -63,6 +67,7 @@ int statement_pack (const char *sql, size_t size, uint32_t n_params, const value
     size_t left = STATEMENT_MAX;
     if (n_params > PARAMS_MAX || size > left)
         return TXC_ELIMIT;
+
     left -= size;
     values_buffer_t buffer = {0};
     int rc = TXC_OK;
@@ -74,6 +79,7 @@ int statement_pack (const char *sql, size_t size, uint32_t n_params, const value
         if (params[i].data && rc == TXC_OK)
             left -= params[i].size + 1;
     }
+
     uint8_t *types = NULL;
     if (rc == TXC_OK)
         rc = s_types (n_params, params, &types);
@@ -92,6 +98,7 @@ blob_t *statement_list_join (int n, blob_t *const *lists)
     size_t size = 0;
     for (int i = 0; i < n; i++)
         size += blob_size (lists[i]);
+
     blob_t *joined = blob_new (NULL, size);
     size_t at = 0;
     for (int i = 0; i < n && joined; i++) {
@@ -155,9 +162,11 @@ static int s_unpack (unpacked_t *self, const void *bytes, size_t size)
         return TXC_ECORRUPT;
     if (wire->n_statements > STATEMENT_LIST_MAX)
         return TXC_ELIMIT;
+
     statement_t *statements = arena_alloc (arena, wire->n_statements * sizeof *statements);
     if (!statements)
         return arena_why (arena);
+
     self->public = (statement_list_t){(int) wire->n_statements, statements};
     int rc = TXC_OK;
     for (size_t i = 0; i < wire->n_statements && rc == TXC_OK; i++)
@@ -173,6 +182,7 @@ int statement_list_unpack (const void *bytes, size_t size, statement_list_t **se
     unpacked_t *self = malloc (sizeof *self);
     if (!self)
         return TXC_ENOMEM;
+
     arena_init (&self->arena, self->first, sizeof self->first);
     arena_reset (&self->arena, arena_budget (size));
     int rc = s_unpack (self, bytes, size);

@@ -14,6 +14,7 @@ static void *s_grow (void *array, size_t need, size_t *max, size_t element)
     size_t grown = *max ? *max : 64;
     while (grown < need)
         grown *= 2;
+
     void *memory = realloc (array, grown * element);
     if (memory)
         *max = grown;
@@ -27,14 +28,17 @@ int values_add (values_buffer_t *self, const char *data, size_t size)
     uint32_t *sizes = s_grow (self->sizes, self->n_sizes + 1, &self->max_sizes, sizeof *sizes);
     if (!sizes)
         return TXC_ENOMEM;
+
     self->sizes = sizes;
     if (!data) {
         self->sizes[self->n_sizes++] = 0;
         return TXC_OK;
     }
+
     uint8_t *bytes = s_grow (self->data, self->size + size + 1, &self->room, 1);
     if (!bytes)
         return TXC_ENOMEM;
+
     self->data = bytes;
     memcpy (bytes + self->size, data, size);
     bytes[self->size + size] = '\0';

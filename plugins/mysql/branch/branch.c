@@ -455,8 +455,8 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
     return TXC_RM_OK;
 }
 
-/* Sends the chain, which has the preamble and the next statements, if possible with the prepare at its end.
- */
+/* Sends the chain, which has the preamble and the next statements, if possible with the prepare at its
+ * end. */
 static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chain_t *chain,
                                     const s_preamble_t *preamble, txc_rm_error_t *error)
 {

@@ -56,8 +56,8 @@ typedef struct my_chain {
     const char *shape; /* of these answers */
 } my_chain_t;
 
-/* Tells the server whether a request may have several statements, if that is a change.  Returns 0 or MY_LOST.
- */
+/* Tells the server whether a request may have several statements, if that is a change.  Returns 0 or
+ * MY_LOST. */
 int my_allow_chains (txc_rm_conn_t *conn, bool allow, txc_rm_error_t *error);
 /* Adds a statement of the client.  False: the statement must run alone, or the chain is full.  A chain
  * with such a statement must be sent and read, because the cache counts on its PREPARE. */

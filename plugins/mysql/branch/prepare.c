@@ -58,8 +58,8 @@ static bool s_end_and_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rcs[1] == 0 || my_run (conn, error, "%s", rollback) == 0;
 }
 
-/* Rolls back whatever the connection has of its branch.  Returns OK if the rollback is certain, or else LOST.
- */
+/* Rolls back whatever the connection has of its branch.  Returns OK if the rollback is certain, or else
+ * LOST. */
 static txc_rm_status_t s_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     bool good = conn->phase == MY_STARTED; /* The server has not heard of such a branch. */
@@ -197,8 +197,8 @@ static bool s_is_known_clean (const txc_rm_conn_t *conn)
 }
 
 /* The server reports the marker as a statement that is unsafe to repeat, which would make the plugin clean
- * the session after every branch.  If the session was clean before the marker, that report is withdrawn here.
- */
+ * the session after every branch.  If the session was clean before the marker, that report is withdrawn
+ * here. */
 static void s_ignore_report_of_marker (txc_rm_conn_t *conn, bool was_clean)
 {
     if (was_clean && conn->dirt == MY_MAYBE_DIRTY)
@@ -226,8 +226,8 @@ static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *e
 }
 
 /* Rolls the branch back if it is still active, which shows that its marker has failed.  The usual reason is a
- * backup that locks the server, and then XA ROLLBACK would wait too.  A reset of the session does not wait.
- */
+ * backup that locks the server, and then XA ROLLBACK would wait too.  A reset of the session does not
+ * wait. */
 static bool s_drop_if_active (txc_rm_conn_t *conn)
 {
     txc_rm_error_t ignored;

@@ -318,8 +318,8 @@ static void s_row_fini (s_row_t *row)
     free (row->sizes);
 }
 
-/* Fetches the values again that did not fit, into larger buffers.  False if there is no memory for a value.
- */
+/* Fetches the values again that did not fit, into larger buffers.  False if there is no memory for a
+ * value. */
 static bool s_row_complete (s_row_t *row, MYSQL_STMT *stmt)
 {
     bool grown = false;
@@ -342,8 +342,8 @@ static bool s_row_complete (s_row_t *row, MYSQL_STMT *stmt)
     return !grown || mysql_stmt_bind_result (stmt, row->binds) == 0;
 }
 
-/* If an error arrives after the columns of a result, the connection has its number, and the statement has 0.
- */
+/* If an error arrives after the columns of a result, the connection has its number, and the statement has
+ * 0. */
 static int s_stmt_error (txc_rm_conn_t *conn, MYSQL_STMT *stmt, txc_rm_error_t *error)
 {
     if (mysql_stmt_errno (stmt) == 0)

@@ -107,8 +107,8 @@ static int s_infile_error (void *state, char *text, unsigned int size)
 }
 
 /* The driver loads methods of authentication from files, such as caching_sha2_password, MySQL's default.  The
- * release's tarball has its own driver, and brings these files in the directory "mariadb" beside this plugin.
- */
+ * release's tarball has its own driver, and brings these files in the directory "mariadb" beside this
+ * plugin. */
 static void s_use_bundled_authentication (MYSQL *my)
 {
     static const char in_this_plugin = 0;

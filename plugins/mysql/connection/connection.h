@@ -91,8 +91,8 @@ enum {
 
 #define MY_REPORTS_ON "SET SESSION session_track_state_change=1"
 
-/* Functions that run a statement return 0, the server's error number, or MY_LOST if the connection is lost.
- */
+/* Functions that run a statement return 0, the server's error number, or MY_LOST if the connection is
+ * lost. */
 enum { MY_LOST = -1 };
 
 struct txc_rm {
@@ -147,8 +147,8 @@ typedef enum my_dirt {
     MY_DIRTY        /* the session has changed, and must be reset before the next branch */
 } my_dirt_t;
 
-/* What the server has reported about the writes of a branch.  From MY_WROTE_MAYBE on, the value only rises.
- */
+/* What the server has reported about the writes of a branch.  From MY_WROTE_MAYBE on, the value only
+ * rises. */
 typedef enum my_writes {
     MY_WROTE_UNKNOWN,    /* the server has not reported the state of the branch's transaction */
     MY_WROTE_NOTHING,    /* the last report showed no table that was opened for writing */
@@ -203,10 +203,11 @@ struct txc_rm_conn {
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     my_live_t live;
     my_identified_t identified;
-    bool detaches_on_prepare;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
-    bool lost;         /* the connection is unusable */
-    bool is_bloated;   /* see txc_rm_connection_t */
-    bool allows_chains; /* the server accepts several statements in one request */
+    bool detaches_on_prepare;  /* XA PREPARE detaches the branch from the session (MySQL's
+                                  xa_detach_on_prepare) */
+    bool lost;                 /* the connection is unusable */
+    bool is_bloated;           /* see txc_rm_connection_t */
+    bool allows_chains;        /* the server accepts several statements in one request */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
     /* the locks; see lock.c */
@@ -255,8 +256,8 @@ typedef struct my_deadline {
     bool has_passed;
 } my_deadline_t;
 
-/* Returns false, with error, if the system gives no thread.  Otherwise the caller must call my_deadline_end.
- */
+/* Returns false, with error, if the system gives no thread.  Otherwise the caller must call
+ * my_deadline_end. */
 bool my_deadline_begin (my_deadline_t *self, txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Returns false, with error, if the deadline has passed.  The connection is then lost. */
 bool my_deadline_end (my_deadline_t *self, txc_rm_error_t *error);
@@ -272,8 +273,8 @@ txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
  * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
-/* Like my_status, for statements that wait for no row.  A lock time-out then means a table, and is BLOCKED.
- */
+/* Like my_status, for statements that wait for no row.  A lock time-out then means a table, and is
+ * BLOCKED. */
 txc_rm_status_t my_status_of_table (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
 /* Fills error from the client library's last error, and notes a lost connection.  context names the failed
@@ -282,8 +283,8 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
                    const char *context, txc_rm_error_t *error);
 int my_error (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
 
-/* Sends a statement without waiting for its answer, which my_read or result.c reads.  Returns 0 or MY_LOST.
- */
+/* Sends a statement without waiting for its answer, which my_read or result.c reads.  Returns 0 or
+ * MY_LOST. */
 int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error);
 /* Reads the answer to the oldest statement that was sent, and drops its rows.  Returns 0, an error number, or
  * MY_LOST. */
@@ -365,8 +366,7 @@ bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
 
 /* Gives a new or a reset session the settings for branches.  0, an error number, or MY_LOST. */
 int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST.
- */
+/* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST. */
 int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error);
 /* Like my_batch, for the statements that end a branch.  The result of the last one tells whether the branch
  * has ended.  If the session may be dirty, the cleaning query is sent in the same round trip. */

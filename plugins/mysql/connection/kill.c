@@ -28,8 +28,8 @@ bool my_is_procedure_name (const char *name)
     return procedure > 0 && procedure <= 64 && name[schema + 1 + procedure] == '\0';
 }
 
-/* Only the privileges before "ON *.*" count, because the name of a database or an account can be SUPER too.
- */
+/* Only the privileges before "ON *.*" count, because the name of a database or an account can be SUPER
+ * too. */
 static bool s_allows_kill (const char *grant)
 {
     static const char *const enough[] = {"ALL PRIVILEGES", "CONNECTION ADMIN", "CONNECTION_ADMIN", "SUPER"};

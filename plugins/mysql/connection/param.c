@@ -154,8 +154,8 @@ static bool s_clock (const char **at, size_t hours, MYSQL_TIME *time)
     return time->minute < 60 && time->second < 60;
 }
 
-/* Reads an offset from UTC, such as Z, +01, +01:00 or -03:30:12.  At the end of the text, *has becomes false.
- */
+/* Reads an offset from UTC, such as Z, +01, +01:00 or -03:30:12.  At the end of the text, *has becomes
+ * false. */
 static bool s_zone (const char **at, bool *has, int *seconds)
 {
     MYSQL_TIME offset = {0};

@@ -241,8 +241,8 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
 
-    /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can succeed.
-     */
+    /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can
+     * succeed. */
     if (s_ends_branch (context) && s_is_read_only (number, text))
         sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);

@@ -68,8 +68,8 @@ static bool s_reads_markers (const txc_rm_conn_t *conn)
     return conn->account == TXC_RM_RECOVERY;
 }
 
-/* Tells whether the server has a session that meets the condition.  Returns 0, an error number, or MY_LOST.
- */
+/* Tells whether the server has a session that meets the condition.  Returns 0, an error number, or
+ * MY_LOST. */
 static int s_has_session (txc_rm_conn_t *conn, const char *condition, bool *has, txc_rm_error_t *error)
 {
     char sql[128], count[24];

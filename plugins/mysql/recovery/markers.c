@@ -80,8 +80,8 @@ static int s_read_state (txc_rm_conn_t *conn, const txc_rm_key_t *key, s_state_t
 
 /* InnoDB shows a commit to other sessions before the commit is on disk.  A crash would bring a prepared
  * branch back, but would lose a commit in one phase.  InnoDB writes its log in order, so this function
- * commits a change of the table's permanent row, and thereby waits for all earlier commits.  OK, RETRY, LOST.
- */
+ * commits a change of the table's permanent row, and thereby waits for all earlier commits.  OK, RETRY,
+ * LOST. */
 static txc_rm_status_t s_await_disk (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     int rc = my_run (conn, error,

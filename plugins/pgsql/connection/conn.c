@@ -234,7 +234,8 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     *conn_p = NULL;
     txc_rm_error_t local = {0};
-    error = error ? error : &local;
+    if (!error)
+        error = &local;
 
     if (account == TXC_RM_WORK && !rm->has_work_account)
         return pg_fail (error, TXC_RM_LOST, TXC_EPERM, ACCOUNT_NO_WORK);

@@ -203,8 +203,8 @@ PGresult *pg_read_parse (txc_rm_conn_t *conn)
         parse.entry->parsing = false;
 
     if (pg_ok (parsed)) {
-        /* Only this answer shows that the statement exists, because the server skips a Parse after an error.
-         */
+        /* Only this answer shows that the statement exists, because the server skips a Parse after an
+         * error. */
         if (parse.entry)
             parse.entry->prepared = true;
         else

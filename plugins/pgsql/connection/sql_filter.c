@@ -256,9 +256,12 @@ static void s_note (s_findings_t *findings, s_token_t previous, s_token_t token,
 {
     if (token.type == S_PARAM && s_param_number (token) > findings->params)
         findings->params = s_param_number (token);
-    findings->may_write |= s_is (token, "into for insert update delete merge");
-    findings->writes |= outermost && previous.type == ')' && s_is (token, "insert update delete merge");
-    findings->has_client |= outermost && s_is (previous, "from to") && s_is (token, "stdin stdout");
+    if (s_is (token, "into for insert update delete merge"))
+        findings->may_write = true;
+    if (outermost && previous.type == ')' && s_is (token, "insert update delete merge"))
+        findings->writes = true;
+    if (outermost && s_is (previous, "from to") && s_is (token, "stdin stdout"))
+        findings->has_client = true;
 }
 
 /* Reads all tokens.  Returns why the statement is refused, or NULL. */
@@ -283,7 +286,8 @@ static const char *s_read_all (s_token_t first, s_findings_t *findings)
             parentheses++;
         else if (token.type == ')')
             parentheses--;
-        has_body |= s_is (previous, "begin") && s_is (token, "atomic");
+        if (s_is (previous, "begin") && s_is (token, "atomic"))
+            has_body = true;
         s_note (findings, previous, token, parentheses == 0);
     }
     return NULL;

@@ -401,7 +401,8 @@ static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, uint64_t rm, uint32_t n
 
     uint32_t one_phase = 0;
     for (uint32_t i = 0; i < n; i++)
-        one_phase += markers[i].kind == TXC_RM_MARKER_ONE_PHASE;
+        if (markers[i].kind == TXC_RM_MARKER_ONE_PHASE)
+            one_phase++;
 
     PGresult *result = s_delete_listed (conn, n - one_phase, params);
     if (pg_ok (result) && one_phase > 0) {

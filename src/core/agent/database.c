@@ -446,8 +446,8 @@ bool database_sweep (database_t *self, const msg_t *message)
         self->findings.as_of_ms = self->requested_ms;
     }
 
-    /* A running sweep keeps its order, because an answer that arrives meanwhile is for the cursor before it.
-     */
+    /* A running sweep keeps its order, because an answer that arrives meanwhile is for the cursor before
+     * it. */
     if (self->state != SWEEPING) {
         msg_destroy (&self->order);
         self->order = msg_copy (message);

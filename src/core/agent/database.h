@@ -70,8 +70,8 @@ void database_new_leader (database_t *self, bool new_cluster);
 /* Scans, sweeps and reads the markers as soon as possible. */
 void database_look (database_t *self);
 
-/* Scans soon, because a snapshot may wait for the leftovers.  Does nothing if they are known to have ended.
- */
+/* Scans soon, because a snapshot may wait for the leftovers.  Does nothing if they are known to have
+ * ended. */
 void database_hurry (database_t *self);
 
 /* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */

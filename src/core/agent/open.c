@@ -657,8 +657,8 @@ static permit_t s_permit_request (const open_t *self, const branch_id_t *id, con
                       .size = WAITING_BYTES + blob_size (exec->body)};
 }
 
-/* A transaction that has sent first statements to several databases at once becomes a holder while it waits.
- */
+/* A transaction that has sent first statements to several databases at once becomes a holder while it
+ * waits. */
 static void s_promote (open_t *self, branch_t *branch, const msg_t *exec)
 {
     admission_t *admission = self->context->admission[branch->id.rm];

@@ -52,8 +52,8 @@ void open_work_done (open_t *self, const work_done_t *done);
 /* Starts the branches that can have a permit now.  Call it at the end of each step. */
 void open_admit (open_t *self);
 
-/* Rolls back the branches that have a permit and have not voted, because the time of a stopping agent is up.
- */
+/* Rolls back the branches that have a permit and have not voted, because the time of a stopping agent is
+ * up. */
 void open_close (open_t *self);
 
 /* --- applications --- */

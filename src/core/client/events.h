@@ -94,8 +94,8 @@ typedef enum op {
      * TXC_ROLLED_BACK, TXC_MIXED or TXC_HAZARD. */
     OP_DETACH,
 
-    /* Makes the receipt of tx, after its DETACH or ROLLBACK.  Completes at once, with the text in its body.
-     */
+    /* Makes the receipt of tx, after its DETACH or ROLLBACK.  Completes at once, with the text in its
+     * body. */
     OP_RECEIPT,
 
     /* Adds the callee's branches to tx, from the receipt in `text`.  Completes at once. */

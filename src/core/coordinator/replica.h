@@ -253,8 +253,8 @@ uint32_t replica_cache_waits (const replica_t *self, cache_wait_t *waits, uint32
 /* The process of an open session, as it names itself; "": not known yet.  Valid until the next step. */
 const char *replica_client (const replica_t *self, uint64_t session);
 
-/* True if the gtrid is of a known session of this cluster, and this sender (msg_t) may speak for the session.
- */
+/* True if the gtrid is of a known session of this cluster, and this sender (msg_t) may speak for the
+ * session. */
 bool replica_is_of_sender (const replica_t *self, const gtrid_t *gtrid, uint64_t sender);
 
 #endif

@@ -80,8 +80,8 @@ typedef struct kv_fence {
     acquisition_t *acquisition;
 } kv_fence_t;
 
-/* The leader's callbacks for the effects of a record that is being applied.  They must not change the state.
- */
+/* The leader's callbacks for the effects of a record that is being applied.  They must not change the
+ * state. */
 typedef struct kv_listener {
     void *arg;
     void (*granted) (void *arg, const acquisition_t *acquisition); /* to one that had to wait */

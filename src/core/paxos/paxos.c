@@ -240,8 +240,8 @@ paxos_peer_t *paxos_peer (paxos_t *self, uint32_t id)
     return NULL;
 }
 
-/* Returns the entry of a peer that is not a member, for reuse, and forgets what that peer had acknowledged.
- */
+/* Returns the entry of a peer that is not a member, for reuse, and forgets what that peer had
+ * acknowledged. */
 static paxos_peer_t *s_reuse (paxos_t *self)
 {
     for (uint32_t i = 1; i < self->n_peers; i++) {

@@ -153,8 +153,8 @@ int paxos_move (paxos_t *self, const member_t *member);
 /* True if a majority of witnesses has promised to this leader, so that its log is no older copy. */
 bool paxos_is_vouched_for (const paxos_t *self);
 
-/* Returns a run that may become a witness now, or 0.  Only a leader whose log is known to be whole may ask.
- */
+/* Returns a run that may become a witness now, or 0.  Only a leader whose log is known to be whole may
+ * ask. */
 uint64_t paxos_next_witness (const paxos_t *self);
 
 /* Returns how many replicas are witnesses, by the runs that this leader has heard last. */

@@ -40,8 +40,8 @@ bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t
 /* Records that the replica with this id leads.  Returns true if another replica was being asked until now. */
 bool leader_is (leader_t *self, uint32_t id);
 
-/* Records the endpoint at which a group of one has answered.  Such a replica does not name its own endpoint.
- */
+/* Records the endpoint at which a group of one has answered.  Such a replica does not name its own
+ * endpoint. */
 void leader_is_at (leader_t *self, const char *endpoint);
 
 /* Moves on to the next candidate, because the current one is silent. */

@@ -53,8 +53,8 @@ gtrid_t marker_gtrid (const marker_t *self, uint64_t cluster);
 /* Returns a new blob with these markers, or NULL if count is 0. */
 blob_t *markers_pack (const marker_t *markers, size_t count);
 
-/* True if the blob is a list of valid markers.  NULL is the empty list.  Check this for a blob from a peer.
- */
+/* True if the blob is a list of valid markers.  NULL is the empty list.  Check this for a blob from a
+ * peer. */
 bool markers_are_valid (const blob_t *self);
 
 size_t markers_count (const blob_t *self);

@@ -117,8 +117,8 @@ typedef enum snapshot_step {
     SNAPSHOT_TAKE_POSITION /* fixes the snapshot, and returns the position of the database's log */
 } snapshot_step_t;
 
-/* These routes have a fixed meaning.  Every other route is a number that the I/O shell has given to a peer.
- */
+/* These routes have a fixed meaning.  Every other route is a number that the I/O shell has given to a
+ * peer. */
 #define ROUTE_LEADER      UINT64_C (0) /* clients and agents: the replica believed to lead */
 #define ROUTE_ALL         UINT64_MAX   /* clients and agents: every replica that is known */
 #define ROUTE_PEER(i)     (UINT64_C (1) << 62 | (uint64_t) (i))  /* an agent: agent_peer (i) */

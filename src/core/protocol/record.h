@@ -179,8 +179,8 @@ typedef struct rec {
          * cannot be closed yet. */
     };
 
-    /* With items: the most entries and locks for the session's key (0: no limit), and for all keys together.
-     */
+    /* With items: the most entries and locks for the session's key (0: no limit), and for all keys
+     * together. */
     uint32_t quota, max_kv;
     uint32_t n_branches, n_members, n_items;
     /* The lists are large, so only the fields above them are cleared. */

@@ -71,8 +71,8 @@ typedef struct txc_enlist_driver {
     int several;
     /* Returns the `session` of txc_connection_t.  Can be NULL. */
     unsigned long long (*session) (void *arg);
-    /* Makes the step's call of XA, and fills in its reply.  The dialects of XA need only this and `release`.
-     */
+    /* Makes the step's call of XA, and fills in its reply.  The dialects of XA need only this and
+     * `release`. */
     void (*call) (void *arg, txc_step_t *step);
     /* Returns 1 if the connection has an open or failed transaction.  Can be NULL.  PostgreSQL then notices
      * an open transaction only if it has run a query, and makes it fail. */

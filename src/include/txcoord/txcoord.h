@@ -261,8 +261,8 @@ int txc_tx_rollback (txc_tx_t *tx);
 /* Interrupts a call on tx, usually txc_tx_exec.  That call returns TXC_ECANCELED, its statement is canceled
  * in the database, and the transaction can only be rolled back.  Returns TXC_OK, or TXC_EPROTO if the commit
  * was already requested, or with the option batch: then nothing has happened.  Any thread and any signal
- * handler may call this function, also during another call on tx.  Do not destroy tx before it has returned.
- */
+ * handler may call this function, also during another call on tx.  Do not destroy tx before it has
+ * returned. */
 int txc_tx_cancel (txc_tx_t *tx);
 
 /* Returns the outcome of any transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD.  TXC_PENDING: it

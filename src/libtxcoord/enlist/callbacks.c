@@ -72,7 +72,8 @@ bool callbacks_advance (enlisted_t *self)
 
     int events;
     while ((events = s_exchange (self)) <= 0) {
-        self->reply.lost |= events < 0;
+        if (events < 0)
+            self->reply.lost = true;
 
         /* The session may still be alive, and must not take the application's next statements. */
         if (self->reply.lost && self->driver.socket)

@@ -80,7 +80,8 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     script->connection = *connection;
     if (tx->options.isolation)
         script->connection.isolation = tx->options.isolation;
-    script->connection.read_only |= tx->options.read_only != 0;
+    if (tx->options.read_only != 0)
+        script->connection.read_only = true;
     script->is_reusable = true;
     script->is_callee = tx->role == TX_CALLEE;
     script->refuses_commit = tx->options.refuse_commit && connection->dialect == TXC_DIALECT_POSTGRESQL;
@@ -242,7 +243,8 @@ static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int
     bool may_be_last = due[0]->script.op == SCRIPT_BEGIN || s_is_last_of_commit (tx);
     for (int i = 0; i < n; i++) {
         due[i]->state = CONNECTION_HOSTED;
-        due[i]->script.step.is_last &= may_be_last;
+        if (!may_be_last)
+            due[i]->script.step.is_last = false;
         due[i]->script.step.next = i + 1 < n ? &due[i + 1]->script.step : NULL;
     }
     return &due[0]->script.step;

@@ -29,8 +29,9 @@ static bool s_has_field (const PGresult *notice, int field, const char *value)
 /* A warning of the program's own triggers must not roll the branch back, so the source file is tested. */
 void txc_pg_notice (const PGresult *notice)
 {
-    if (s_reading && s_has_field (notice, PG_DIAG_SEVERITY_NONLOCALIZED, "WARNING"))
-        s_reading->warned |= s_has_field (notice, PG_DIAG_SOURCE_FILE, "syncrep.c");
+    bool is_warning = s_reading && s_has_field (notice, PG_DIAG_SEVERITY_NONLOCALIZED, "WARNING");
+    if (is_warning && s_has_field (notice, PG_DIAG_SOURCE_FILE, "syncrep.c"))
+        s_reading->warned = true;
 }
 
 /* The program gets the notices of its deferred triggers, but not the warning of the library's needless
@@ -198,7 +199,8 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
     if (events > 0)
         return events;
 
-    reply->lost |= events < 0 || PQstatus (conn) != CONNECTION_OK;
+    if (events < 0 || PQstatus (conn) != CONNECTION_OK)
+        reply->lost = true;
     if (reply->lost)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (conn));
     return 0;

@@ -57,7 +57,9 @@ typedef enum state {
 static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *branch, pg_sql_t *sql)
 {
     txc_connection_t connection = self->connection;
-    connection.deferrable |= self->pg.is_deferrable;
+    if (self->pg.is_deferrable)
+        connection.deferrable = true;
+
     switch (state) {
     case STEP_CHECK:
         pg_sql_check (sql, branch);
@@ -248,7 +250,8 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
 
     /* A pooler tells the driver another pid than that of the server's process. */
     self->pg.is_direct = strtoull (reply->values[PG_CHECK_PID], NULL, 10) == self->connection.session >> 32;
-    self->pg.changes_role &= self->pg.is_direct;
+    if (!self->pg.is_direct)
+        self->pg.changes_role = false;
     self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
     copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
 

@@ -26,6 +26,7 @@ static void s_add_script (rendering_t *self, const layout_principal_t *host)
     PRINCIPALS_EACH (self->layout, principal)
         if (principal_is_daemon (principal) && strcmp (principal->directory, host->directory) == 0)
             fprintf (out, "put .%s.start %s\n", principal_programs[principal->kind], principal->start_digest);
+
     const char *name;
     json_t *content;
     json_object_foreach (json_object_get (self->directories, host->directory), name, content)
@@ -65,6 +66,7 @@ static void s_add_values (rendering_t *self)
         json_t *count = json_object_get (json_object_get (sets, pod->directory), "count");
         json_integer_set (count, json_integer_value (count) + 1);
     }
+
     const config_t *config = self->description->config;
     s_put_json (self, "values.json",
                 json_pack ("{s:{s:s, s:s, s:s, s:s, s:s, s:o}}", "cluster", "name",

@@ -5,8 +5,8 @@
 
 #include "txctl/apply/render.h"
 
-/* Adds the script `install` to the directory of each machine, or else values.json and secrets.json for Helm.
- */
+/* Adds the script `install` to the directory of each machine, or else values.json and secrets.json for
+ * Helm. */
 void bundle_add (rendering_t *files);
 
 #endif

@@ -211,6 +211,7 @@ static bool s_add_pods (description_t *self, principal_kind_t kind, const char *
     snprintf (set, TEXT_MAX, "%s%s", s_text (self, "kubernetes/name"), suffix);
     for (char *at = set + strlen (set) - strlen (suffix); (at = strchr (at, '_')) != NULL;)
         *at = '-';
+
     if (!s_check_label (set))
         return false;
     for (int i = 0; i < config_int (self->config, keys[kind].count); i++) {
@@ -240,6 +241,7 @@ static bool s_read_pods (description_t *self)
         return false;
     if (!s_add_pods (self, PRINCIPAL_REPLICA, "", s_text (self, "kubernetes/name")))
         return false;
+
     DATABASES_EACH (&self->wanted, database)
         if (!s_add_pods (self, PRINCIPAL_AGENT, region_printf (&self->region, "-agent-%s", database->name),
                          database->name))
@@ -272,6 +274,7 @@ static bool s_check_url (description_t *self, const described_database_t *databa
         return ctl_refuse ("%s: leave the password out of the URL. txctl asks for it, unless $PGPASSWORD, "
                            "~/.pgpass or $MYSQL_PWD has it",
                            database->name);
+
     bool is_elsewhere = self->wanted.is_kubernetes || s_has_several_machines (self);
     if (url.is_local && is_elsewhere && !*database->agents)
         return ctl_refuse ("%s: agents on other machines cannot use this URL: write the server's address "
@@ -293,6 +296,7 @@ static bool s_choose_agents (description_t *self, described_database_t *database
     }
     if (*database->agents)
         return ctl_refuse ("%s is only for machines: kubernetes/agents has the number of pods", key);
+
     for (int i = 0; i < config_int (self->config, "kubernetes/agents"); i++)
         database->agents =
             names_add (database->agents, region_printf (region, "%s-%d", database->name, i), region);
@@ -325,6 +329,7 @@ static bool s_read_database (description_t *self, const char *name)
     if (!*database.url && database.version != 1)
         return ctl_refuse (
             "%s has no url, so txctl cannot change its passwords: replace their files yourself", name);
+
     if (!*database.url)
         database.section = region_printf (&self->region, "    %s\n", name);
     layout_add_database (&self->wanted, &database, &self->region);
@@ -389,7 +394,8 @@ static bool s_check_principals (description_t *self)
 {
     unsigned n_replicas = 0;
     PRINCIPALS_EACH (&self->wanted, principal) {
-        n_replicas += principal->kind == PRINCIPAL_REPLICA;
+        if (principal->kind == PRINCIPAL_REPLICA)
+            n_replicas++;
         if (names_have (LAYOUT_PASSWORDS ",keyring", principal->directory))
             return ctl_refuse ("txctl needs the name %s for itself: choose another one",
                                principal->directory);
@@ -397,6 +403,7 @@ static bool s_check_principals (description_t *self)
             if (!s_check_pair (self, principal, other))
                 return false;
     }
+
     if (n_replicas % 2 == 0 || n_replicas > 5)
         return ctl_refuse ("a cluster needs 1, 3 or 5 replicas");
     return layout_principal (&self->wanted, PRINCIPAL_OPERATOR, NULL) ||
@@ -409,10 +416,12 @@ bool description_read (description_t *self, const char *file)
     *self = (description_t){.config = config_load (file, s_keys, &error), .wanted = layout_empty()};
     if (!self->config)
         return ctl_refuse ("%s", error.text);
+
     self->wanted.is_kubernetes = config_line (self->config, "kubernetes") > 0;
     const char *name, *id = s_text (self, "cluster");
     if (*id && (strlen (id) != 16 || id[strspn (id, "0123456789abcdef")]))
         return ctl_refuse ("cluster must have 16 hexadecimal digits, as txctl status --verbose prints them");
+
     for (size_t i = 0; (name = config_child (self->config, "databases", i)) != NULL; i++)
         if (!s_read_database (self, name))
             return false;

@@ -40,6 +40,7 @@ layout_t plan_verified (const layout_t *present, region_t *region)
         if (old->phase != PRINCIPAL_LEAVING)
             layout_add_principal (&next, &principal, region);
     }
+
     DATABASES_EACH (present, old) {
         described_database_t database = *old;
         database.verified_agents = database.agents;
@@ -74,7 +75,8 @@ static unsigned s_count (const char *list, const char *other, bool has, region_t
 {
     unsigned count = 0;
     for (const char *name; (name = names_next (&list, region)) != NULL;)
-        count += names_have (other, name) == has;
+        if (names_have (other, name) == has)
+            count++;
     return count;
 }
 
@@ -137,6 +139,7 @@ static bool s_plan_database (planner_t *self, described_database_t database)
         return false;
     if (*database.url && !s_check_version ("password", old->name, old->version, database.version))
         return false;
+
     bool needs_setup = strcmp (old->url, database.url) != 0 || strcmp (old->work, database.work) != 0;
     if (!needs_setup)
         database.section = old->section;
@@ -162,6 +165,7 @@ static bool s_plan_databases (planner_t *self)
         else if (!s_plan_database (self, *wanted))
             return false;
     }
+
     DATABASES_EACH (self->wanted, wanted) {
         if (layout_database (self->present, wanted->name))
             continue;
@@ -198,6 +202,7 @@ static bool s_gets_new_key (const planner_t *self, const layout_principal_t *old
     const layout_principal_t *wanted = layout_principal (self->wanted, old->kind, old->name);
     if (!wanted || wanted->version == old->version)
         return false;
+
     PRINCIPALS_EACH (self->present, other) {
         bool is_alike = other->kind == old->kind && strcmp (other->directory, old->directory) == 0;
         if (is_alike && !other->is_spare_known)
@@ -214,6 +219,7 @@ static bool s_can_be_first (const planner_t *self, const layout_principal_t *pri
         return true;
     if (self->wanted->is_kubernetes)
         return false;
+
     PRINCIPALS_EACH (self->present, other) {
         bool changes_key = *other->former_key || s_gets_new_key (self, other);
         if (changes_key && strcmp (other->directory, principal->directory) != 0)
@@ -258,13 +264,15 @@ static bool s_plan_staying (planner_t *self, const layout_principal_t *old, cons
     if (!s_check_version (region_printf (self->region, "%s key", principal_kind_names[old->kind]), old->name,
                           old->version, wanted->version))
         return false;
+
     layout_principal_t principal = *old;
     principal.address = wanted->address;
     principal.port = wanted->port;
     principal.attributes = wanted->attributes;
     principal.databases =
         principal.kind == PRINCIPAL_AGENT ? s_databases_of_agent (self, principal.name) : wanted->databases;
-    principal.loses_database |= s_count (old->databases, principal.databases, false, self->region) > 0;
+    if (s_count (old->databases, principal.databases, false, self->region) > 0)
+        principal.loses_database = true;
     if (s_gets_new_key (self, old)) {
         principal.version = wanted->version;
         principal.former_key = old->key;
@@ -284,6 +292,7 @@ static bool s_plan_old (planner_t *self, const layout_principal_t *old)
         has_left ? NULL : layout_principal (self->wanted, old->kind, old->name);
     if (wanted)
         return s_plan_staying (self, old, wanted);
+
     bool has_retiring = !has_left && old->kind == PRINCIPAL_AGENT && *s_databases_of_agent (self, old->name);
     if (!has_retiring) {
         layout_principal_t principal = *old;
@@ -307,8 +316,10 @@ static bool s_keeps_majority (const planner_t *self)
             continue;
         n_replicas++;
         bool is_member = old->phase == PRINCIPAL_PRESENT || !old->joins;
-        n_staying += is_member && layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name);
-        loses_one |= is_member && !layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name);
+        if (is_member && layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name))
+            n_staying++;
+        if (is_member && !layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name))
+            loses_one = true;
     }
     return !loses_one || 2 * n_staying > n_replicas;
 }
@@ -329,10 +340,12 @@ bool plan_next (const layout_t *present, const layout_t *wanted, layout_t *next,
     if (!s_keeps_majority (&self))
         return ctl_refuse (
             "a change must keep a majority of the replicas, under their names: exchange one at a time");
+
     *next = s_without_lists (present);
     next->is_kubernetes = wanted->is_kubernetes;
     if (!s_plan_databases (&self))
         return false;
+
     PRINCIPALS_EACH (present, old)
         if (!s_plan_old (&self, old))
             return false;
@@ -355,6 +368,7 @@ bool plan_renumber (layout_t *self, const char *name, bool is_member, region_t *
     self->principals.n = 0;
     PRINCIPALS_EACH (&present, principal)
         layout_add_principal (self, principal == lost ? &successor : principal, region);
+
     if (is_member)
         layout_add_principal (self, &predecessor, region);
     return s_check_numbers (self);

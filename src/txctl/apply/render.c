@@ -43,11 +43,13 @@ static void s_print_line (const rendering_t *self, FILE *out, const layout_princ
     key_pair_t pair;
     if (!key_of_secret (secret, &pair))
         return;
+
     fprintf (out, "%s %s ", pair.public_key, role_name (roles[principal->kind]));
     if (principal->kind == PRINCIPAL_REPLICA)
         fprintf (out, "%" PRIu64, principal->number);
     else
         fputs (principal->name, out);
+
     if (*principal->databases)
         fprintf (out, " rm=%s", principal->databases);
     if (principal->kind <= PRINCIPAL_AGENT)
@@ -76,8 +78,8 @@ static const char *s_lines (const rendering_t *self, reader_t reader)
     return text_keep (&text, self->region);
 }
 
-/* The revision changes the keyring's digest, by which a daemon proves that it has the files of this revision.
- */
+/* The revision changes the keyring's digest, by which a daemon proves that it has the files of this
+ * revision. */
 static const char *s_keyring (const rendering_t *self, reader_t reader)
 {
     return region_printf (self->region,
@@ -147,6 +149,7 @@ static const char *s_replica (const rendering_t *self, const layout_principal_t 
     DATABASES_EACH (self->layout, database)
         if (database->phase != DATABASE_SERVED)
             fprintf (out, "    retired = %s\n", database->name);
+
     s_print_section (self, out, "txcoord", "group");
     PRINCIPALS_EACH (self->layout, member) {
         bool is_listed = member->phase != PRINCIPAL_LEAVING && (member != replica || !replica->joins);
@@ -154,6 +157,7 @@ static const char *s_replica (const rendering_t *self, const layout_principal_t 
             fprintf (out, "    member = \"%" PRIu64 " %s\"\n", member->number,
                      principal_endpoint (member, self->region));
     }
+
     fprintf (out, "    join = %d\n    init = %d\n", replica->joins, self->layout->is_kubernetes);
     s_print_section (self, out, "txcoord", "log");
     fprintf (out, "    directory = %s\n", s_log_directory (self, replica));
@@ -172,6 +176,7 @@ static const char *s_agent (const rendering_t *self, const layout_principal_t *a
     const char *list = self->endpoints, *id = config_string (self->description->config, "cluster");
     for (const char *endpoint; (endpoint = names_next (&list, self->region)) != NULL;)
         fprintf (out, "    coordinator = %s\n", endpoint);
+
     if (id || self->layout->is_kubernetes)
         fprintf (out, "    cluster = %s\n", id ? id : "first");
     s_print_other_sections (self, out, "txagent", "agent");
@@ -193,6 +198,7 @@ static const char *s_start_digest (const rendering_t *self, const layout_princip
         settings = description_settings (self->description, "txcoord", 0);
         log = description_text (self->description, "hosts", principal->name, "log");
     }
+
     const char *all = region_printf (self->region, "%s %s %s %s", principal->key,
                                      principal_endpoint (principal, self->region), log, settings);
     return region_printf (self->region, "%016" PRIx64, s_digest (all));
@@ -206,7 +212,8 @@ static void s_update_start_digests (rendering_t *self)
     PRINCIPALS_EACH (&before, old) {
         layout_principal_t principal = *old;
         principal.start_digest = principal_is_daemon (old) ? s_start_digest (self, old) : "";
-        principal.needs_restart |= strcmp (principal.start_digest, old->start_digest) != 0;
+        if (strcmp (principal.start_digest, old->start_digest) != 0)
+            principal.needs_restart = true;
         layout_add_principal (&after, &principal, self->region);
     }
     *self->layout = after;

@@ -51,11 +51,13 @@ static void s_print_key_change (const layout_principal_t *principal, const layou
             printf ("- The key of the %s %s is revoked.\n", kind, principal->name);
         return;
     }
+
     if (*principal->former_key)
         printf ("- The %s %s gets a new key.%s\n", kind, principal->name,
                 principal->keeps_former_key
                     ? " The old one works until this revision is verified, and a second one is installed."
                     : "");
+
     if (described && described->version != principal->version)
         printf ("- The %s %s cannot get the key number %" PRIu64 " before this revision is verified.\n", kind,
                 principal->name, described->version);
@@ -83,11 +85,13 @@ static void s_print_programs_before (const steps_t *self)
     PRINCIPALS_EACH (self->layout, principal) {
         if (!*principal->former_key || principal->phase == PRINCIPAL_LEAVING)
             continue;
-        replaces_replica_key |= principal->kind == PRINCIPAL_REPLICA;
+        if (principal->kind == PRINCIPAL_REPLICA)
+            replaces_replica_key = true;
         if (!principal_is_in_cluster (principal))
             printf ("    # Give %s/%s to all who use this key, and restart their programs.\n",
                     self->directory, principal->directory);
     }
+
     if (replaces_replica_key)
         puts ("    # If a replica's key was replaced before, all applications must have got the keyring of "
               "that change.");
@@ -166,6 +170,7 @@ static void s_print_changed_daemons (const steps_t *self, principal_kind_t kind,
         if (principal->kind == kind && has_changed && principal_is_daemon (principal) == will_run)
             hosts = region_printf (self->region, "%s%s%s", hosts, *hosts ? ", " : "", principal->directory);
     }
+
     if (*hosts)
         printf ("- %s must be %s on %s.\n", principal_programs[kind],
                 will_run ? "started or restarted" : "stopped", hosts);
@@ -189,6 +194,7 @@ static void s_print_stop (const steps_t *self, const layout_principal_t *host)
         if (has_run && strcmp (principal->directory, host->directory) == 0)
             units = region_printf (self->region, "%s %s", units, principal_programs[principal->kind]);
     }
+
     if (*units)
         printf ("    ssh root@%s systemctl disable --now%s    # unless the machine is gone\n", host->address,
                 units);
@@ -217,7 +223,8 @@ static void s_print_helm (const steps_t *self)
 {
     bool has_joining = false; /* Such a pod is not ready before it is a member. */
     PRINCIPALS_EACH (self->layout, principal)
-        has_joining |= s_is_joining (principal);
+        if (s_is_joining (principal))
+            has_joining = true;
     printf ("    helm upgrade --install %s %s --namespace %s --create-namespace \\\n"
             "        --values %s/values.json --values %s/secrets.json%s\n",
             config_string (self->config, "kubernetes/name"), config_string (self->config, "kubernetes/helm"),

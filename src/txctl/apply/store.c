@@ -35,6 +35,7 @@ static bool s_read_state (store_t *self)
                            " is missing. It has the cluster's keys: restore it from your backup",
                            self->files.directory);
     }
+
     json_error_t error;
     const char *wrong = NULL;
     self->state = json_load_file (self->files.path, 0, &error);
@@ -98,6 +99,7 @@ static field_pairs_t s_read_passwords (store_t *self, const char *below)
         files_fail (&self->files, strerror (errno));
         return (field_pairs_t){0};
     }
+
     field_pair_t *files = region_alloc (region, (size_t) n, sizeof *files);
     for (int i = 0; i < n; i++) {
         char *text = files_read (&self->files, below, entries[i]->d_name);
@@ -149,7 +151,8 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                     self->files.directory);
         return status;
     }
-    self->has_tasks |= status == CTL_FOUND;
+    if (status == CTL_FOUND)
+        self->has_tasks = true;
     database->passwords = s_read_passwords (self, below);
     return self->files.failed ? CTL_USAGE : CTL_OK;
 }
@@ -159,6 +162,7 @@ ctl_status_t store_verified (store_t *self, const ctl_options_t *options)
     DATABASES_EACH (&self->layout, database) {
         if (!database->has_new_passwords || database->phase != DATABASE_SERVED)
             continue;
+
         /* The operator may have corrected the URL after a failure here. */
         const described_database_t *wanted = layout_database (&self->description.wanted, database->name);
         described_database_t copy = *database;
@@ -215,6 +219,7 @@ static void s_write (store_t *self)
     while ((path = names_next (&old_paths, &self->description.region)) != NULL)
         if (!json_object_get (files, path))
             files_remove (&self->files, path);
+
     free (state_text);
     json_decref (state);
     json_decref (files);
@@ -226,6 +231,7 @@ ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
     layout_t planned = {0};
     if (!plan_next (&self->layout, &self->description.wanted, &planned, region))
         return CTL_USAGE;
+
     layout_t next = planned;
     next.databases.n = 0;
     DATABASES_EACH (&planned, one) {
@@ -235,6 +241,7 @@ ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
             return status;
         layout_add_database (&next, &database, region);
     }
+
     self->layout = next;
     s_write (self);
     return self->files.failed ? CTL_USAGE : CTL_OK;

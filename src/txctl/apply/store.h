@@ -29,8 +29,8 @@ void store_close (store_t *self);
  * the endpoints of the replicas, which the caller frees.  NULL: stderr has the reason. */
 char *store_use_operator (store_t *self);
 
-/* Notes that all daemons have the revision, and gives the databases the passwords that have waited for this.
- */
+/* Notes that all daemons have the revision, and gives the databases the passwords that have waited for
+ * this. */
 ctl_status_t store_verified (store_t *self, const ctl_options_t *options);
 
 /* Plans the next layout, sets its new databases up, and writes all files. */

@@ -37,8 +37,8 @@ typedef struct enlistment {
     uint64_t since_ms;  /* WAITING: since when */
 
     /* These are from the directory that has opened the branch, because a later one may list no agent.  In
-     * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first try.
-     */
+     * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first
+     * try. */
     uint64_t lock, database;
     branch_proof_t proof;
     bool markers;

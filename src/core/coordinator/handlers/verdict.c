@@ -46,8 +46,8 @@ marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtr
     if (gtx && s_commits (gtx))
         return VERDICT_WAIT;
 
-    /* An Intent explains only the last resource's marker, because all other branches commit after the Commit.
-     */
+    /* An Intent explains only the last resource's marker, because all other branches commit after the
+     * Commit. */
     const intent_t *intent = state_intent (log, gtrid);
     if (intent && intent->token == token && strcmp (intent->rm, rm) == 0)
         return VERDICT_WAIT;

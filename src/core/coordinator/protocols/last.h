@@ -20,8 +20,8 @@
  * did something. */
 bool last_try (leadership_t *self, gtx_t *gtx);
 
-/* Asks the last resource, now that its Intent record is applied.  If the record is void, rolls back instead.
- */
+/* Asks the last resource, now that its Intent record is applied.  If the record is void, rolls back
+ * instead. */
 void last_intent_applied (leadership_t *self, const rec_t *record, bool valid);
 
 /* A new leader asks every last resource that an earlier leader may have asked. */

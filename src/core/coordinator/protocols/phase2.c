@@ -255,8 +255,8 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         return;
     }
 
-    /* Without an outcome, the record was void, because the log has closed or forgotten the session meanwhile.
-     */
+    /* Without an outcome, the record was void, because the log has closed or forgotten the session
+     * meanwhile. */
     if (!outcome && record->type == REC_COMMIT && protocol_of (self, &gtx->gtrid)->participants_decide) {
         phase2_forgotten (self, gtx);
         return;

@@ -17,8 +17,8 @@
 #include "core/coordinator/leadership.h"
 #include "core/coordinator/tables/transaction.h"
 
-/* Makes the order for the branch's agent due at once, because the library no longer has this enlisted branch.
- */
+/* Makes the order for the branch's agent due at once, because the library no longer has this enlisted
+ * branch. */
 void phase2_leave_to_agent (gtx_branch_t *branch);
 
 /* Updates which branches the library still has, from the list of a repeated request. */
@@ -41,8 +41,8 @@ void phase2_unknown (leadership_t *self, gtx_t *gtx);
 /* Proposes an Abort record.  The rollback begins when the record is applied. */
 void phase2_propose_abort (leadership_t *self, gtx_t *gtx);
 
-/* Proposes an Abort record for a transaction that is not running here.  route: of the waiting client, or 0.
- */
+/* Proposes an Abort record for a transaction that is not running here.  route: of the waiting client, or
+ * 0. */
 void phase2_begin_abort (leadership_t *self, const state_session_t *session, const gtrid_t *gtrid,
                          uint32_t n_branches, const branch_ref_t *branches, uint64_t route);
 

@@ -220,8 +220,8 @@ session_state_t state_of_session (const state_t *self, uint64_t number);
 /* True if the transaction is of another cluster, or of a session that this log has never opened. */
 bool state_is_foreign (const state_t *self, const gtrid_t *gtrid);
 
-/* True if the session is open, and its low-water mark has not passed the transaction.  session may be NULL.
- */
+/* True if the session is open, and its low-water mark has not passed the transaction.  session may be
+ * NULL. */
 bool state_is_open (const state_session_t *session, uint64_t n);
 
 /* True if the log accepts no more records of this transaction: the low-water mark has passed it, or its

@@ -392,8 +392,8 @@ static void s_apply_barrier (state_t *self, uint64_t slot, const rec_t *record)
 
 /* --- time ------------------------------------------------------------------ */
 
-/* True if the session has neither a commit that has not ended, nor a last resource that may have committed.
- */
+/* True if the session has neither a commit that has not ended, nor a last resource that may have
+ * committed. */
 static bool s_is_at_rest (const state_session_t *session)
 {
     for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next) {

@@ -11,8 +11,8 @@
 
 #include "base/mem.h"
 
-/* At most so many transactions are listed one by one.  One DAMAGE_UNLISTED entry stands for all further ones.
- */
+/* At most so many transactions are listed one by one.  One DAMAGE_UNLISTED entry stands for all further
+ * ones. */
 enum { TRANSACTIONS_MAX = 1000 };
 
 static bool s_is_of_transaction (const damage_t *damage)

@@ -150,8 +150,8 @@ void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec
 
     bool was_unseen = index >= 0 && outcome_is_unseen (outcome, (uint32_t) index);
 
-    /* If only an operator had answered for the branch, End has not made it due.  So its agent's report does.
-     */
+    /* If only an operator had answered for the branch, End has not made it due.  So its agent's report
+     * does. */
     bool is_seen_now = was_unseen && !record->heuristic.unseen;
     if (is_seen_now && (outcome->branches[index].marked || record->heuristic.marked))
         s_add_due (self, &record->gtrid, record->rm, record->token, DUE_COMMITTED);

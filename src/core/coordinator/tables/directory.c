@@ -62,8 +62,8 @@ void directory_new_version (directory_t *self)
     self->version = ++self->context->update->clock;
 }
 
-/* Sets `up` and `code` by the rm_state.  Only the leader knows it, so a follower repeats what the agent said.
- */
+/* Sets `up` and `code` by the rm_state.  Only the leader knows it, so a follower repeats what the agent
+ * said. */
 static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
 {
     rm_view_t view = {.rm_state = RM_STATE_STANDBY};

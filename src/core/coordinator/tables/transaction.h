@@ -43,8 +43,8 @@ typedef enum gtx_state { GTX_MAP (GTX_ENUM) GTX_STATES } gtx_state_t;
 typedef struct gtx_branch {
     branch_ref_t ref;
     uint8_t vote; /* vote_t, cast in the leader's epoch */
-    /* The heuristic end that the agent has reported.  Once it is recorded, it counts as the acknowledgement.
-     */
+    /* The heuristic end that the agent has reported.  Once it is recorded, it counts as the
+     * acknowledgement. */
     uint8_t heur;
     bool done;        /* the branch has acknowledged phase 2 */
     bool client_told; /* the client knows that the branch is committed */
