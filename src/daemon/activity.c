@@ -16,7 +16,7 @@ typedef struct step {
 
 typedef struct rollback {
     gtrid_t gtrid;
-    uint64_t time_ms; /* 0: the place is empty */
+    uint64_t time_ms; /* 0: the entry is empty */
     char label[LABEL_MAX + 1];
     errinfo_t reason;
 } rollback_t;
@@ -43,7 +43,9 @@ void activity_destroy (activity_t **self_p)
     *self_p = NULL;
 }
 
-/* A time before the daemon's start comes from the log, which has every later record, too. */
+/* Returns the step that counts this time, and begins it if the ring has an older one there.  A time before
+ * the daemon's start comes from the log, which has every later record, too; so the counts are complete since
+ * then. */
 static step_t *s_step (activity_t *self, uint64_t time_ms)
 {
     step_t *step = &self->steps[time_ms / ACTIVITY_STEP_MS % ACTIVITY_STEPS];
@@ -58,11 +60,12 @@ static step_t *s_step (activity_t *self, uint64_t time_ms)
 void activity_commit (activity_t *self, uint64_t time_ms, bool logged)
 {
     step_t *step = s_step (self, time_ms);
-    step->logged += logged;
-    if (!logged)
+    if (logged)
+        step->logged++;
+    else {
         step->unlogged++;
-    if (!logged)
         self->totals.unlogged++;
+    }
 }
 
 void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *before, const latency_t *after)
@@ -73,7 +76,8 @@ void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *befo
     latency->sum_ms += after->sum_ms - before->sum_ms;
 }
 
-/* After one branch has failed, the other branches report TXC_EBRANCH, which does not name the cause. */
+/* Returns how much a reason explains.  After one branch has failed, the other branches report TXC_EBRANCH,
+ * which does not name the cause. */
 static uint64_t s_weight (const errinfo_t *reason)
 {
     if (!reason || !reason->text[0])

@@ -63,11 +63,12 @@ static bool s_knows (const char *wanted)
     return false;
 }
 
-/* Takes in "NAME" or "NAME:COUNT". */
+/* Arms the target with a point, which is given as "NAME" or "NAME:COUNT". */
 static int s_arm (s_target_t *target, const char *text, errinfo_t *error)
 {
     if (!text)
         return TXC_OK;
+
     const char *colon = strchr (text, ':');
     size_t size = colon ? (size_t) (colon - text) : strlen (text);
     char *end = NULL;
@@ -121,6 +122,7 @@ static void s_note (const char *where, const char *what, const char *name)
         point->seen = true;
         if (s_hits_fd < 0)
             return;
+
         char line[NAME_MAX_SIZE + 1];
         int size = snprintf (line, sizeof line, "%s\n", name);
         ssize_t written = write (s_hits_fd, line, (size_t) size);

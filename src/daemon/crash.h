@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * crash.h - named places at which a test can kill or stop the daemon.
+ * crash.h - named points at which a test can kill or stop the daemon.
  *
- * A point's name is WHERE.WHAT: "append.before.COMMIT", "send.after.VOTE".
- * --crash-at NAME[:COUNT] ends the process with SIGKILL when it comes there
- * for the COUNT-th time; --stop-at stops it with SIGSTOP.  With both it stops first,
- * and visits of the other point count when it has gone on.  Where the environment
- * names a file in TXC_CRASH_HITS, the name of every point is appended to it
- * when it is passed first.  A daemon that runs without these pays one branch.
+ * A point's name is WHERE.WHAT, such as "append.before.COMMIT" or "send.after.VOTE".
+ * --crash-at NAME[:COUNT] ends the process with SIGKILL when it passes this point for
+ * the COUNT-th time, and --stop-at stops it with SIGSTOP.  With both options, the
+ * process stops first, and visits of the other point count only after it has gone on.
+ *
+ * If TXC_CRASH_HITS in the environment names a file, the name of each point is appended
+ * to that file at its first visit.  Without any of these, a point costs one test of a flag.
  *
  * Thread-safe.
  */

@@ -14,7 +14,8 @@
 
 #include "os/system.h"
 
-/* "/path", or "@name" for the abstract name space.  0 if it is neither. */
+/* Converts "/path", or "@name" in the abstract name space.  Returns the address's size, or 0 for any other
+ * text. */
 static socklen_t s_address (const char *name, struct sockaddr_un *address)
 {
     size_t size = strlen (name);
@@ -68,5 +69,7 @@ uint64_t notify_watchdog_ms (void)
     const char *usec = getenv ("WATCHDOG_USEC"), *pid = getenv ("WATCHDOG_PID");
     if (!usec || (pid && strtol (pid, NULL, 10) != (long) getpid()))
         return 0;
-    return strtoull (usec, NULL, 10) / 2000;
+
+    /* The variable is in microseconds.  The sign of life is sent twice in that time. */
+    return strtoull (usec, NULL, 10) / 1000 / 2;
 }

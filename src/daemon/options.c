@@ -69,7 +69,7 @@ static void s_table (const daemon_t *daemon, struct option table[N_COMMON + FLAG
     table[n] = (struct option){0};
 }
 
-/* -1: go on; otherwise the exit status. */
+/* Returns the exit status, or -1 if the daemon goes on. */
 static int s_parse (const daemon_t *daemon, int argc, char **argv, options_t *options, s_command_line_t *line)
 {
     struct option table[N_COMMON + FLAGS_MAX + 1];
@@ -144,6 +144,7 @@ config_t *options_start (const daemon_t *daemon, int argc, char **argv, options_
         fprintf (stderr, "%s: %s\n", daemon->name, error.text);
         return NULL;
     }
+
     config_t *config = config_load (line.file, daemon->keys, &error);
     if (!config) {
         report_line (REPORT_ERROR, NULL, "%s", error.text);

@@ -34,9 +34,9 @@ typedef struct options {
     const char *log_level; /* --log-level, or NULL: overrides the configuration */
 } options_t;
 
-/* Parses the command line, sets up reporting, arms crash points, reads the configuration.  Everything that is
- * wrong is told on stderr. Returns the configuration; or NULL, when the daemon is to exit with *status (0
- * after --help and the like; 2: wrong usage; 78: wrong configuration). */
+/* Parses the command line, sets up reporting, arms the crash points, and reads the configuration.  Everything
+ * that is wrong is told on stderr.  Returns the configuration, or NULL if the daemon must exit with *status:
+ * 0 after --help and the like, 2 after wrong usage, 78 after a wrong configuration. */
 config_t *options_start (const daemon_t *daemon, int argc, char **argv, options_t *options, int *status);
 
 #endif

@@ -14,6 +14,7 @@
 
 enum { LINE_MAX_SIZE = KEY_TEXT + 512 + ENDPOINT_MAX };
 
+/* Writes the line that the keyring must have for this daemon. */
 static void s_line (const own_key_t *self, const char *public_key, char line[LINE_MAX_SIZE])
 {
     bool tcp = strncmp (self->endpoint, "tcp://", 6) == 0;
@@ -54,8 +55,10 @@ static const char *s_difference (const own_key_t *self, const principal_t *princ
  * the keyring.  The configurations of the other replicas may still list the old number. */
 static bool s_is_or_replaces (const keyring_t *keyring, const principal_t *replica, uint32_t number)
 {
-    if (strtoul (replica->name, NULL, 10) <= number)
-        return strtoul (replica->name, NULL, 10) == number;
+    unsigned long own_number = strtoul (replica->name, NULL, 10);
+    if (own_number <= number)
+        return own_number == number;
+
     const principal_t *other;
     for (size_t i = 0; (other = keyring_nth (keyring, i)) != NULL; i++)
         if (other->role == ROLE_REPLICA && strtoul (other->name, NULL, 10) == number)
@@ -112,8 +115,8 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
 int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo_t *error)
 {
     key_pair_t pair;
-    char beside[PATH_MAX], whose[64], line[LINE_MAX_SIZE];
-    const char *file = self->file ? self->file : beside;
+    char default_file[PATH_MAX], whose[64], line[LINE_MAX_SIZE];
+    const char *file = self->file ? self->file : default_file;
     const char *keyring = self->keyring ? self->keyring : SYSCONF_DIR "/keyring";
     if (self->insecure) {
         report_line (REPORT_WARNING, NULL,
@@ -122,7 +125,7 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
         return TXC_OK;
     }
 
-    snprintf (beside, sizeof beside, "%s.key", self->directory);
+    snprintf (default_file, sizeof default_file, "%s.key", self->directory);
     if (mode == OWN_KEY_CHECK)
         return s_check (self, file, keyring, error);
 
@@ -136,6 +139,7 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
     const char *difference = s_difference (self, rc == TXC_OK ? net_principal (net, pair.public_key) : NULL);
     if (!difference)
         return TXC_OK;
+
     s_line (self, pair.public_key, line);
     if (mode == OWN_KEY_INIT) {
         puts (line);

@@ -76,12 +76,13 @@ bool report_level_parse (const char *text, report_level_t *level)
     return false;
 }
 
-/* "<6>" for the journal, which has the time and the name itself; else "2026-01-31T12:00:00.123Z txcoord info:
- * ". */
+/* Writes the beginning of a line, and returns its size.  The journal has the time and the name itself, and
+ * gets only the level: "<6>".  Otherwise it is "2026-01-31T12:00:00.123Z txcoord info: ". */
 static size_t s_prefix (char *line, size_t size, report_level_t level)
 {
     if (s_to_journal)
         return (size_t) snprintf (line, size, "<%d>", (int) level);
+
     struct timespec now;
     struct tm utc;
     clock_gettime (CLOCK_REALTIME, &now);
@@ -106,10 +107,15 @@ static void s_write (report_level_t level, const gtrid_t *gtrid, const char *for
     size_t used = s_prefix (line, sizeof line, level);
     size_t room = sizeof line - used - (size_t) suffix_size - 1; /* 1 for the line break */
     int size = vsnprintf (line + used, room, format, args);
-    size_t end = used + (size < 0 ? 0 : (size_t) size < room ? (size_t) size : room - 1);
+    size_t end = used;
+    if (size > 0)
+        end += (size_t) size < room ? (size_t) size : room - 1;
+
+    /* A text can come from a peer, who must not forge further lines with control characters. */
     for (size_t i = used; i < end; i++)
         if ((unsigned char) line[i] < ' ' || line[i] == 0x7f)
             line[i] = ' ';
+
     memcpy (line + end, suffix, (size_t) suffix_size);
     end += (size_t) suffix_size;
     line[end++] = '\n';
@@ -136,9 +142,10 @@ void report_limited (report_limit_t *limit, report_level_t level, const gtrid_t 
 {
     if (!report_is_on (level))
         return;
+
     uint64_t now_ms = clock_ms(), window_ms = limit->window_ms;
-    if ((window_ms == 0 || now_ms - window_ms >= WINDOW_MS) &&
-        atomic_compare_exchange_strong (&limit->window_ms, &window_ms, now_ms)) {
+    bool is_window_over = window_ms == 0 || now_ms - window_ms >= WINDOW_MS;
+    if (is_window_over && atomic_compare_exchange_strong (&limit->window_ms, &window_ms, now_ms)) {
         limit->used = 0;
         uint32_t hidden = atomic_exchange (&limit->hidden, 0);
         if (hidden)

@@ -17,7 +17,7 @@ static s_update_t *s_update;
 static uint32_t s_update_portable (uint32_t crc, const uint8_t *data, size_t size)
 {
     for (size_t i = 0; i < size; i++)
-        crc = s_table[(crc ^ data[i]) & 0xff] ^ crc >> 8;
+        crc = s_table[(crc ^ data[i]) & 0xff] ^ (crc >> 8);
     return crc;
 }
 
@@ -44,7 +44,8 @@ static void s_init (void)
     for (uint32_t i = 0; i < 256; i++) {
         uint32_t crc = i;
         for (int bit = 0; bit < 8; bit++)
-            crc = crc & 1 ? crc >> 1 ^ 0x82f63b78u : crc >> 1;
+            crc =
+                (crc & 1) ? (crc >> 1) ^ 0x82f63b78u : crc >> 1; /* the polynomial, with its bits reversed */
         s_table[i] = crc;
     }
     s_update = s_update_portable;

@@ -22,7 +22,7 @@
 
 struct disk_file {
     int fd;
-    bool locks; /* the directory */
+    bool locks; /* this file's lock also holds that of the directory */
 };
 
 typedef struct s_posix {
@@ -48,9 +48,10 @@ static disk_file_t *s_file_new (int fd)
 
 static int s_open (disk_t *disk, const char *name, disk_mode_t mode, disk_file_t **file)
 {
-    int flags = O_CLOEXEC;
-    flags |= mode == DISK_READ ? O_RDONLY : O_RDWR;
-    flags |= mode == DISK_CREATE ? O_CREAT | O_TRUNC : 0;
+    int flags = O_CLOEXEC | (mode == DISK_READ ? O_RDONLY : O_RDWR);
+    if (mode == DISK_CREATE)
+        flags |= O_CREAT | O_TRUNC;
+
     int fd = openat (s_self (disk)->directory_fd, name, flags, 0600);
     if (fd < 0)
         return -errno;
@@ -142,7 +143,7 @@ static int s_sync_directory (disk_t *disk)
 
 static int s_list (disk_t *disk, void (*visit) (void *arg, const char *name), void *arg)
 {
-    /* opened again, because a copy of the descriptor would share its position */
+    /* The directory is opened again, because a copy of the descriptor would share its position. */
     int fd = openat (s_self (disk)->directory_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
@@ -199,7 +200,7 @@ static int s_lock (disk_t *disk, const char *name, disk_file_t **file, long *pid
         return -EWOULDBLOCK;
     }
 
-    /* the pid is only for an error message, so the log can be opened even if the disk is full */
+    /* The pid is only for an error message, so the log can be opened even if the disk is full. */
     char text[32];
     int size = snprintf (text, sizeof text, "%ld\n", (long) getpid());
     if (ftruncate (fd, 0) == 0 && pwrite (fd, text, (size_t) size, 0) != size)
@@ -237,6 +238,9 @@ static int s_make_directory (const char *directory)
 
     int rc = fsync (fd) == 0 ? 0 : errno;
     close (fd);
+
+    /* The parent of an existing directory may be one that cannot be forced, so there only a real fault
+     * counts. */
     return made || rc == EIO ? rc : 0;
 }
 

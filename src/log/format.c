@@ -38,7 +38,7 @@ int segment_header_decode (const uint8_t *bytes, segment_header_t *header)
     if (memcmp (bytes, s_segment_magic, sizeof s_segment_magic) != 0)
         return TXC_ECORRUPT;
 
-    /* read before the checksum, which may have another position in another version */
+    /* The version is read before the checksum, which may have another position in another version. */
     header->version = (uint32_t) bytes_get (bytes + 8, 4);
     if (!VERSION_IS_READ (header->version))
         return TXC_EVERSION;
@@ -111,7 +111,7 @@ bool record_header_decode (const uint8_t *bytes, size_t room, uint64_t id, uint6
     header->flags = (uint32_t) bytes_get (bytes + 28, 4);
     if (header->lap != lap || header->size > room - RECORD_HEADER)
         return false;
-    if (header->flags & RECORD_CHUNK && header->size < CHUNK_HEADER)
+    if ((header->flags & RECORD_CHUNK) && header->size < CHUNK_HEADER)
         return false;
     return bytes_get (bytes, 4) == s_crc (id, bytes, 0, (size_t) RECORD_HEADER + header->size);
 }

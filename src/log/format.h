@@ -11,7 +11,7 @@
  * A segment begins with its header, in a block of 4,096 bytes.  Groups follow.
  * Each group begins at a multiple of 4,096 and is padded to one.  So a block
  * that was acknowledged is never written again.  A group is everything that was
- * written at once: a header, then records.  A record is an entry, or a piece of
+ * written at once: a header, then records.  A record is an entry, or a chunk of
  * a checkpoint.  All numbers are little-endian.
  *
  * Old contents of a file are never read as new ones, because each group and
@@ -38,8 +38,11 @@ enum {
     SEGMENT_MIN = 131072
 };
 
-/*   0 magic "TXCLOG\r\n" | 8 version u32 | 12 crc u32 of the other 60 bytes | 16 id | 24 lap | 32 size | 40
- * zero */
+/* The comments of these four headers give the offset of each field on disk.  A field has 8 bytes unless it
+ * says u32.
+ *
+ *   0 magic "TXCLOG\r\n" | 8 version u32 | 12 crc u32 of the other 60 bytes
+ *   16 id | 24 lap | 32 size | 40 zero */
 typedef struct segment_header {
     uint32_t version;
     uint64_t id;   /* of the log */
@@ -47,8 +50,8 @@ typedef struct segment_header {
     uint64_t size; /* of the file */
 } segment_header_t;
 
-/*   0 magic "TXCG" | 4 crc u32 of the other 60 bytes | 8 bytes u32 | 12 records u32 | 16 lap | 24 number | 32
- * first_lsn | 40 durable | 48 live | 56 zero */
+/*   0 magic "TXCG" | 4 crc u32 of the other 60 bytes | 8 bytes u32 | 12 records u32
+ *   16 lap | 24 number | 32 first_lsn | 40 durable | 48 live | 56 zero */
 typedef struct group_header {
     uint32_t bytes;   /* of header and records, without padding */
     uint32_t records; /* can be 0, if the group only says which earlier ones are durable */
@@ -59,12 +62,12 @@ typedef struct group_header {
     uint64_t live;      /* segments with lower laps were no longer needed */
 } group_header_t;
 
-enum { RECORD_CHUNK = 1 }; /* flags: a piece of a checkpoint, which begins with a chunk header */
+enum { RECORD_CHUNK = 1 }; /* flags: a chunk of a checkpoint, which begins with a chunk header */
 
 /*   0 crc u32 of the rest and the bytes | 4 size u32 | 8 lsn | 16 lap | 24 kind u32 | 28 flags u32 */
 typedef struct record_header {
     uint32_t size; /* of the bytes that follow */
-    uint64_t lsn;  /* of the entry; for a piece of a checkpoint, of the next entry */
+    uint64_t lsn;  /* of the entry; for a chunk of a checkpoint, of the next entry */
     uint64_t lap;
     uint32_t kind;
     uint32_t flags;
@@ -74,7 +77,7 @@ typedef struct record_header {
 typedef struct chunk_header {
     uint64_t checkpoint; /* number of the checkpoint; later ones have higher numbers */
     uint64_t total;      /* its size in bytes */
-    uint64_t offset;     /* the position of this piece */
+    uint64_t offset;     /* the position of this chunk */
     uint64_t keep;       /* the checkpoint does not cover entries from this LSN on */
 } chunk_header_t;
 
@@ -91,7 +94,8 @@ bool group_header_decode (const uint8_t *bytes, uint64_t id, uint64_t lap, group
 /* True if the bytes look like a group header of this lap, damaged or not. */
 bool group_header_resembles (const uint8_t *bytes, uint64_t lap);
 
-/* In bytes, the record follows the space for its header. */
+/* Writes the header in front of a record that is already in `bytes`, because the checksum covers the record.
+ */
 void record_header_encode (const record_header_t *header, uint64_t id, uint8_t *bytes);
 
 /* False if there is no valid record of this log and lap in the given space. */

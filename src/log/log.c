@@ -23,12 +23,14 @@ enum {
     BATCH_COST = 2 * BLOCK  /* the header of a batch's group and its padding */
 };
 
-/* the producer's thread */
+/* --- the producer's thread --- */
 
 /* Tells the log's thread that there is something to write, and releases the queue's lock.  The signal comes
  * last, because the thread would otherwise wake up only to wait for this lock. */
 static void s_announce (log_t *self, bool urgent)
 {
+    /* A sleeping thread must be woken for the first urgent entry, and for the first lazy one to start its
+     * timer. */
     bool wake = !self->urgent && (urgent || !self->lazy);
     if (urgent)
         self->urgent = true;
@@ -69,6 +71,7 @@ static int s_claim (log_t *self, size_t size)
     cost += cost / 32 + 1;
     if (self->pending.used == 0)
         cost += BATCH_COST;
+
     uint64_t claimed = atomic_fetch_add (&self->claimed, cost) + cost;
     if (claimed > atomic_load (&self->free_bytes) || claimed > CLAIMED_MAX) {
         atomic_fetch_sub (&self->claimed, cost);
@@ -110,7 +113,7 @@ int log_write_out (log_t *self)
     int rc = store_write (self->store);
     log_publish (self);
 
-    /* so that a new segment is ready before the present one is full */
+    /* The thread must make a new segment ready before the present one is full. */
     if (store_wants_reserve (self->store))
         urgent = true;
     log_unlock (&self->store_lock);
@@ -198,9 +201,11 @@ int log_error (log_t *self, errinfo_t *error)
     MAGIC_CHECK (self, LOG_MAGIC);
     if (error)
         *error = (errinfo_t){.code = TXC_OK};
+
+    /* The caller asks in every round, so it must not wait for the lock while a segment is filled with zeros.
+     */
     if (atomic_load (&self->failed) == TXC_OK)
-        return TXC_OK; /* the caller asks in every round, so it must not wait for a segment that is being
-                          filled with zeros */
+        return TXC_OK;
 
     log_lock (&self->store_lock);
     int code = store_error (self->store, error);
@@ -295,6 +300,7 @@ log_t *log_open_on (disk_t *disk, const log_options_t *options, errinfo_t *error
     MAGIC_SET (self, LOG_MAGIC);
     self->disk = disk;
     self->fd = -1;
+
     if (options)
         self->options = *options;
     if (self->options.segment_size == 0)
@@ -304,6 +310,7 @@ log_t *log_open_on (disk_t *disk, const log_options_t *options, errinfo_t *error
         self->options.max_segments = 64;
     if (self->options.lazy_ms == 0)
         self->options.lazy_ms = 50;
+
     s_init_sync (self);
     int rc = s_open_store (self, error ? error : &ignored);
     if (rc == TXC_OK)

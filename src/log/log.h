@@ -36,10 +36,12 @@ enum {
 typedef struct log log_t;
 
 typedef struct log_options {
-    uint64_t segment_size; /* the size of a new segment file, 131,072 bytes to 1 GiB, rounded up to a multiple
-                              of 4,096 [16 MiB] */
-    /* the largest number of files, 3 to 1,000; a running checkpoint can use more [64] */
+    /* The size of a new segment file: 131,072 bytes to 1 GiB, rounded up to a multiple of 4,096 [16 MiB]. */
+    uint64_t segment_size;
+
+    /* The largest number of files, 3 to 1,000.  A running checkpoint can use more [64]. */
     uint32_t max_segments;
+
     uint32_t lazy_ms; /* an entry that is not forced is durable after this time at the latest [50] */
 } log_options_t;
 
@@ -94,6 +96,7 @@ void log_flush (log_t *self);
  * a crash of the process, but not yet of the machine.  It becomes durable like an entry that is not forced.
  * Does not wait for a running forced write.  Returns the same codes as log_append. */
 int log_write (log_t *self, uint32_t kind, const void *bytes, size_t size, uint64_t *lsn);
+
 /* Writes everything that was appended to the file, as log_write does. */
 int log_write_out (log_t *self);
 

@@ -20,7 +20,7 @@ typedef struct s_dump {
     uint64_t durable; /* the highest number that a group reports as durable, see recover.h */
     uint64_t last;    /* number of the previous group */
     bool damaged;
-    uint64_t checkpoint, got, total; /* the pieces of this checkpoint that were seen */
+    uint64_t checkpoint, got, total; /* the chunks of this checkpoint that were seen */
     uint8_t *bytes;
 } s_dump_t;
 
@@ -40,28 +40,33 @@ static void s_note_gap (s_dump_t *self, const bad_place_t *bad, const char *befo
     char text[256];
     const segment_t *segment = self->segments.at[bad->segment];
     bool recycled = s_was_recycled (self, segment);
-    bool torn = !recycled && self->last >= self->durable;
-    const char *what = recycled ? "was reused in the meantime"
-                       : torn   ? "incomplete record at the end, never durable"
-                                : "damaged";
+    bool is_incomplete_end = !recycled && self->last >= self->durable;
+
+    const char *what = "damaged";
+    if (recycled)
+        what = "was reused in the meantime";
+    else if (is_incomplete_end)
+        what = "incomplete record at the end, never durable";
     snprintf (text, sizeof text, "%s/%s, offset %" PRIu64 ": %s: %s%s", self->disk->directory, segment->name,
               bad->offset, what, bad->reason, before);
     self->visitor->note (self->arg, text);
-    if (recycled || torn || self->damaged)
+
+    if (recycled || is_incomplete_end || self->damaged)
         return;
     self->damaged = true;
     error_set (self->error, TXC_ECORRUPT, "%s", text);
 }
 
-static int s_entry (s_dump_t *self, const group_t *group, log_dump_entry_t *entry)
+static int s_visit_entry (s_dump_t *self, const group_t *group, log_dump_entry_t *entry)
 {
     entry->file = self->segments.at[group->segment]->name;
     entry->offset = group->offset;
     return self->visitor->entry (self->arg, entry);
 }
 
-/* Collects the pieces of a checkpoint.  An incomplete checkpoint is not shown. */
-static int s_chunk (s_dump_t *self, const group_t *group, const record_header_t *record, const uint8_t *bytes)
+/* Collects the chunks of a checkpoint.  An incomplete checkpoint is not shown. */
+static int s_collect_chunk (s_dump_t *self, const group_t *group, const record_header_t *record,
+                            const uint8_t *bytes)
 {
     chunk_header_t chunk;
     chunk_header_decode (bytes, &chunk);
@@ -87,10 +92,10 @@ static int s_chunk (s_dump_t *self, const group_t *group, const record_header_t 
 
     log_dump_entry_t entry = {
         .lsn = chunk.keep, .is_checkpoint = true, .bytes = self->bytes, .size = self->total};
-    return s_entry (self, group, &entry);
+    return s_visit_entry (self, group, &entry);
 }
 
-static int s_group (s_dump_t *self, const group_t *group)
+static int s_dump_group (s_dump_t *self, const group_t *group)
 {
     record_header_t record;
     const uint8_t *bytes;
@@ -98,16 +103,16 @@ static int s_group (s_dump_t *self, const group_t *group)
     int rc = TXC_OK;
     while (rc == TXC_OK && group_record (group, &at, &record, &bytes, self->segments.id)) {
         if (record.flags & RECORD_CHUNK) {
-            rc = s_chunk (self, group, &record, bytes);
+            rc = s_collect_chunk (self, group, &record, bytes);
             continue;
         }
         log_dump_entry_t entry = {.lsn = record.lsn, .bytes = bytes, .size = record.size};
-        rc = s_entry (self, group, &entry);
+        rc = s_visit_entry (self, group, &entry);
     }
     return rc;
 }
 
-static int s_groups (s_dump_t *self, size_t first)
+static int s_dump_groups (s_dump_t *self, size_t first)
 {
     reader_t reader;
     group_t group;
@@ -121,7 +126,7 @@ static int s_groups (s_dump_t *self, size_t first)
             s_note_gap (self, &reader.bad, before);
         }
         self->last = group.header.number;
-        rc = s_group (self, &group);
+        rc = s_dump_group (self, &group);
         if (rc != TXC_OK)
             break;
     }
@@ -143,7 +148,7 @@ static int s_dump (s_dump_t *self)
     if (rc == TXC_OK)
         rc = recover_durable (self->disk, &self->segments, first, &self->durable, self->error);
     if (rc == TXC_OK)
-        rc = s_groups (self, first);
+        rc = s_dump_groups (self, first);
     return rc == TXC_OK && self->damaged ? TXC_ECORRUPT : rc;
 }
 

@@ -17,7 +17,7 @@
 /* Valid only during the visit. */
 typedef struct log_dump_entry {
     uint64_t lsn; /* for a checkpoint, of the first entry that it does not cover */
-    /* The entry is a whole checkpoint, listed at the place of the last piece; size may be 0. */
+    /* The entry is a whole checkpoint, listed at the place of the last chunk; size may be 0. */
     bool is_checkpoint;
     const void *bytes;
     size_t size;

@@ -88,8 +88,10 @@ static inline void log_unlock (pthread_mutex_t *mutex)
 /* --- with store_lock held */
 /* Publishes the state of the log for the producer, and wakes it if something has changed. */
 void log_publish (log_t *self);
+
 /* Puts a batch into the store, and empties it.  If the log has failed, the batch is dropped. */
 void log_store_batch (log_t *self, batch_t *batch);
+
 /* Puts the producer's entries into the store.  True if some of them must be forced at once. */
 bool log_drain (log_t *self);
 

@@ -41,8 +41,9 @@ static uint64_t s_now_ms (void)
 static void s_publish_space (log_t *self)
 {
     uint64_t bytes = store_free_bytes (self->store), spare = store_spare (self->store);
-    /* a spare of one slice remains, because a step of a checkpoint may use one after the producer has read
-     * this number */
+
+    /* One slice stays spare, because a step of a checkpoint may use it after the producer has read this
+     * number. */
     atomic_store (&self->free_bytes, bytes > spare ? bytes - spare : 0);
 }
 
@@ -54,12 +55,14 @@ void log_publish (log_t *self)
     log_lock (&self->queue_lock);
     self->stats = stats;
     log_unlock (&self->queue_lock);
+
     uint64_t durable = store_durable (self->store);
     bool low = store_is_low (self->store);
     int failed = store_error (self->store, NULL);
     s_publish_space (self);
     atomic_store (&self->size, store_size (self->store));
     atomic_store (&self->can_shrink, store_can_shrink (self->store));
+
     bool news = atomic_exchange (&self->durable, durable) != durable;
     if (atomic_exchange (&self->low, low) != low)
         news = true;
@@ -82,7 +85,8 @@ void log_store_batch (log_t *self, batch_t *batch)
         rc = store_append (self->store, item.kind, bytes, item.size, &lsn);
         ASSERT (lsn == item.lsn);
 
-        /* size and space were checked before the entry got its LSN */
+        /* Size and space were checked before the entry got its LSN, so only a failure of the disk can refuse
+         * it. */
         ASSERT (rc == TXC_OK || store_error (self->store, NULL) != TXC_OK);
     }
 
@@ -98,6 +102,7 @@ bool log_drain (log_t *self)
     log_request_t request = self->request;
     self->request.waiting = false;
     log_unlock (&self->queue_lock);
+
     bool forced = self->draining.forced;
     log_store_batch (self, &self->draining);
     if (request.waiting) {
@@ -125,7 +130,7 @@ static void s_end_checkpoint (log_t *self)
         parts_clear (&self->checkpoint);
 }
 
-/* the log's thread */
+/* --- the log's thread --- */
 
 /* Makes all waiting entries durable.  True if there is more to do in the background. */
 static bool s_round (log_t *self, bool retry)
@@ -162,7 +167,8 @@ static bool s_wait_until (log_t *self, uint64_t due_ms)
     return pthread_cond_timedwait (&self->wake, &self->queue_lock, &due) != ETIMEDOUT;
 }
 
-/* Waits until there is something to do. */
+/* Waits until there is something to do, unless `more` says that there is.  Returns false if the next round is
+ * the last. */
 static bool s_wait (log_t *self, bool more)
 {
     uint64_t lazy_ms = NOT_DUE;

@@ -51,7 +51,9 @@ static void s_note_bad (reader_t *self, uint64_t offset, bool certain, const cha
     bad_place_t *bad = &self->bad;
     bool left_over = bad->found && bad->segment < self->segment &&
                      self->segments->at[bad->segment]->size - bad->offset <= LEFT_OVER_MAX;
-    if (bad->found && (bad->certain || !(certain || left_over)))
+
+    bool is_more_useful = !bad->found || (!bad->certain && (certain || left_over));
+    if (!is_more_useful)
         return;
     *bad = (bad_place_t){
         .found = true, .certain = certain, .segment = self->segment, .offset = offset, .reason = reason};
@@ -63,6 +65,7 @@ static bool s_parse (reader_t *self, group_t *group)
     const segment_t *segment = self->segments->at[self->segment];
     const uint8_t *bytes = self->bytes + self->offset;
     uint64_t id = self->segments->id, room = segment->size - self->offset;
+
     group_header_t *header = &group->header;
     if (!group_header_decode (bytes, id, segment->lap, header)) {
         bool certain = group_header_resembles (bytes, segment->lap);

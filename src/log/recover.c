@@ -10,18 +10,20 @@
 #include "log/format.h"
 #include "log/reader.h"
 
-/* The second pass over the groups.  It remembers the last gap. */
+/* Recovery reads the groups twice.  The first pass finds D (recover.h).  This is the second, which finds the
+ * valid part of the log, and remembers the last gap before it. */
 typedef struct s_walk {
     disk_t *disk;
     segments_t *segments;
     recovery_t *recovery;
-    checkpoint_place_t pending; /* an incomplete checkpoint, whose pieces were seen up to `got` */
+    checkpoint_location_t pending; /* an incomplete checkpoint, whose chunks were seen up to `got` */
     uint64_t got;
     bad_place_t gap; /* the gap before recovery->first */
 } s_walk_t;
 
 int recover_first (disk_t *disk, const segments_t *segments, size_t *first, errinfo_t *error)
 {
+    /* The latest segment that has a group says in its header `live` which earlier ones were free by then. */
     *first = 0;
     for (size_t i = segments->count; i-- > 0;) {
         const segment_t *segment = segments->at[i];
@@ -63,7 +65,7 @@ static int s_damaged (const s_walk_t *self, const char *reason, size_t segment, 
         self->disk->directory, self->segments->at[segment]->name, offset, reason, self->recovery->durable);
 }
 
-/* Handles a piece of a checkpoint.  If the first piece of another checkpoint comes, the incomplete one is
+/* Handles a chunk of a checkpoint.  If the first chunk of another checkpoint comes, the incomplete one is
  * dropped. */
 static void s_walk_chunk (s_walk_t *self, const group_t *group, const record_header_t *record,
                           const uint8_t *bytes)
@@ -72,12 +74,12 @@ static void s_walk_chunk (s_walk_t *self, const group_t *group, const record_hea
     chunk_header_t chunk;
     chunk_header_decode (bytes, &chunk);
     if (chunk.offset == 0) {
-        self->pending = (checkpoint_place_t){.number = chunk.checkpoint,
-                                             .total = chunk.total,
-                                             .keep = chunk.keep,
-                                             .segment = group->segment,
-                                             .written = recovery->written,
-                                             .kind = record->kind};
+        self->pending = (checkpoint_location_t){.number = chunk.checkpoint,
+                                                .total = chunk.total,
+                                                .keep = chunk.keep,
+                                                .segment = group->segment,
+                                                .written = recovery->written,
+                                                .kind = record->kind};
         self->got = 0;
     }
 
@@ -177,7 +179,7 @@ static int s_check_laps (const s_walk_t *self, errinfo_t *error)
 static int s_check (s_walk_t *self, errinfo_t *error)
 {
     recovery_t *recovery = self->recovery;
-    const checkpoint_place_t *checkpoint = &recovery->checkpoint;
+    const checkpoint_location_t *checkpoint = &recovery->checkpoint;
     if (recovery->last == 0) {
         if (self->segments->at[0]->lap != 1)
             return s_damaged (self, "the log was in use, but has no entries", 0, BLOCK, error);
@@ -214,7 +216,7 @@ int recover (disk_t *disk, segments_t *segments, recovery_t *recovery, errinfo_t
     return rc == TXC_OK ? s_check (&walk, error) : rc;
 }
 
-/* removing what follows the end */
+/* --- removing what follows the end --- */
 
 /* Overwrites each block from offset on that could look like a group of this lap. */
 static int s_wipe_segment (disk_t *disk, const segment_t *segment, uint64_t offset, uint64_t *cut)

@@ -33,14 +33,14 @@
 #include "log/store.h"
 
 /* A complete checkpoint. */
-typedef struct checkpoint_place {
+typedef struct checkpoint_location {
     uint64_t number;  /* of the checkpoint; 0: there is none */
     uint64_t total;   /* size in bytes */
     uint64_t keep;    /* the first LSN that the checkpoint does not cover */
-    size_t segment;   /* index of the segment that has the group with its first piece */
+    size_t segment;   /* index of the segment that has the group with its first chunk */
     uint64_t written; /* bytes of the groups before that group */
     uint32_t kind;
-} checkpoint_place_t;
+} checkpoint_location_t;
 
 typedef struct recovery {
     uint64_t durable;         /* D, see above */
@@ -51,8 +51,8 @@ typedef struct recovery {
     uint64_t written;         /* bytes of the valid groups */
     size_t segment;           /* where the next group goes: index and offset */
     uint64_t offset;
-    checkpoint_place_t checkpoint; /* the last complete one */
-    size_t needed;                 /* index of the first segment that is still needed */
+    checkpoint_location_t checkpoint; /* the last complete one */
+    size_t needed;                    /* index of the first segment that is still needed */
 } recovery_t;
 
 /* Reads the segments, of which there must be at least one, and sets their first_lsn.  Changes nothing on

@@ -27,14 +27,15 @@ typedef int (s_record_t) (s_replay_t *self, const record_header_t *record, const
 
 static int s_collect (s_replay_t *self, const record_header_t *record, const uint8_t *bytes)
 {
-    const checkpoint_place_t *place = &self->recovery->checkpoint;
+    const checkpoint_location_t *checkpoint = &self->recovery->checkpoint;
     chunk_header_t chunk;
     if (!(record->flags & RECORD_CHUNK))
         return TXC_OK;
 
     chunk_header_decode (bytes, &chunk);
     size_t size = record->size - CHUNK_HEADER;
-    if (chunk.checkpoint != place->number || chunk.offset != self->got || size > place->total - self->got)
+    if (chunk.checkpoint != checkpoint->number || chunk.offset != self->got ||
+        size > checkpoint->total - self->got)
         return TXC_OK;
 
     memcpy (self->checkpoint + self->got, bytes + CHUNK_HEADER, size);
@@ -44,7 +45,7 @@ static int s_collect (s_replay_t *self, const record_header_t *record, const uin
 
 static int s_visit_entry (s_replay_t *self, const record_header_t *record, const uint8_t *bytes)
 {
-    if (record->flags & RECORD_CHUNK || record->lsn < self->recovery->checkpoint.keep)
+    if ((record->flags & RECORD_CHUNK) || record->lsn < self->recovery->checkpoint.keep)
         return TXC_OK;
     (*self->entries)++;
     return self->visit (self->arg, record->lsn, record->kind, bytes, record->size);
@@ -90,18 +91,18 @@ static int s_pass (s_replay_t *self, s_record_t *visit_record, errinfo_t *error)
 
 static int s_replay_checkpoint (s_replay_t *self, errinfo_t *error)
 {
-    const checkpoint_place_t *place = &self->recovery->checkpoint;
-    self->checkpoint = malloc (place->total);
+    const checkpoint_location_t *checkpoint = &self->recovery->checkpoint;
+    self->checkpoint = malloc (checkpoint->total);
     if (!self->checkpoint)
         return error_set (error, TXC_ENOMEM, "not enough memory for a checkpoint of %" PRIu64 " bytes",
-                          place->total);
+                          checkpoint->total);
 
     int rc = s_pass (self, s_collect, error);
-    if (rc == TXC_OK && self->got != place->total)
+    if (rc == TXC_OK && self->got != checkpoint->total)
         rc = error_set (error, TXC_ECORRUPT, "%s: the checkpoint changed while it was being read",
                         self->disk->directory);
     if (rc == TXC_OK)
-        rc = self->visit (self->arg, place->keep, place->kind, self->checkpoint, place->total);
+        rc = self->visit (self->arg, checkpoint->keep, checkpoint->kind, self->checkpoint, checkpoint->total);
     free (self->checkpoint);
     self->checkpoint = NULL;
     return rc;

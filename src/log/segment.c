@@ -156,7 +156,7 @@ static int s_load_one (segments_t *self, segment_t *segment, disk_t *disk, disk_
 static int s_compare (const void *a, const void *b)
 {
     const segment_t *x = *(segment_t *const *) a, *y = *(segment_t *const *) b;
-    return x->lap < y->lap ? -1 : x->lap > y->lap;
+    return (x->lap > y->lap) - (x->lap < y->lap);
 }
 
 static int s_load_all (segments_t *self, const s_names_t *names, disk_t *disk, disk_mode_t mode,
@@ -209,7 +209,7 @@ int segments_load (segments_t *self, disk_t *disk, disk_mode_t mode, errinfo_t *
     if (rc == TXC_OK && mode == DISK_WRITE)
         rc = s_remove_temporary (&names, disk, error);
     if (rc == TXC_OK && mode == DISK_WRITE) {
-        /* a process that renamed a file may have been killed before it forced this */
+        /* A process that has renamed a file may have been killed before it forced the directory. */
         int forced = disk->sync_directory (disk);
         rc = forced < 0 ? disk_error (disk, "force", "", forced, error) : TXC_OK;
     }

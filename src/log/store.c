@@ -47,6 +47,7 @@ int store_sync_begin (store_t *self, store_ticket_t *ticket)
     if (rc != TXC_OK)
         return rc;
 
+    /* The list of dirty segments becomes the ticket's, so that later writes can begin a new one. */
     segment_t **swap = self->forcing;
     self->forcing = self->dirty;
     self->dirty = swap;
@@ -97,7 +98,7 @@ int store_sync (store_t *self)
     return store_sync_end (self, &ticket, store_force (self->disk, &ticket));
 }
 
-/* state */
+/* --- queries --- */
 
 uint64_t store_next (const store_t *self)
 {

@@ -95,9 +95,10 @@ uint64_t store_next (const store_t *self);     /* the LSN of the next entry */
 uint64_t store_durable (const store_t *self);  /* entries up to this LSN are durable */
 uint64_t store_keep_lsn (const store_t *self); /* keep of the last durable checkpoint, or 1 */
 uint64_t store_size (const store_t *self);     /* as log_size */
-uint64_t
-store_free_bytes (const store_t *self);    /* that can certainly be appended, with headers and padding */
-bool store_is_dirty (const store_t *self); /* there are entries that are not durable */
+bool store_is_dirty (const store_t *self);     /* there are entries that are not durable */
+
+/* Returns the bytes that can certainly be appended, with headers and padding. */
+uint64_t store_free_bytes (const store_t *self);
 
 /* TXC_OK, or the reason why the store failed. */
 int store_error (const store_t *self, errinfo_t *error);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * store_checkpoint.c - writes a checkpoint in pieces, between the entries.
+ * store_checkpoint.c - writes a checkpoint in chunks, between the entries.
  *
- * Pieces are not counted as entries.  Each piece has the number of its
+ * Chunks are not counted as entries.  Each chunk has the number of its
  * checkpoint, the total size, its position, and the LSN from which on entries
- * are still needed.  The checkpoint becomes valid when its last piece is
+ * are still needed.  The checkpoint becomes valid when its last chunk is
  * durable.
  */
 #include "log/store_impl.h"
@@ -12,7 +12,7 @@
 enum {
     SLICE_MIN = 32 << 10,
     SLICE_MAX = 320 << 10,
-    PIECE_HEADERS = RECORD_HEADER + CHUNK_HEADER,
+    CHUNK_OVERHEAD = RECORD_HEADER + CHUNK_HEADER,
     STEP_COST = 3 * BLOCK /* padding of the groups that a step completes or begins */
 };
 
@@ -22,7 +22,8 @@ static uint64_t store_slice (const store_t *self)
 {
     MAGIC_CHECK (self, STORE_MAGIC);
     uint64_t slice = self->options.segment_size / 32;
-    slice = slice < SLICE_MIN ? SLICE_MIN : slice;
+    if (slice < SLICE_MIN)
+        return SLICE_MIN;
     return slice > SLICE_MAX ? SLICE_MAX : slice;
 }
 
@@ -70,13 +71,15 @@ static uint64_t s_rest_cost (const checkpointing_t *checkpoint)
     return rest + rest / 4 + 2 * STEP_COST;
 }
 
-/* Checks the space for a piece.  Either all remaining pieces fit, or this piece fits and the spare remains.
+/* Checks the space for a chunk.  Either all remaining chunks fit, or this chunk fits and the spare remains.
  * Otherwise the checkpoint could use up a full disk without becoming complete. */
 static int s_find_space (store_t *self, size_t size)
 {
-    uint64_t rest = s_rest_cost (&self->checkpoint),
-             piece = store_spare (self) + size + PIECE_HEADERS + STEP_COST;
-    while (store_free_bytes (self) < (rest < piece ? rest : piece)) {
+    uint64_t for_rest = s_rest_cost (&self->checkpoint);
+    uint64_t for_chunk = store_spare (self) + size + CHUNK_OVERHEAD + STEP_COST;
+    uint64_t needed = for_rest < for_chunk ? for_rest : for_chunk;
+
+    while (store_free_bytes (self) < needed) {
         int rc = store_prepare (self, false);
         if (rc == TXC_OK)
             return store_has_reserve (self) ? TXC_OK : TXC_ENOSPACE;
@@ -86,15 +89,24 @@ static int s_find_space (store_t *self, size_t size)
     return TXC_OK;
 }
 
-/* Appends a piece of at most *left bytes, headers included, and subtracts its size from *left. */
-static int s_put_piece (store_t *self, uint64_t *left)
+/* Appends a chunk of at most *left bytes, headers included, and subtracts its size from *left. */
+static int s_put_chunk (store_t *self, uint64_t *left)
 {
     checkpointing_t *checkpoint = &self->checkpoint;
-    uint64_t most = *left - PIECE_HEADERS, rest = checkpoint->size - checkpoint->done;
-    most = most < LOG_ENTRY_MAX - CHUNK_HEADER ? most : LOG_ENTRY_MAX - CHUNK_HEADER;
-    size_t size = (size_t) (rest < most ? rest : most), whole = 0;
-    const uint8_t *bytes = size > 0 ? parts_at (checkpoint->parts, checkpoint->done, &whole) : NULL;
-    size = size < whole ? size : whole;
+
+    /* The chunk ends with the checkpoint, with the slice, at the largest record, or with its part in memory.
+     */
+    size_t size = checkpoint->size - checkpoint->done;
+    if (size > *left - CHUNK_OVERHEAD)
+        size = (size_t) (*left - CHUNK_OVERHEAD);
+    if (size > LOG_ENTRY_MAX - CHUNK_HEADER)
+        size = LOG_ENTRY_MAX - CHUNK_HEADER;
+
+    size_t contiguous = 0;
+    const uint8_t *bytes = size > 0 ? parts_at (checkpoint->parts, checkpoint->done, &contiguous) : NULL;
+    if (size > contiguous)
+        size = contiguous;
+
     uint8_t head[CHUNK_HEADER];
     chunk_header_t chunk = {.checkpoint = checkpoint->number,
                             .total = checkpoint->size,
@@ -116,7 +128,7 @@ static int s_put_piece (store_t *self, uint64_t *left)
     }
 
     checkpoint->done += size;
-    *left -= size + PIECE_HEADERS;
+    *left -= size + CHUNK_OVERHEAD;
     return TXC_OK;
 }
 
@@ -127,8 +139,8 @@ int store_checkpoint_step (store_t *self)
         return self->error.code;
     int rc = TXC_OK;
     uint64_t left = store_slice (self) - STEP_COST;
-    while (left > PIECE_HEADERS && rc == TXC_OK && store_is_stepping (self))
-        rc = s_put_piece (self, &left);
+    while (left > CHUNK_OVERHEAD && rc == TXC_OK && store_is_stepping (self))
+        rc = s_put_chunk (self, &left);
     return rc;
 }
 

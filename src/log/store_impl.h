@@ -34,13 +34,13 @@ typedef struct making {
 
 typedef struct checkpointing {
     bool active;
-    bool sealed; /* its last piece was written in the group last_group */
+    bool sealed; /* its last chunk was written in the group last_group */
     uint64_t number, keep, written;
     uint32_t kind;
     const parts_t *parts;
     size_t size, done;
-    bool started; /* necessary because done can be 0 after the first piece, if size is 0 */
-    uint64_t lap; /* of the segment with its first piece; 0: not written yet */
+    bool started; /* necessary because done can be 0 after the first chunk, if size is 0 */
+    uint64_t lap; /* of the segment with its first chunk; 0: not written yet */
     uint64_t last_group;
 } checkpointing_t;
 

@@ -68,7 +68,7 @@ static int s_recover (store_t *self, errinfo_t *error)
     self->number = recovery->last + 1;
     self->next_lsn = recovery->next_lsn;
 
-    /* segments_load has forced all files */
+    /* All that was found is durable, because segments_load has forced all files. */
     self->durable_number = recovery->last;
     self->durable_lsn = recovery->next_lsn - 1;
     self->written = recovery->written;

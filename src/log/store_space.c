@@ -29,7 +29,8 @@ void store_drop_making (store_t *self)
         return;
     segment_temporary_name (self->making.segment->file_number, name);
     segment_destroy (&self->making.segment, self->disk);
-    /* if this fails, the next open removes it */
+
+    /* If the removal fails, the next open removes the file. */
     (void) self->disk->remove (self->disk, name);
 }
 
@@ -143,8 +144,10 @@ int store_prepare (store_t *self, bool retry)
     MAGIC_CHECK (self, STORE_MAGIC);
     if (self->error.code != TXC_OK)
         return self->error.code;
+
     if (self->making.segment)
         return self->making.filled < self->making.segment->size ? s_make_fill (self) : s_make_end (self);
+
     if (self->segments.count > 0 && store_has_reserve (self)) {
         bool surplus = self->segments.count > self->options.max_segments && self->live > 0;
         return surplus ? s_remove_surplus (self) : TXC_OK;
@@ -152,8 +155,10 @@ int store_prepare (store_t *self, bool retry)
     if (self->live > 0)
         return s_recycle (self);
 
+    /* There is no free segment, so a new one is needed.  A running checkpoint may exceed the limit. */
     bool full = self->segments.count >= self->options.max_segments && !self->checkpoint.active;
-    if (full || self->segments.count >= SEGMENTS_MAX || (self->no_space && !retry)) {
+    bool is_disk_full = self->no_space && !retry;
+    if (full || is_disk_full || self->segments.count >= SEGMENTS_MAX) {
         self->low = true;
         return TXC_OK;
     }
@@ -203,6 +208,8 @@ bool store_can_shrink (const store_t *self)
 uint64_t store_free_bytes (const store_t *self)
 {
     MAGIC_CHECK (self, STORE_MAGIC);
+
+    /* The end of each segment may stay unused, if the largest entry does not fit there. */
     uint64_t room = store_room (self), pending = block_round (self->used) + LEFT_OVER_MAX;
     uint64_t bytes = room > pending ? room - pending : 0;
     for (size_t i = 0; i < self->segments.count; i++)

@@ -35,6 +35,7 @@ static bool s_port_is_valid (const char *port, bool to_bind)
 {
     if (to_bind && strcmp (port, "*") == 0)
         return true;
+
     unsigned long value = 0;
     size_t size = strspn (port, "0123456789");
     if (size == 0 || size > 5 || port[size])
@@ -154,6 +155,7 @@ int endpoint_permit (const char *text, const char *mode, const char *group, erri
     int rc = endpoint_parse (text, true, &endpoint, error);
     if (rc || !endpoint.ipc || endpoint.path[0] == '@')
         return rc;
+
     const struct group *entry = group ? getgrnam (group) : NULL;
     if (group && !entry)
         return s_no_group (group, error);

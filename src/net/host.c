@@ -32,8 +32,8 @@ typedef struct addresses {
 
 /* --- lookups ---------------------------------------------------------------- */
 
-/* A host and a thread share a lookup.  The first to leave it sets `is_left`, and the second one frees it.  So
- * a host that finds `is_left` set knows that the thread has stored its result. */
+/* A host and a thread share a lookup.  Whichever of the two leaves it first sets `is_left`, and the second
+ * one frees it.  So a host that finds `is_left` set knows that the thread has stored its result. */
 typedef struct lookup {
     atomic_bool is_left;
     endpoint_t endpoint;
@@ -174,6 +174,8 @@ static void s_take_lookup (host_t *self)
 static void s_choose_address (host_t *self, uint64_t now_ms)
 {
     const addresses_t *known = &self->known;
+
+    /* The addresses are sorted, so the next one is the first that sorts after the present one. */
     size_t next = 0;
     while (next < known->n && strcmp (known->items[next], self->address) <= 0)
         next++;
@@ -205,11 +207,13 @@ uint32_t host_look (host_t *self, uint64_t now_ms)
         self->down_ms = 0;
         return LOOK_CONNECTED_MS;
     }
+
     if (!self->down_ms) {
         self->down_ms = now_ms;
         self->turn_ms = TURN_MS;
         self->turn_due_ms = now_ms + TURN_MS;
     }
+
     if (!self->lookup && now_ms >= self->lookup_due_ms) {
         self->lookup = s_lookup_start (&self->endpoint);
         self->lookup_due_ms = now_ms + LOOKUP_MS;

@@ -50,8 +50,13 @@ role_t role_of_name (const char *name)
 static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *error)
 {
     struct stat status;
-    int fd = secret ? -1 : open (file, O_RDONLY | O_CLOEXEC);
-    const char *why = secret ? secret_open (file, &fd) : NULL;
+    int fd = -1;
+    const char *why = NULL;
+    if (secret)
+        why = secret_open (file, &fd);
+    else
+        fd = open (file, O_RDONLY | O_CLOEXEC);
+
     if (fd < 0 || fstat (fd, &status) != 0) {
         error_set (error, secret ? TXC_ECONFIG : TXC_EIO, "cannot read the %s %.150s: %s",
                    secret ? "key" : "keyring", file, why ? why : strerror (errno));
@@ -67,9 +72,12 @@ static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *err
     else if (!(text = calloc (1, (size_t) status.st_size + 1)))
         error_no_memory (error);
     else {
-        for (ssize_t got; *size < (size_t) status.st_size; *size += (size_t) got)
-            if ((got = read (fd, text + *size, (size_t) status.st_size - *size)) <= 0)
+        while (*size < (size_t) status.st_size) {
+            ssize_t got = read (fd, text + *size, (size_t) status.st_size - *size);
+            if (got <= 0)
                 break;
+            *size += (size_t) got;
+        }
     }
     close (fd);
     return text;
@@ -95,7 +103,8 @@ static bool s_is_key (const char *text)
 
 /* --- the keyring --------------------------------------------------------------------- */
 
-static bool s_has (const char *list, const char *item)
+/* True if this item is in a list that is separated by commas. */
+static bool s_list_has (const char *list, const char *item)
 {
     size_t size = strlen (item);
     for (const char *at = list; (at = strstr (at, item)) != NULL; at += size)
@@ -113,12 +122,12 @@ uint64_t principal_id (role_t role, const char *name)
 
 bool principal_has_rm (const principal_t *self, const char *rm)
 {
-    return s_has (self->rms, rm);
+    return s_list_has (self->rms, rm);
 }
 
 bool principal_is_at (const principal_t *self, const char *endpoint)
 {
-    return s_has (self->endpoints, endpoint);
+    return s_list_has (self->endpoints, endpoint);
 }
 
 static bool s_has_prefix_of (const char *list, const char *name)
@@ -144,7 +153,8 @@ static bool s_is_endpoint (const char *text)
 
 static bool s_is_count (const char *text)
 {
-    return *text != '0' && strlen (text) <= 9 && *text && !text[strspn (text, "0123456789")];
+    bool has_only_digits = text[strspn (text, "0123456789")] == '\0';
+    return has_only_digits && *text != '\0' && *text != '0' && strlen (text) <= 9;
 }
 
 /* QUOTA and those after it are numbers, and the others are lists. */
@@ -185,8 +195,7 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
         i++;
     if (i == ATTRIBUTES)
         return "only rm=, at=, names=, read=, quota=, connections=, branches=, timeout= and gates= can "
-               "follow the "
-               "name";
+               "follow the name";
 
     bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
     values[i] = word + strlen (s_attributes[i].key);
@@ -194,7 +203,8 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
     if (!copy)
         return txc_strerror (TXC_ENOMEM);
 
-    for (char *item; valid && (item = strsep (&rest, i >= QUOTA ? "" : ",")) != NULL;)
+    const char *separators = i >= QUOTA ? "" : ",";
+    for (char *item; valid && (item = strsep (&rest, separators)) != NULL;)
         valid = s_attributes[i].is_valid (item);
     free (copy);
     return valid ? NULL : s_attributes[i].usage;
@@ -208,10 +218,13 @@ static uint32_t s_count_or (const char *text, uint32_t otherwise)
 /* Reads a line.  NULL, or what is wrong. */
 static const char *s_parse (char *line, principal_t *principal)
 {
-    char *save, *key = strtok_r (line, SPACES, &save), *role = strtok_r (NULL, SPACES, &save),
-                *name = strtok_r (NULL, SPACES, &save);
+    char *save;
+    char *key = strtok_r (line, SPACES, &save);
+    char *role = strtok_r (NULL, SPACES, &save);
+    char *name = strtok_r (NULL, SPACES, &save);
     if (!name || !s_is_key (key))
         return "write KEY ROLE NAME [rm=NAME,...] [at=ENDPOINT,...]; a comment begins with '# '";
+
     copy_text (principal->key, sizeof principal->key, key);
     principal->role = role_of_name (role);
     if (principal->role == ROLE_NONE)
@@ -268,6 +281,8 @@ static const char *s_add (keyring_t *self, const principal_t *principal)
 {
     if (keyring_find (self, principal->key))
         return "another line has the same key";
+
+    /* The array doubles whenever its length is a power of two. */
     if ((self->n & (self->n - 1)) == 0) {
         principal_t *principals =
             realloc (self->principals, (self->n ? 2 * self->n : 1) * sizeof *principals);
@@ -300,6 +315,7 @@ keyring_t *keyring_load (const char *file, errinfo_t *error)
     char *text = s_read (file, false, &size, error);
     if (!text)
         return NULL;
+
     keyring_t *self = calloc (1, sizeof *self);
     if (!self) {
         free (text);
@@ -438,11 +454,19 @@ const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsi
 {
     unsigned count = 0;
     for (size_t i = 0; i < self->n; i++)
-        count += s_has (self->principals[i].endpoints, endpoint);
-    turn = count ? turn % count : 0;
-    for (size_t i = self->n; i-- > 0;)
-        if (s_has (self->principals[i].endpoints, endpoint) && turn-- == 0)
+        if (s_list_has (self->principals[i].endpoints, endpoint))
+            count++;
+    if (count == 0)
+        return NULL;
+
+    unsigned to_skip = turn % count;
+    for (size_t i = self->n; i-- > 0;) {
+        if (!s_list_has (self->principals[i].endpoints, endpoint))
+            continue;
+        if (to_skip == 0)
             return &self->principals[i];
+        to_skip--;
+    }
     return NULL;
 }
 

@@ -26,12 +26,14 @@ enum { KEY_TEXT = 40 }; /* characters of a key */
 
 typedef enum role { ROLE_NONE, ROLE_REPLICA, ROLE_AGENT, ROLE_CLIENT, ROLE_OPERATOR, ROLE_MONITOR } role_t;
 
-/* "replica", ...; "?" for ROLE_NONE. */
+/* Returns "replica", "agent", and so on; "?" for ROLE_NONE. */
 const char *role_name (role_t role);
-/* ROLE_NONE if there is no such role. */
+
+/* Returns ROLE_NONE if there is no such role. */
 role_t role_of_name (const char *name);
 
-/* The principal of a key. */
+/* A principal is the holder of a key: a role and a name, with the rights that its line in the keyring grants.
+ */
 typedef struct principal {
     char key[KEY_TEXT + 1]; /* public */
     role_t role;
@@ -81,8 +83,9 @@ const principal_t *keyring_nth (const keyring_t *self, size_t i);
 /* True if every key of `old` still has the same principal here. */
 bool keyring_has_all (const keyring_t *self, const keyring_t *old);
 
-/* Returns one of the principals whose line names this endpoint, NULL if there is none.  turn: 0, 1, ...: goes
- * round among them, from the last line to the first. */
+/* Returns one of the principals whose lines name this endpoint, or NULL if there is none.  There are several
+ * while a key is being replaced.  With turn 0, 1, 2 and so on, the function goes round them, from the last
+ * line to the first. */
 const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsigned turn);
 
 /* Returns principal_t.id for this role and name. */
@@ -111,7 +114,7 @@ bool key_draw (key_pair_t *pair);
 /* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: the file has no valid key, or everybody can read it. */
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error);
 
-/* Makes a new key pair, and writes the secret key to a new file that only its principal can read.  whose: for
+/* Makes a new key pair, and writes the secret key to a new file that only this user can read.  whose: for
  * the comment in the file.  TXC_OK; TXC_ELOCKED: the file exists, and is unchanged; TXC_EIO. */
 int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t *error);
 

@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "net/roles.h"
 
-/* creating and destroying */
+/* --- creation and destruction --- */
 
 net_t *net_new (const net_config_t *config)
 {
@@ -38,6 +38,7 @@ net_t *net_new (const net_config_t *config)
         self->config.max_frame = FRAME_MAX;
     if (!self->config.queue)
         self->config.queue = 256;
+
     self->context = context;
     self->hosts_due_ms = self->links_due_ms = UINT64_MAX;
     uint64_t seed;
@@ -52,7 +53,7 @@ net_t *net_new (const net_config_t *config)
 static void s_free (net_t *self)
 {
     for (size_t i = 0; i < self->n_links; i++)
-        free (self->calls[i]->call);
+        free (self->links[i]->outgoing);
     net_free_keys (self);
     LIST_EACH (&self->pending, node) {
         frame_t *frame = CONTAINER (node, route_t, pending)->frame;
@@ -67,7 +68,7 @@ static void s_free (net_t *self)
         free (self->endpoints[i]);
 
     free (self->endpoints);
-    free (self->calls);
+    free (self->links);
     free (self->fds);
     MAGIC_CLEAR (self, MAGIC);
     free (self);
@@ -75,12 +76,12 @@ static void s_free (net_t *self)
 
 static void s_close_link (const net_t *self, route_t *route)
 {
-    outgoing_t *call = route->call;
+    outgoing_t *outgoing = route->outgoing;
     socket_t *socket = route->socket;
     host_t *host = route->host;
     host_destroy (&host);
-    if (call)
-        secure_unwatch (socket, call->monitor);
+    if (outgoing)
+        secure_unwatch (socket, outgoing->monitor);
     socket_destroy (&socket, self->config.linger_ms);
 }
 
@@ -94,7 +95,7 @@ void net_destroy (net_t **self_p)
     net_flush (self);
     socket_destroy (&self->listener, self->config.linger_ms);
     for (size_t i = 0; i < self->n_links; i++)
-        s_close_link (self, self->calls[i]);
+        s_close_link (self, self->links[i]);
 
     if (self->secure)
         socket_destroy (&self->secure->zap, 0);
@@ -123,9 +124,11 @@ int net_bind (net_t *self, const char *endpoint, bool insecure, errinfo_t *error
                           "%s: a TCP endpoint needs keys; or listen on ipc://, or set "
                           "insecure = 1 if everybody who can connect may do everything",
                           endpoint);
+
     rc = endpoint_check_free (&parsed, error);
     if (rc)
         return rc;
+
     if (!self->listener) {
         net_draw_ids (self);
         self->listener = socket_new (self->context, ZMQ_ROUTER, &self->config, error);
@@ -157,25 +160,25 @@ const char *net_endpoint (const net_t *self, size_t index)
     return index < self->n_endpoints ? self->endpoints[index] : NULL;
 }
 
-/* Makes the route for a new socket, and takes socket and call.  NULL: there is no memory. */
-static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket, outgoing_t *call)
+/* Makes the route for a new socket, which takes over the socket and `outgoing`.  NULL: there is no memory. */
+static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket, outgoing_t *outgoing)
 {
     endpoint_t parsed;
     bool is_named = endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named;
     host_t *host = is_named ? host_new (&parsed, &self->config) : NULL;
-    route_t **calls = realloc (self->calls, (self->n_links + 1) * sizeof *calls);
-    if (calls)
-        self->calls = calls;
-    route_t *route = calls && (host || !is_named) ? routes_link (&self->routes, socket) : NULL;
+    route_t **links = realloc (self->links, (self->n_links + 1) * sizeof *links);
+    if (links)
+        self->links = links;
+    route_t *route = links && (host || !is_named) ? routes_link (&self->routes, socket) : NULL;
     if (!route) {
-        s_close_link (self, &(route_t){.socket = socket, .call = call, .host = host});
-        free (call);
+        s_close_link (self, &(route_t){.socket = socket, .outgoing = outgoing, .host = host});
+        free (outgoing);
         return NULL;
     }
 
-    route->call = call;
+    route->outgoing = outgoing;
     route->host = host;
-    self->calls[self->n_links++] = route;
+    self->links[self->n_links++] = route;
     return route;
 }
 
@@ -186,27 +189,27 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
     if (!error)
         error = &unused;
     const principal_t *principal = NULL;
-    outgoing_t *call = NULL;
+    outgoing_t *outgoing = NULL;
     if (self->secure && strncmp (endpoint, "tcp://", 6) == 0) {
         principal = net_expect (self, endpoint, 0, error);
         if (!principal)
             return 0;
-        call = calloc (1, sizeof *call);
-        if (!call) {
+        outgoing = calloc (1, sizeof *outgoing);
+        if (!outgoing) {
             error_no_memory (error);
             return 0;
         }
-        copy_text (call->endpoint, sizeof call->endpoint, endpoint);
-        call->pause_ms = RECONNECT_PAUSE_MS;
+        copy_text (outgoing->endpoint, sizeof outgoing->endpoint, endpoint);
+        outgoing->pause_ms = RECONNECT_PAUSE_MS;
     }
 
-    socket_t *socket = net_open (self, endpoint, fresh, call, principal, error);
+    socket_t *socket = net_open (self, endpoint, fresh, outgoing, principal, error);
     if (!socket) {
-        free (call);
+        free (outgoing);
         return 0;
     }
 
-    route_t *route = s_add_link (self, endpoint, socket, call);
+    route_t *route = s_add_link (self, endpoint, socket, outgoing);
     if (!route) {
         error_no_memory (error);
         return 0;
@@ -244,6 +247,7 @@ bool net_is_blocked (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
+
     /* The net itself connects again to a host name, and after a failed handshake. */
     return route && !route->host && net_is_accepted (self, number) && !net_is_connected (self, number);
 }
@@ -252,12 +256,12 @@ void net_disconnect (net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     for (size_t i = 0; i < self->n_links; i++) {
-        route_t *route = self->calls[i];
+        route_t *route = self->links[i];
         if (route->number != number)
             continue;
-        self->calls[i] = self->calls[--self->n_links];
+        self->links[i] = self->links[--self->n_links];
         s_close_link (self, route);
-        free (route->call);
+        free (route->outgoing);
         net_forget (self, route);
         return;
     }
@@ -269,7 +273,7 @@ static void s_look_at_hosts (net_t *self, uint64_t now_ms)
 {
     self->hosts_due_ms = UINT64_MAX;
     for (size_t i = 0; i < self->n_links; i++) {
-        host_t *host = self->calls[i]->host;
+        host_t *host = self->links[i]->host;
         uint64_t due_ms = host ? now_ms + host_look (host, net_now_ms()) : UINT64_MAX;
         if (due_ms < self->hosts_due_ms)
             self->hosts_due_ms = due_ms;
@@ -328,7 +332,8 @@ uint64_t net_next_ms (const net_t *self)
             due_ms = self->links_due_ms == UINT64_MAX ? 0 : self->links_due_ms;
         else if (s_awaits_connection (route))
             continue;
-        next = due_ms < next ? due_ms : next;
+        if (due_ms < next)
+            next = due_ms;
     }
     return next;
 }
@@ -421,29 +426,39 @@ static void s_take_frame (net_t *self, uint64_t route, zmq_msg_t *part, net_visi
         s_malformed (self, route, zmq_msg_size (part), txc_strerror (rc));
 }
 
-/* Reads one frame from a socket.  call: the socket's route; NULL: the listening socket.  False if there was
- * nothing. */
-static bool s_receive_one (net_t *self, route_t *call, net_visit_fn *visit, void *arg)
+/* Passes on the frame in `part`, which has come over this route.  route NULL: the frame is ignored. */
+static void s_take_message (net_t *self, socket_t *socket, const route_t *route, zmq_msg_t *part,
+                            net_visit_fn *visit, void *arg)
 {
-    socket_t *socket = call ? call->socket : self->listener;
+    bool has_more = s_skip_rest (socket, part);
+    if (!route)
+        return;
+
+    memcpy (self->sender, route->key, sizeof self->sender);
+    if (has_more)
+        s_malformed (self, route->number, zmq_msg_size (part), "it has several parts");
+    else
+        s_take_frame (self, route->number, part, visit, arg);
+}
+
+/* Reads one frame from the socket of a link, or from the listening socket if link is NULL.  Returns false if
+ * there was nothing. */
+static bool s_receive_one (net_t *self, route_t *link, net_visit_fn *visit, void *arg)
+{
+    socket_t *socket = link ? link->socket : self->listener;
     if (!socket || !socket->alert)
         return false;
 
     zmq_msg_t id, part;
     zmq_msg_init (&id);
     zmq_msg_init (&part);
-    bool any = socket_receive (socket, call ? &part : &id);
-    if (any && (call || (zmq_msg_more (&id) && socket_receive (socket, &part)))) {
-        route_t *route = call ? call : net_peer (self, &id, &part);
-        bool has_more = s_skip_rest (socket, &part);
-        if (route) {
-            memcpy (self->sender, route->key, sizeof self->sender);
-            if (has_more)
-                s_malformed (self, route->number, zmq_msg_size (&part), "it has several parts");
-            else
-                s_take_frame (self, route->number, &part, visit, arg);
-        }
-    }
+
+    /* On the listening socket, the peer's routing id comes before the frame. */
+    bool any = socket_receive (socket, link ? &part : &id);
+    if (any && link)
+        s_take_message (self, socket, link, &part, visit, arg);
+    else if (any && zmq_msg_more (&id) && socket_receive (socket, &part))
+        s_take_message (self, socket, net_peer (self, &id, &part), &part, visit, arg);
 
     zmq_msg_close (&id);
     zmq_msg_close (&part);
@@ -459,8 +474,8 @@ int net_receive (net_t *self, net_visit_fn *visit, void *arg, int budget)
     /* Reads one frame from each socket in turn, so that a busy peer does not block the others. */
     for (size_t idle = 0; frames < budget && idle <= self->n_links; self->next++) {
         size_t turn = self->next % (self->n_links + 1);
-        route_t *call = turn < self->n_links ? self->calls[turn] : NULL;
-        if (s_receive_one (self, call, visit, arg)) {
+        route_t *link = turn < self->n_links ? self->links[turn] : NULL;
+        if (s_receive_one (self, link, visit, arg)) {
             frames++;
             idle = 0;
         } else {
@@ -472,11 +487,12 @@ int net_receive (net_t *self, net_visit_fn *visit, void *arg, int budget)
 
 /* --- waiting ---------------------------------------------------------------- */
 
+/* The sockets of the links come first, then the listening socket, and then that of the handler of ZAP. */
 static socket_t *s_nth_socket (const net_t *self, size_t i)
 {
-    return i < self->n_links    ? self->calls[i]->socket
-           : i == self->n_links ? self->listener
-                                : self->secure->zap;
+    if (i < self->n_links)
+        return self->links[i]->socket;
+    return i == self->n_links ? self->listener : self->secure->zap;
 }
 
 static size_t s_n_sockets (const net_t *self)
@@ -527,7 +543,7 @@ bool net_poll (net_t *self, const int *fds, bool *readable, size_t n_fds, int ti
         self->fds[n + i] = (struct pollfd){.fd = fds[i], .events = POLLIN};
     for (size_t i = 0; i < n; i++)
         if (socket_look (s_nth_socket (self, i)))
-            timeout_ms = 0; /* 0, only to read the state of fds */
+            timeout_ms = 0; /* a message is there, so poll must only read the state of fds */
 
     /* After an error, for example a signal, revents is not valid. */
     bool failed = poll (self->fds, (nfds_t) (n + n_fds), timeout_ms) < 0;

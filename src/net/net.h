@@ -24,15 +24,18 @@
 
 typedef struct net net_t;
 
+/* A field that is 0 gets the default value, which is in brackets. */
 typedef struct net_config {
-    /* 0: the default value, which is in brackets */
-    /* how many connected peers are remembered [4,096]; the one that was used least recently is forgotten
-     * first */
+    /* How many connected peers are remembered [4,096].  The one that was used least recently is forgotten
+     * first. */
     uint32_t max_routes;
-    /* the largest incoming frame in bytes; a peer that sends more is disconnected [FRAME_MAX] */
+
+    /* The largest incoming frame in bytes [FRAME_MAX].  A peer that sends more is disconnected. */
     uint32_t max_frame;
+
     uint32_t queue;     /* how many frames may wait for each peer, and from it if no keys are used [256] */
     uint32_t linger_ms; /* how long net_destroy waits until flushed messages are sent [0: not at all] */
+
     /* Reports errors of peers, one line each, at a limited rate.  May be NULL. */
     void (*report) (void *arg, const char *text);
     void *arg;
@@ -99,11 +102,14 @@ uint64_t net_keyring (const net_t *self, const char **key);
 
 /* Returns why connections with keys fail, or why a host name has no address, or "". */
 const char *net_last_error (const net_t *self);
+
 /* Returns why the handshake of the connection with this route fails, or "". */
 const char *net_last_error_of (const net_t *self, uint64_t route);
+
 /* True if the route needs no keys, or if its last handshake has succeeded.  net_flush keeps this up to date.
  * A message that is sent earlier is lost if the handshake fails. */
 bool net_is_accepted (const net_t *self, uint64_t route);
+
 /* True if the route's last handshake failed because the peer's keyring lacks this process's key. */
 bool net_is_refused (const net_t *self, uint64_t route);
 
@@ -182,6 +188,7 @@ bool net_poll (net_t *self, const int *fds, bool *readable, size_t n_fds, int ti
  * it returns less than its budget, before you poll again.  After poll(2), call net_polled with the result
  * before net_receive.  The descriptors change with bind, connect and disconnect. */
 size_t net_fds (const net_t *self, struct pollfd *fds, size_t max);
+
 /* Returns the present number of descriptors. */
 size_t net_n_fds (const net_t *self);
 

@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * net_impl.h - what net.c (connections and receiving), net_send.c (sockets and frames),
- * net_keys.c (the keyring, and
- * outgoing connections with keys) and net_peers.c (incoming connections) share.
+ * net_impl.h - what the files of net_t share.
+ *
+ *   net.c         connections, and receiving
+ *   net_send.c    sockets, and sending frames
+ *   net_keys.c    the keyring, and outgoing connections with keys
+ *   net_peers.c   incoming connections
+ *
+ * A "link" is a route for which this process has connected, and which has a socket
+ * of its own.  A "peer" has connected to the listening socket.
  */
 #ifndef NET_NET_IMPL_H
 #define NET_NET_IMPL_H
@@ -20,7 +26,7 @@ enum {
     RECONNECT_PAUSE_MS = 40 /* before a connection is tried again with keys; doubles each time */
 };
 
-/* A connection with keys, which is made anew when a handshake fails. */
+/* The state of a link with keys, which is made anew when a handshake fails. */
 typedef struct outgoing {
     char endpoint[ENDPOINT_MAX + 1];
     unsigned turn;     /* of the keys that the keyring has for the endpoint */
@@ -44,7 +50,7 @@ struct net {
     routes_t routes;
     uint32_t sweep_at;    /* with this many peers, the closed connections are forgotten */
     list_t pending;       /* routes with a frame to send */
-    route_t **calls;      /* routes with their own socket */
+    route_t **links;      /* the routes with their own socket */
     size_t n_links, next; /* next: the socket that is read first in the next round */
     char **endpoints;
     size_t n_endpoints;
@@ -58,9 +64,11 @@ struct net {
     uint8_t id_prefix[ZAP_ID_BYTES / 2]; /* of the routing ids that this process gives out; a secret */
     char sender[KEY_TEXT + 1];           /* the key of the frame that is being read; "": it needed none */
     secure_t *secure;                    /* NULL: without keys */
-    uint64_t hosts_due_ms; /* when to look at the hosts, by the clock of net_flush_due; UINT64_MAX: there are
-                              none */
-    uint64_t links_due_ms; /* when to look at the handshakes for which messages wait, by the same clock */
+
+    /* When to look at the hosts, and at the handshakes for which messages wait, by the clock of
+     * net_flush_due. UINT64_MAX: there are none. */
+    uint64_t hosts_due_ms, links_due_ms;
+
     unsigned version;
     char last_error[TEXT_MAX + 1];
 };
@@ -97,11 +105,10 @@ bool net_probe (net_t *self, route_t *route);
 /* Listens on an endpoint, which was checked.  Returns as net_bind. */
 int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, errinfo_t *error);
 
-/* Opens a socket to an endpoint.  call: NULL without keys; principal: of the key that is expected there;
- * NULL: the socket leads nowhere for now.  A socket for a host name is connected by host_use.  NULL with
- * error set.
- */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call,
+/* Opens a socket to an endpoint.  outgoing is NULL without keys.  principal has the key that is expected at
+ * the endpoint; if that is NULL although keys are used, the socket leads nowhere for now.  A socket for a
+ * host name is connected later, by host_use.  Returns NULL with error set on failure. */
+socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *outgoing,
                     const principal_t *principal, errinfo_t *error);
 
 /* --- net_keys.c */

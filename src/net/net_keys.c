@@ -23,7 +23,7 @@ enum {
     REBIND_MS = 1000       /* how long an endpoint may take to become free again */
 };
 
-/* Why a connection with keys cannot be made. */
+/* Notes and reports why a connection with keys cannot be made. */
 static void s_set_last_error (net_t *self, const char *text)
 {
     copy_text (self->last_error, sizeof self->last_error, text);
@@ -141,19 +141,20 @@ const principal_t *net_principal (const net_t *self, const char *key)
 /* Connects again, and expects the key whose turn it is.  The old socket's queue is lost. */
 static void s_reconnect (net_t *self, route_t *route)
 {
-    outgoing_t *call = route->call;
+    outgoing_t *outgoing = route->outgoing;
     errinfo_t error;
-    void *monitor = call->monitor;
+    void *monitor = outgoing->monitor;
     if (self->secure->follow)
         net_reload_keyring (self, &error);
-    call->monitor = NULL;
-    call->accepted = false;
-    const principal_t *principal = net_expect (self, call->endpoint, call->turn, &error);
-    socket_t *old = route->socket,
-             *socket = net_open (self, call->endpoint, route->is_fresh, call, principal, &error);
-    call->due_ms = principal && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
+
+    outgoing->monitor = NULL;
+    outgoing->accepted = false;
+    const principal_t *principal = net_expect (self, outgoing->endpoint, outgoing->turn, &error);
+    socket_t *old = route->socket;
+    socket_t *socket = net_open (self, outgoing->endpoint, route->is_fresh, outgoing, principal, &error);
+    outgoing->due_ms = principal && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
     if (!socket) {
-        call->monitor = monitor;
+        outgoing->monitor = monitor;
         return;
     }
 
@@ -172,59 +173,66 @@ static void s_reconnect (net_t *self, route_t *route)
     self->version++;
 }
 
+/* Reads the results of a link's handshakes, and after a failure plans another attempt, or makes it if it is
+ * due. */
 static void s_look (net_t *self, route_t *route, uint64_t now_ms)
 {
-    outgoing_t *call = route->call;
-    if (call->due_ms && call->due_ms <= now_ms) {
+    outgoing_t *outgoing = route->outgoing;
+    if (outgoing->due_ms && outgoing->due_ms <= now_ms) {
         s_reconnect (self, route);
         return;
     }
 
     errinfo_t error;
-    for (handshake_t result; (result = secure_handshake (call->monitor)) != HANDSHAKE_NONE;) {
-        call->accepted = result == HANDSHAKE_DONE;
-        call->refused = result == HANDSHAKE_REFUSED;
-        if (call->accepted) {
-            call->due_ms = 0;
-            call->pause_ms = RECONNECT_PAUSE_MS;
-            self->last_error[0] = call->last_error[0] = '\0';
+    for (handshake_t result; (result = secure_handshake (outgoing->monitor)) != HANDSHAKE_NONE;) {
+        outgoing->accepted = result == HANDSHAKE_DONE;
+        outgoing->refused = result == HANDSHAKE_REFUSED;
+        if (outgoing->accepted) {
+            outgoing->due_ms = 0;
+            outgoing->pause_ms = RECONNECT_PAUSE_MS;
+            self->last_error[0] = outgoing->last_error[0] = '\0';
             continue;
         }
+
         if (result == HANDSHAKE_FAILED)
             error_set (&error, TXC_ECONN,
                        "%.127s does not have the key that the keyring names, or has insecure = 1",
-                       call->endpoint);
+                       outgoing->endpoint);
         else
-            error_set (&error, TXC_ECONN, "%.127s refuses the key %s: %s", call->endpoint,
+            error_set (&error, TXC_ECONN, "%.127s refuses the key %s: %s", outgoing->endpoint,
                        self->secure->pair.public_key,
                        result == HANDSHAKE_REFUSED
                            ? "its keyring does not have it"
                            : "it has too many connections (connections= in the keyring)");
         s_set_last_error (self, error.text);
-        copy_text (call->last_error, sizeof call->last_error, error.text);
-        if (call->due_ms)
+        copy_text (outgoing->last_error, sizeof outgoing->last_error, error.text);
+
+        if (outgoing->due_ms)
             continue;
+
+        /* The next attempt expects the endpoint's next key, unless a refusal has proved that this one is
+         * right. */
         if (result == HANDSHAKE_FAILED)
-            call->turn++; /* A refusal proves that the peer's key was right. */
-        call->due_ms = now_ms + call->pause_ms;
-        call->pause_ms = call->pause_ms < PAUSE_MAX_MS / 2 ? 2 * call->pause_ms : PAUSE_MAX_MS;
+            outgoing->turn++;
+        outgoing->due_ms = now_ms + outgoing->pause_ms;
+        outgoing->pause_ms = outgoing->pause_ms < PAUSE_MAX_MS / 2 ? 2 * outgoing->pause_ms : PAUSE_MAX_MS;
     }
 }
 
 bool net_awaits_handshake (const route_t *route)
 {
-    const outgoing_t *call = route->call;
-    if (!call || route->is_fresh || !call->is_guess)
+    const outgoing_t *outgoing = route->outgoing;
+    if (!outgoing || route->is_fresh || !outgoing->is_guess)
         return false;
-    if (!call->monitor) /* Nothing would report the end of the handshake. */
+    if (!outgoing->monitor) /* Nothing would report the end of the handshake. */
         return false;
-    return !call->accepted && !call->refused;
+    return !outgoing->accepted && !outgoing->refused;
 }
 
 /* The end of a handshake wakes nobody.  These pauses add at most a quarter to its time. */
-static uint32_t s_pause_ms (const outgoing_t *call, uint64_t now_ms)
+static uint32_t s_pause_ms (const outgoing_t *outgoing, uint64_t now_ms)
 {
-    uint64_t pause_ms = 1 + (now_ms > call->began_ms ? now_ms - call->began_ms : 0) / 4;
+    uint64_t pause_ms = 1 + (now_ms > outgoing->began_ms ? now_ms - outgoing->began_ms : 0) / 4;
     return pause_ms < LOOK_WAITING_MS ? (uint32_t) pause_ms : LOOK_WAITING_MS;
 }
 
@@ -233,17 +241,17 @@ uint32_t net_look_at_links (net_t *self)
     uint64_t now_ms = net_now_ms();
     uint32_t again_ms = 0;
     for (size_t i = 0; i < self->n_links; i++) {
-        route_t *route = self->calls[i];
-        outgoing_t *call = route->call;
-        if (call && now_ms >= call->look_ms) {
+        route_t *route = self->links[i];
+        outgoing_t *outgoing = route->outgoing;
+        if (outgoing && now_ms >= outgoing->look_ms) {
             s_look (self, route, now_ms);
-            uint32_t pause_ms = net_awaits_handshake (route) ? s_pause_ms (call, now_ms) : LOOK_MS;
-            call->look_ms = now_ms + (call->accepted ? LOOK_LATER_MS : pause_ms);
+            uint32_t pause_ms = net_awaits_handshake (route) ? s_pause_ms (outgoing, now_ms) : LOOK_MS;
+            outgoing->look_ms = now_ms + (outgoing->accepted ? LOOK_LATER_MS : pause_ms);
         }
         if (!route->frame || !net_awaits_handshake (route))
             continue;
-        if (again_ms == 0 || call->look_ms - now_ms < again_ms)
-            again_ms = (uint32_t) (call->look_ms - now_ms);
+        if (again_ms == 0 || outgoing->look_ms - now_ms < again_ms)
+            again_ms = (uint32_t) (outgoing->look_ms - now_ms);
     }
     return again_ms;
 }
@@ -264,20 +272,21 @@ static int s_cut (net_t *self, errinfo_t *error)
         while ((rc = net_listen (self, self->endpoints[i], &parsed, error)) == TXC_ELOCKED &&
                net_now_ms() < until_ms)
             poll (NULL, 0, 1);
-        result = rc ? rc : result;
+        if (rc != TXC_OK)
+            result = rc;
     }
     return result;
 }
 
-/* Plans a new connection to each peer whose key has left the keyring.  net_look_at_calls makes it, because a
+/* Plans a new connection to each peer whose key has left the keyring.  net_look_at_links makes it, because a
  * socket must not be closed while its messages are received. */
 static void s_leave_revoked (net_t *self)
 {
     for (size_t i = 0; i < self->n_links; i++) {
-        outgoing_t *call = self->calls[i]->call;
-        if (call && call->monitor && !keyring_find (self->secure->keyring, self->calls[i]->key)) {
-            call->due_ms = 1;
-            call->turn = 0;
+        outgoing_t *outgoing = self->links[i]->outgoing;
+        if (outgoing && outgoing->monitor && !keyring_find (self->secure->keyring, self->links[i]->key)) {
+            outgoing->due_ms = 1; /* at once */
+            outgoing->turn = 0;
         }
     }
 }
@@ -386,8 +395,8 @@ const char *net_last_error (const net_t *self)
     MAGIC_CHECK (self, MAGIC);
     const char *last_error = self->last_error;
     for (size_t i = 0; !*last_error && i < self->n_links; i++)
-        if (self->calls[i]->host)
-            last_error = host_last_error (self->calls[i]->host);
+        if (self->links[i]->host)
+            last_error = host_last_error (self->links[i]->host);
     return last_error;
 }
 
@@ -395,24 +404,24 @@ const char *net_last_error_of (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const outgoing_t *call = route ? route->call : NULL;
-    return call ? call->last_error : "";
+    const outgoing_t *outgoing = route ? route->outgoing : NULL;
+    return outgoing ? outgoing->last_error : "";
 }
 
 bool net_is_accepted (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const outgoing_t *call = route ? route->call : NULL;
-    return route && (!call || call->accepted);
+    const outgoing_t *outgoing = route ? route->outgoing : NULL;
+    return route && (!outgoing || outgoing->accepted);
 }
 
 bool net_is_refused (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const outgoing_t *call = route ? route->call : NULL;
-    return call && call->refused;
+    const outgoing_t *outgoing = route ? route->outgoing : NULL;
+    return outgoing && outgoing->refused;
 }
 
 unsigned net_version (const net_t *self)

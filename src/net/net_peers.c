@@ -111,7 +111,7 @@ static void s_make_room (net_t *self)
     }
 }
 
-/* principal: NULL for a peer that needs no key. */
+/* Adds the route of a new peer.  principal is NULL for a peer that needs no key. */
 static route_t *s_add (net_t *self, const void *id, size_t size, const principal_t *principal)
 {
     s_sweep (self);
@@ -133,6 +133,8 @@ static zap_status_t s_admit (void *arg, const char *address, const char *key, ui
         return ZAP_UNKNOWN;
     }
 
+    /* Probing costs a frame for each connection, so it is done only if the plain count has reached the limit.
+     */
     bool is_full = s_count (self, principal->id, false) >= principal->max_connections &&
                    s_count (self, principal->id, true) >= principal->max_connections;
     if (is_full) {

@@ -81,6 +81,7 @@ int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, err
     return zmq_bind (self->listener->zmq, endpoint) == 0 ? TXC_OK : s_bind_error (endpoint, error);
 }
 
+/* Sets the options of net_connect_fresh: no queue without a connection, and quick detection of a dead one. */
 static void s_set_fresh (socket_t *socket)
 {
     socket_set_int (socket, ZMQ_IMMEDIATE, 1);
@@ -89,9 +90,7 @@ static void s_set_fresh (socket_t *socket)
     socket_set_int (socket, ZMQ_CONNECT_TIMEOUT, 1000);
 }
 
-/* Opens a socket to an endpoint.  call: NULL without keys; principal: of the key that is expected there;
- * NULL: the socket leads nowhere for now. */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call,
+socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *outgoing,
                     const principal_t *principal, errinfo_t *error)
 {
     endpoint_t parsed;
@@ -105,15 +104,16 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *c
     if (fresh)
         s_set_fresh (socket);
     if (principal) {
-        call->monitor = secure_connect (self->secure, self->context, socket, principal->key);
-        call->is_guess = keyring_at (self->secure->keyring, endpoint, call->turn + 1) != principal;
-        call->began_ms = net_now_ms();
+        outgoing->monitor = secure_connect (self->secure, self->context, socket, principal->key);
+        outgoing->is_guess = keyring_at (self->secure->keyring, endpoint, outgoing->turn + 1) != principal;
+        outgoing->began_ms = net_now_ms();
     }
 
-    if (!parsed.is_named && (!call || principal) && zmq_connect (socket->zmq, endpoint) != 0) {
+    bool can_connect_now = !parsed.is_named && (!outgoing || principal);
+    if (can_connect_now && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
         if (principal)
-            secure_unwatch (socket, call->monitor);
+            secure_unwatch (socket, outgoing->monitor);
         socket_destroy (&socket, 0);
     }
     return socket;
@@ -146,26 +146,40 @@ void net_forget (net_t *self, route_t *route)
     routes_remove (&self->routes, route);
 }
 
+/* Gives a frame to ZeroMQ.  Returns false with errno set if it was dropped. */
+static bool s_send_bytes (net_t *self, route_t *route, const void *bytes, size_t size)
+{
+    if (!send_quota_has_room (route->send_quota, size)) {
+        errno = EAGAIN;
+        return false;
+    }
+    if (route->socket)
+        return send_quota_send (&route->send_quota, route->socket, bytes, size);
+
+    /* On the listening socket, the peer's routing id comes first. */
+    return socket_send (self->listener, route->identity, route->identity_size, true) &&
+           send_quota_send (&route->send_quota, self->listener, bytes, size);
+}
+
 bool net_send_frame (net_t *self, route_t *route)
 {
-    size_t size, count = frame_count (route->frame);
+    size_t size;
     const void *bytes = frame_data (route->frame, &size);
-    socket_t *socket = route->socket ? route->socket : self->listener;
-    errno = EAGAIN;
-    bool sent = send_quota_has_room (route->send_quota, size) &&
-                (route->socket || socket_send (socket, route->identity, route->identity_size, true));
-    sent = sent && send_quota_send (&route->send_quota, socket, bytes, size);
-    bool gone = !sent && errno == EHOSTUNREACH;
-    if (!sent) {
+    size_t count = frame_count (route->frame);
+
+    bool is_gone = false;
+    if (s_send_bytes (self, route, bytes, size)) {
+        self->counters.frames_out++;
+        self->counters.messages_out += count;
+    } else {
+        is_gone = errno == EHOSTUNREACH;
         self->counters.dropped += count;
         if (errno == ENOMEM)
             self->counters.no_memory++;
-    } else {
-        self->counters.frames_out++;
-        self->counters.messages_out += count;
     }
+
     s_give_frame_back (self, route);
-    return gone;
+    return is_gone;
 }
 
 /* False: there is no memory for a frame. */
@@ -209,7 +223,8 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
             self->counters.dropped++;
             return TXC_ENOMEM;
         }
-        route->may_wait = route->may_wait && message->may_wait;
+        if (!message->may_wait)
+            route->may_wait = false;
         int rc = frame_add (route->frame, message);
         if (rc == TXC_OK)
             return TXC_OK;

@@ -38,14 +38,16 @@ static const uint8_t s_processes[] = {
 
 /* --- messages ----------------------------------------------------------------------- */
 
-static const char *s_hello (const principal_t *sender, const msg_t *message)
+static const char *s_check_hello (const principal_t *sender, const msg_t *message)
 {
     if (strcmp (message->agent_hello.agent, sender->name) != 0)
         return "an agent may register only under its own name";
+
     uint32_t n_granted = 0;
     for (uint32_t i = 0; i < message->agent_hello.n_entries; i++) {
         const rm_entry_t *entry = &message->agent_hello.entries[i];
-        n_granted += principal_has_rm (sender, entry->rm);
+        if (principal_has_rm (sender, entry->rm))
+            n_granted++;
         if (strncmp (entry->endpoint, "tcp:", 4) == 0 && !principal_is_at (sender, entry->endpoint))
             return "the agent's line in the keyring lacks the endpoint that it names to clients (at=)";
     }
@@ -55,7 +57,9 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
     return NULL;
 }
 
-/* The leader checks the voucher of a callee's branch, but only in these requests. */
+/* True if the sender may name this branch.  A branch that a called service has added need not be granted to
+ * the caller: the service's voucher stands for it.  The leader checks vouchers, but only in these two
+ * requests. */
 static bool s_may_name (const principal_t *sender, const msg_t *message, const branch_ref_t *branch)
 {
     bool is_end = message->type == MSG_COMMIT || message->type == MSG_ROLLBACK;
@@ -64,10 +68,11 @@ static bool s_may_name (const principal_t *sender, const msg_t *message, const b
     return principal_has_rm (sender, branch->rm);
 }
 
-/* An invented vote would make an agent look for a branch that never was, and report a hazard.  A snapshot
- * pauses the commits in its resource managers. */
-static const char *s_branches (const principal_t *sender, const msg_t *message, const branch_ref_t *branches,
-                               uint32_t count)
+/* Checks that the sender may name all these branches.  Otherwise an invented vote would make an agent look
+ * for a branch that never was, and report a hazard; and a snapshot could pause the commits in any resource
+ * manager. */
+static const char *s_check_branches (const principal_t *sender, const msg_t *message,
+                                     const branch_ref_t *branches, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
         if (!s_may_name (sender, message, &branches[i]))
@@ -75,7 +80,7 @@ static const char *s_branches (const principal_t *sender, const msg_t *message, 
     return NULL;
 }
 
-static const char *s_replica (const principal_t *sender, const msg_t *message)
+static const char *s_check_replica (const principal_t *sender, const msg_t *message)
 {
     char *end;
     bool own = *sender->name >= '1' && strtoul (sender->name, &end, 10) == message->paxos.replica && !*end;
@@ -88,10 +93,13 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     if (!(msg_senders (message->type) & s_processes[sender->role]))
         return message->type == MSG_SESSION_OPEN ? "only the keys of clients and operators may open a session"
                                                  : "its role does not allow this message";
-    if (sender->role == ROLE_AGENT && (rule == OWN_RM || (rule == ASKED_RM && to == ROLE_REPLICA)))
-        return principal_has_rm (sender, message->rm)
-                   ? NULL
-                   : "an agent may speak only for the resource managers in its line (rm=)";
+
+    bool needs_own_rm = rule == OWN_RM || (rule == ASKED_RM && to == ROLE_REPLICA);
+    if (sender->role == ROLE_AGENT && needs_own_rm) {
+        if (!principal_has_rm (sender, message->rm))
+            return "an agent may speak only for the resource managers in its line (rm=)";
+        return NULL;
+    }
 
     switch (rule) {
     case GRANTED_RM:
@@ -102,12 +110,12 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
                    : "its line in the keyring does not grant this resource manager (rm=)";
     case GRANTED_ALL:
         if (message->type == MSG_COMMIT)
-            return s_branches (sender, message, message->commit.branches, message->commit.n_branches);
-        return s_branches (sender, message, message->snapshot.branches, message->snapshot.n_branches);
+            return s_check_branches (sender, message, message->commit.branches, message->commit.n_branches);
+        return s_check_branches (sender, message, message->snapshot.branches, message->snapshot.n_branches);
     case OWN_NAME:
-        return s_hello (sender, message);
+        return s_check_hello (sender, message);
     case OWN_NUMBER:
-        return s_replica (sender, message);
+        return s_check_replica (sender, message);
     default:
         return NULL;
     }
@@ -117,6 +125,7 @@ void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BR
 {
     if (s_rules[message->type] != GRANTED_PART)
         return;
+
     msg_rollback_t *rollback = &message->rollback;
     uint32_t n = 0;
     for (uint32_t i = 0; i < rollback->n_branches; i++)
@@ -147,9 +156,11 @@ static bool s_allows_item (const principal_t *sender, const kv_item_t *item, boo
     /* A key may release a lock even after it has lost the right to this name. */
     if (is_change && item->kind == KV_ITEM_UNLOCK && *sender->names)
         return true;
+
     /* Caching needs a right to some name, because every cache makes a new leader wait. */
     if (is_change && item->kind == KV_ITEM_CACHE)
         return *sender->names || *sender->readable;
+
     return principal_may_use (sender, item->name, item->kind != KV_ITEM_CHECK);
 }
 

@@ -23,7 +23,7 @@ void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BR
  * serving its other databases meanwhile. */
 const char *role_limit_hello (const principal_t *sender, msg_t *message, rm_entry_t room[RMS_MAX]);
 
-/* True if the message has an entry or a lock that sender may not use.  Core answers it, since it knows
+/* True if the message has an entry or a lock that sender may not use.  The core answers it, since it knows
  * whether an earlier copy was taken. */
 bool role_denies_names (const principal_t *sender, const msg_t *message);
 

@@ -24,12 +24,15 @@ enum { IDENTITY_MAX = 255 }; /* the limit of ZeroMQ */
 typedef struct route {
     hash_node_t by_number, by_identity;
     list_t used;    /* peers of the listening socket: in the list of peers, the most recent one last */
-    list_t pending; /* in the principal's list of routes with a frame to send */
+    list_t pending; /* in the net's list of routes with a frame to send */
     uint64_t number;
-    void *socket;           /* its own socket, a socket_t of the principal; NULL: the listening socket */
-    void *frame;            /* belongs to the principal */
-    void *call;             /* the principal's state for a connection with keys */
-    void *host;             /* the principal's state for a connection to a host name */
+
+    /* These four belong to the net (net_impl.h). */
+    void *socket;   /* its own socket_t; NULL: the route uses the listening socket */
+    void *frame;    /* the messages that wait for the next flush */
+    void *outgoing; /* outgoing_t, for a connection with keys */
+    void *host;     /* host_t, for a connection to a host name */
+
     bool is_fresh;          /* messages are dropped while there is no connection */
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t principal;     /* principal_t.id of this key, for counting connections; 0: none */
@@ -51,7 +54,7 @@ typedef struct routes {
 
 void routes_init (routes_t *self, uint32_t max, uint64_t seed);
 
-/* Frees every route.  The principal must have removed frames and sockets before. */
+/* Frees every route.  The caller must have removed frames and sockets before. */
 void routes_fini (routes_t *self);
 
 /* Returns the route of the peer with this identity (at most IDENTITY_MAX bytes), or NULL. */
@@ -71,7 +74,7 @@ route_t *routes_find (const routes_t *self, uint64_t number);
 /* Notes that the route was used now. */
 void routes_touch (routes_t *self, route_t *route);
 
-/* Removes and frees a route.  Its frame and socket still belong to the principal. */
+/* Removes and frees a route.  Its frame and socket still belong to the caller. */
 void routes_remove (routes_t *self, route_t *route);
 
 #endif

@@ -66,7 +66,8 @@ void *secure_connect (const secure_t *self, void *context, socket_t *socket, con
     return NULL;
 }
 
-/* In this order: ZeroMQ's thread also waits for ever if nobody is there to read. */
+/* Monitoring must end before the monitor is closed, because ZeroMQ's thread waits for ever if nobody reads.
+ */
 void secure_unwatch (socket_t *socket, void *monitor)
 {
     if (!monitor)
@@ -89,9 +90,9 @@ handshake_t secure_handshake (void *monitor)
     if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH && value == ZAP_TOO_MANY)
         return HANDSHAKE_TOO_MANY;
 
-    return event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED     ? HANDSHAKE_DONE
-           : event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? HANDSHAKE_REFUSED
-                                                      : HANDSHAKE_FAILED;
+    if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH)
+        return HANDSHAKE_REFUSED;
+    return event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED ? HANDSHAKE_DONE : HANDSHAKE_FAILED;
 }
 
 /* --- who may connect --------------------------------------------------------------------- */
@@ -102,30 +103,48 @@ typedef struct s_request {
     int key_size;
 } s_request_t;
 
-/* Reads a request: version, id, domain, address, identity (of this socket, not of the peer), mechanism,
- * credentials.  False: there is none. */
+/* The parts of a request of ZAP.  The identity is that of the listening socket, and not of the peer. */
+enum { PART_VERSION, PART_ID, PART_DOMAIN, PART_ADDRESS, PART_IDENTITY, PART_MECHANISM, PART_KEY };
+
+/* Copies a part into a text that is filled with zeros.  A part that does not fit is ignored. */
+static void s_copy_part (zmq_msg_t *part, char *text, size_t room)
+{
+    if (zmq_msg_size (part) < room)
+        memcpy (text, zmq_msg_data (part), zmq_msg_size (part));
+}
+
+static void s_take_part (s_request_t *request, int index, zmq_msg_t *part)
+{
+    if (index == PART_VERSION)
+        s_copy_part (part, request->version, sizeof request->version);
+    else if (index == PART_ID)
+        s_copy_part (part, request->id, sizeof request->id);
+    else if (index == PART_ADDRESS)
+        s_copy_part (part, request->address, sizeof request->address);
+    else if (index == PART_MECHANISM)
+        s_copy_part (part, request->mechanism, sizeof request->mechanism);
+    else if (index == PART_KEY && zmq_msg_size (part) == KEY_BYTES) {
+        memcpy (request->key, zmq_msg_data (part), KEY_BYTES);
+        request->key_size = KEY_BYTES;
+    }
+}
+
+/* Reads a request.  Returns false if there is none. */
 static bool s_receive (socket_t *zap, s_request_t *request)
 {
-    zmq_msg_t part;
-    bool more = true;
     memset (request, 0, sizeof *request);
+
+    bool more = true;
     for (int i = 0; more; i++) {
-        char *texts[] = {request->version, request->id, NULL, request->address, NULL, request->mechanism};
-        size_t rooms[] = {sizeof request->version,  sizeof request->id, 0, sizeof request->address, 0,
-                          sizeof request->mechanism};
+        zmq_msg_t part;
         zmq_msg_init (&part);
         if (!socket_receive (zap, &part)) {
             ASSERT (i == 0); /* a message arrives as a whole */
             zmq_msg_close (&part);
             return false;
         }
-        size_t size = zmq_msg_size (&part);
-        if (i < 6 && texts[i] && size < rooms[i])
-            memcpy (texts[i], zmq_msg_data (&part), size);
-        if (i == 6 && size == KEY_BYTES) {
-            memcpy (request->key, zmq_msg_data (&part), size);
-            request->key_size = KEY_BYTES;
-        }
+
+        s_take_part (request, i, &part);
         more = zmq_msg_more (&part);
         zmq_msg_close (&part);
     }
@@ -144,6 +163,8 @@ static void s_reply (socket_t *zap, const s_request_t *request, zap_status_t sta
         memcpy (property + HEAD_BYTES, id, ZAP_ID_BYTES);
     char code[16];
     snprintf (code, sizeof code, "%d", (int) status);
+
+    /* The reply has a version, the request's id, a status, a text, the user's id, and properties. */
     socket_send (zap, "1.0", 3, true);
     socket_send (zap, request->id, strlen (request->id), true);
     socket_send (zap, code, strlen (code), true);

@@ -29,9 +29,9 @@ typedef struct secure {
 int secure_listen (secure_t *self, void *context, const net_config_t *config, socket_t *listener, bool tcp,
                    errinfo_t *error);
 
-/* Prepares a new socket for a connection to the principal of this key.  Returns what tells what becomes of
- * its handshakes, for secure_handshake; the caller gives it to secure_unwatch before it closes the socket.
- * NULL: there are too many sockets. */
+/* Prepares a new socket for a connection to the holder of this key.  Returns a monitor, from which
+ * secure_handshake reads the results of its handshakes.  The caller gives the monitor to secure_unwatch
+ * before it closes the socket. NULL: there are too many sockets. */
 void *secure_connect (const secure_t *self, void *context, socket_t *socket, const char *key);
 
 void secure_unwatch (socket_t *socket, void *monitor);

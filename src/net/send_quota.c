@@ -17,6 +17,7 @@ struct send_quota {
     atomic_size_t bytes;
 };
 
+/* A copy of a large frame, which ZeroMQ owns until it calls s_sent. */
 typedef struct parcel {
     send_quota_t *send_quota;
     size_t size;

@@ -40,9 +40,10 @@ static void s_set_limits (socket_t *self, int type, const net_config_t *config)
     socket_set_int (self, ZMQ_TCP_KEEPALIVE_IDLE, 30);
     socket_set_int (self, ZMQ_TCP_KEEPALIVE_INTVL, 10);
     socket_set_int (self, ZMQ_TCP_KEEPALIVE_CNT, 3);
+
+    /* With this option, ZeroMQ reports a message to an unknown peer instead of dropping it. */
     if (type == ZMQ_ROUTER)
-        socket_set_int (self, ZMQ_ROUTER_MANDATORY,
-                        1); /* so that ZeroMQ reports a message to an unknown peer */
+        socket_set_int (self, ZMQ_ROUTER_MANDATORY, 1);
 }
 
 socket_t *socket_new (void *context, int type, const net_config_t *config, errinfo_t *error)
@@ -108,7 +109,8 @@ bool socket_receive (socket_t *self, zmq_msg_t *part)
 {
     if (zmq_msg_recv (part, self->zmq, ZMQ_DONTWAIT) >= 0)
         return true;
-    /* All events were handled.  (An interrupted call has not looked.) */
+
+    /* ZeroMQ has handled all events of the socket, unless a signal has interrupted the call. */
     if (errno != EINTR)
         self->alert = false;
     return false;

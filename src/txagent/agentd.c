@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/mem.h"
 #include "daemon/notify.h"
 #include "daemon/own_key.h"
@@ -54,15 +55,21 @@ static uint32_t s_own_files (const agentd_t *self)
     return files;
 }
 
+static bool s_is_tcp (const char *endpoint)
+{
+    return strncmp (endpoint, "tcp:", 4) == 0;
+}
+
 static bool s_uses_tcp (const config_t *config)
 {
-    const char *endpoint = agentd_config_endpoint (config);
-    bool tcp = strncmp (endpoint, "tcp:", 4) == 0;
+    const char *endpoint;
     for (size_t i = 0; (endpoint = config_nth (config, "agent/listen", i)); i++)
-        tcp = tcp || strncmp (endpoint, "tcp:", 4) == 0;
+        if (s_is_tcp (endpoint))
+            return true;
     for (size_t i = 0; (endpoint = config_nth (config, "agent/coordinator", i)); i++)
-        tcp = tcp || strncmp (endpoint, "tcp:", 4) == 0;
-    return tcp;
+        if (s_is_tcp (endpoint))
+            return true;
+    return s_is_tcp (agentd_config_endpoint (config));
 }
 
 int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error)
@@ -90,12 +97,14 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
 static int s_bind (agentd_t *self, const char *endpoint, errinfo_t *error)
 {
     int rc = net_bind (self->net, endpoint, config_bool (self->config, "agent/insecure"), error);
-    return rc ? rc
-              : endpoint_permit (endpoint, config_string (self->config, "agent/socket_mode"),
-                                 config_string (self->config, "agent/socket_group"), error);
+    if (rc != TXC_OK)
+        return rc;
+    return endpoint_permit (endpoint, config_string (self->config, "agent/socket_mode"),
+                            config_string (self->config, "agent/socket_group"), error);
 }
 
-/* If such a name is misspelt, the key that was meant runs its SQL with the work account. */
+/* Warns of each entry of rm/NAME/accounts whose key is not in the keyring.  If the name is misspelt, the key
+ * that was meant runs its SQL with the work account. */
 static void s_warn_of_unknown_accounts (const agentd_t *self)
 {
     for (uint32_t rm = 0; rm < self->served.n; rm++) {
@@ -144,7 +153,10 @@ static int s_check_endpoints (const config_t *config, const char *key, bool to_b
     for (size_t i = 0; (endpoint = config_nth (config, key, i)); i++) {
         if (net_check_endpoint (endpoint, to_bind, &form))
             return error_set (error, TXC_ECONFIG, "%s: %.200s", key, form.text);
-        for (size_t k = 0; to_bind && !strstr (endpoint, ":*") && k < i; k++)
+
+        /* An endpoint with a wildcard port may be listed twice, because each gets a port of its own. */
+        bool must_be_unique = to_bind && !strstr (endpoint, ":*");
+        for (size_t k = 0; must_be_unique && k < i; k++)
             if (strcmp (config_nth (config, key, k), endpoint) == 0)
                 return error_set (error, TXC_ECONFIG, "%s: %s is listed twice", key, endpoint);
     }
@@ -171,6 +183,7 @@ int agentd_check (const config_t *config, errinfo_t *error)
     if (rc == TXC_OK && config_nth (config, "agent/coordinator", REPLICAS_MAX))
         rc = error_set (error, TXC_ECONFIG, "agent/coordinator: at most %d endpoints are allowed",
                         REPLICAS_MAX);
+
     bool is_wildcard =
         first && (strstr (first, "//0.0.0.0:") || strstr (first, "//*:") || strstr (first, "//[::]:"));
     if (rc == TXC_OK && is_wildcard && !config_string (config, "agent/advertise"))
@@ -188,7 +201,7 @@ int agentd_check (const config_t *config, errinfo_t *error)
     return rc;
 }
 
-static void s_coordinators (const agentd_t *self, agent_config_t *config)
+static void s_read_coordinators (const agentd_t *self, agent_config_t *config)
 {
     const char *endpoint;
     while ((endpoint = config_nth (self->config, "agent/coordinator", config->n_coordinators)))
@@ -225,7 +238,7 @@ static void s_make_agent (agentd_t *self)
     s_read_settings (self->config, &config);
     copy_text (config.name, sizeof config.name, self->name);
     copy_text (config.endpoint, sizeof config.endpoint, self->endpoint);
-    s_coordinators (self, &config);
+    s_read_coordinators (self, &config);
     for (uint32_t i = 0; i < self->served.n; i++)
         config.rms[i] = s_describe (&self->served.items[i]);
     self->agent = agent_new (&config);
@@ -255,6 +268,7 @@ agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, erri
 {
     agentd_t *self = mem_calloc (1, sizeof *self);
     self->activity = activity_new (clock_wall_ms());
+
     MAGIC_SET (self, AGENTD_MAGIC);
     self->config = config;
     self->name = config_string (config, "agent/name");
@@ -264,6 +278,7 @@ agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, erri
     self->signals = signals;
     update_init (&self->update);
     self->update.refused = report_refused;
+
     int rc = s_listen (self, error);
     if (rc == TXC_OK) {
         copy_text (self->endpoint, sizeof self->endpoint, s_advertised (self));
@@ -282,6 +297,7 @@ bool agentd_destroy (agentd_t **self_p)
     agentd_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CHECK (self, AGENTD_MAGIC);
+
     bool clean = true;
     for (uint32_t i = 0; i < self->served.n; i++)
         if (self->served.items[i].pool && !pool_destroy (&self->served.items[i].pool, JOIN_MS)) {
@@ -380,7 +396,7 @@ static void s_drain (agentd_t *self)
     agentd_step (self, &(agent_event_t){.type = AGENT_DRAIN, .drain_ms = drain_ms});
 }
 
-static void s_signals (agentd_t *self)
+static void s_handle_signals (agentd_t *self)
 {
     for (int signal; (signal = signals_next (self->signals)) != 0;) {
         if (signal == SIGHUP)
@@ -402,8 +418,8 @@ static void s_tell_stop (const agentd_t *self)
 
 /* --- a turn ---------------------------------------------------------------------------------------- */
 
-/* MariaDB lists a branch until its end is on disk, but its marker is released earlier.  So a branch that this
- * agent is ending can look forged. */
+/* Removes a branch that this agent is ending from the suspects of a scan.  MariaDB lists a branch until its
+ * end is on disk, but releases its marker earlier, so such a branch can look forged. */
 static bool s_clear_suspect (void *arg, const branch_view_t *view)
 {
     item_t *scan = arg;
@@ -423,8 +439,8 @@ static void s_tell_core (agentd_t *self, item_t *item)
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});
 }
 
-/* Returns true if there was a result. */
-static bool s_results (agentd_t *self)
+/* Passes each finished work item to its receiver.  Returns true if there was one. */
+static bool s_deliver_results (agentd_t *self)
 {
     bool any = false;
     for (uint32_t i = 0; i < self->served.n; i++) {
@@ -479,7 +495,8 @@ static void s_tell_changes (agentd_t *self)
         database_view_t view;
         agent_database (self->agent, i, &view);
         watch_view (&self->served.items[i].watch, &view);
-        up += agent_rm_is_up (self->agent, i);
+        if (agent_rm_is_up (self->agent, i))
+            up++;
     }
 
     if (up == self->n_up)
@@ -489,13 +506,14 @@ static void s_tell_changes (agentd_t *self)
     notify ("STATUS=serving %u of %u resource managers", up, self->served.n);
 }
 
-/* The last action must be to receive, or poll can miss a message that is already there (net/net.h). */
+/* Does all that is possible without waiting: receives messages, runs the workers, and sends.  The last action
+ * must be to receive, or poll can miss a message that is already there (net/net.h). */
 static void s_turn (agentd_t *self)
 {
     net_receive (self->net, agentd_received, self, FRAMES_A_TURN);
     scheduler_run (self->scheduler);
     self->now_ms = clock_ms();
-    while (s_results (self))
+    while (s_deliver_results (self))
         continue; /* the pool answers some of the new work at once */
 
     net_flush_due (self->net, self->now_ms);
@@ -507,28 +525,22 @@ static void s_turn (agentd_t *self)
 
 /* --- the loop -------------------------------------------------------------------------------------- */
 
-static void s_sooner (uint64_t *next, uint64_t due)
-{
-    if (due < *next)
-        *next = due;
-}
-
 /* Returns the time of the next timer. */
 static uint64_t s_next_ms (const agentd_t *self)
 {
-    uint64_t next = agent_next_ms (self->agent);
-    s_sooner (&next, net_next_ms (self->net));
+    uint64_t next = earlier_ms (agent_next_ms (self->agent), net_next_ms (self->net));
     for (uint32_t i = 0; i < self->served.n; i++)
-        s_sooner (&next, pool_next_ms (self->served.items[i].pool));
+        next = earlier_ms (next, pool_next_ms (self->served.items[i].pool));
 
     if (self->reads_large)
-        s_sooner (&next, self->now_ms + BUDGET_MS);
+        next = earlier_ms (next, self->now_ms + BUDGET_MS);
     if (self->watchdog_ms)
-        s_sooner (&next, self->watchdog_due_ms);
+        next = earlier_ms (next, self->watchdog_due_ms);
     return next;
 }
 
-/* A paused reader holds locks, so the deadlock detector must know for whom it waits. */
+/* Tells the core which workers have paused in the middle of a large result (budget.h).  Such a reader holds
+ * locks, so the deadlock detector must know for whom it waits. */
 static void s_tell_paused (agentd_t *self)
 {
     bool is_due = self->reads_large ? self->now_ms >= self->readers_ms : self->readers_ms != 0;
@@ -544,7 +556,7 @@ static void s_tell_paused (agentd_t *self)
     }
 }
 
-static void s_ticks (agentd_t *self)
+static void s_run_timers (agentd_t *self)
 {
     s_tell_paused (self);
     if (agent_next_ms (self->agent) <= self->now_ms) {
@@ -563,6 +575,7 @@ static void s_ticks (agentd_t *self)
     }
 }
 
+/* Waits for the next event, and handles it. */
 static void s_round (agentd_t *self)
 {
     enum { SIGNALS, NET };
@@ -572,15 +585,18 @@ static void s_round (agentd_t *self)
     struct pollfd *polled = ARRAY_OF (struct pollfd, self->polled);
     polled[SIGNALS] = (struct pollfd){.fd = self->signals, .events = POLLIN};
     net_fds (self->net, polled + NET, n_net);
+
     scheduler_poll (self->scheduler, polled, NET + n_net, self->unfinished ? 0 : s_next_ms (self));
     self->now_ms = clock_ms();
     net_polled (self->net, polled + NET, n_net);
+
     if (polled[SIGNALS].revents)
-        s_signals (self);
+        s_handle_signals (self);
     if (self->watches_keyring && net_keyring_has_changed (self->net, self->now_ms))
         s_reload (self);
+
     s_turn (self);
-    s_ticks (self); /* after the turn, because an awaited answer may just have come */
+    s_run_timers (self); /* after the turn, because an awaited answer may just have come */
     s_turn (self);
 }
 
@@ -596,16 +612,20 @@ int agentd_run (agentd_t *self)
     s_running = self;
     report_set_label (s_label);
     MAGIC_CHECK (self, AGENTD_MAGIC);
+
     self->now_ms = clock_ms();
     self->watchdog_ms = notify_watchdog_ms();
     self->watchdog_due_ms = self->now_ms;
+
     agent_event_t event = {.type = AGENT_START};
     agentd_step (self, &event);
     s_turn (self);
+
     report_line (REPORT_NOTICE, NULL, "agent %s is listening on %s; its coordinator is %s%s", self->name,
                  net_endpoint (self->net, 0), config_nth (self->config, "agent/coordinator", 0),
                  config_nth (self->config, "agent/coordinator", 1) ? ", ..." : "");
     notify ("READY=1");
+
     while (!self->stop && !agent_has_stopped (self->agent))
         s_round (self);
 

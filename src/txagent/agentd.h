@@ -48,13 +48,13 @@ typedef struct agentd {
     bool stop;
     bool watches_keyring; /* agent/watch_keyring */
     uint64_t watchdog_ms, watchdog_due_ms;
-    uint32_t n_up;      /* the number of served resource managers that was last reported */
-    bool told_silent;   /* the log has said that no coordinator answers */
-    bool told_refusal;  /* the log has said that the agent refuses the leader */
-    uint64_t misplaced; /* the number of messages that their senders were not allowed to send */
+    uint32_t n_up;        /* the number of served resource managers that was last reported */
+    bool told_silent;     /* the log has said that no coordinator answers */
+    bool told_refusal;    /* the log has said that the agent refuses the leader */
+    uint64_t n_forbidden; /* the number of messages that their senders were not allowed to send */
 } agentd_t;
 
-/* The places at which tests can kill or stop the daemon. */
+/* The points at which tests can kill or stop the daemon. */
 extern const crash_set_t agent_crash_points[];
 
 /* Checks the configured endpoints.  TXC_OK, or TXC_ECONFIG with error set. */
@@ -63,8 +63,7 @@ int agentd_check (const config_t *config, errinfo_t *error);
 /* Calls own_key_use for the agent, if it uses TCP.  TXC_OK, or TXC_ECONFIG or TXC_EIO with error set. */
 int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error);
 
-/* Takes over config and served.  Returns NULL with error set if an endpoint cannot be opened.
- */
+/* Takes over config and served.  Returns NULL with error set if an endpoint cannot be opened. */
 agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, errinfo_t *error);
 
 /* Serves until a signal ends the agent.  Returns the exit status of the process. */

@@ -21,7 +21,7 @@
 /* These limits bound the size of an answer, and the time to read a request. */
 enum { LISTED_MAX = 20000, REQUEST_MAX = 4096 };
 
-static json_t *s_no (int code, const char *text)
+static json_t *s_refusal (int code, const char *text)
 {
     return fields_write (answer_refusal_fields(), &(answer_refusal_t){.code = code, .error = text});
 }
@@ -39,7 +39,8 @@ static json_t *s_finish (fields_t fields, const void *from, region_t *region)
     return answer;
 }
 
-static const char *s_text (const json_t *request, const char *key)
+/* Returns a text of the request, or "" if the request lacks it. */
+static const char *s_argument (const json_t *request, const char *key)
 {
     const char *text = json_string_value (json_object_get (request, key));
     return text ? text : "";
@@ -268,7 +269,7 @@ static field_pairs_t s_other_names (const watch_t *watch, region_t *region)
     return (field_pairs_t){items, n};
 }
 
-/* looks: start the probe. */
+/* Describes one database.  With `looks`, this also starts the probe of progress.h. */
 static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t incarnation, bool looks,
                                      region_t *region)
 {
@@ -277,10 +278,11 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
     database_view_t view;
     stuck_t stuck = {.rm = (uint8_t) index};
     queue_t queue = {.rm = (uint8_t) index, .region = region};
-    agent_each (self->agent, s_count_queued, &queue);
     pool_status (rm->pool, &pool);
     agent_database (self->agent, index, &view);
+    agent_each (self->agent, s_count_queued, &queue);
     agent_each (self->agent, s_count_stuck, &stuck);
+
     status_database_t database = {.rm = rm->target.name,
                                   .markers = rm->target.plugin->markers != NULL,
                                   .attached = view.attached,
@@ -314,6 +316,7 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
                                   .n_stuck = stuck.count,
                                   .oldest_stuck = region_gtrid (region, &stuck.oldest),
                                   .other_names = s_other_names (&rm->watch, region)};
+
     if (view.attached) {
         progress_verdict_t verdict = pool_progress (rm->pool, queue.longest_ms);
         database.progress = verdict.progress;
@@ -335,7 +338,7 @@ static status_agent_counters_t s_counters (agentd_t *self, const agent_status_t 
                                      .inquiries = status->inquiries,
                                      .heuristics = status->heuristics,
                                      .terminations = status->terminations,
-                                     .refused = status->dropped + self->misplaced + net.refused,
+                                     .refused = status->dropped + self->n_forbidden + net.refused,
                                      .messages_in = net.messages_in,
                                      .messages_out = net.messages_out,
                                      .malformed = net.malformed,
@@ -464,6 +467,7 @@ static bool s_is_too_old (const request_t *request, uint64_t age_ms)
     return within && age_ms > (uint64_t) json_integer_value (within);
 }
 
+/* Makes the core scan and sweep its databases now. */
 static void s_look (agentd_t *self)
 {
     agentd_step (self, &(agent_event_t){.type = AGENT_LOOK});
@@ -604,7 +608,7 @@ static uint32_t s_requested_rm (const agentd_t *self, const request_t *request)
 {
     uint32_t index = 0;
     while (index < self->served.n &&
-           strcmp (self->served.items[index].target.name, s_text (request->json, "rm")) != 0)
+           strcmp (self->served.items[index].target.name, s_argument (request->json, "rm")) != 0)
         index++;
     return index;
 }
@@ -667,7 +671,7 @@ static json_t *s_lost (agentd_t *self, const request_t *request)
 {
     uint32_t index = s_requested_rm (self, request);
     if (index == self->served.n)
-        return s_no (TXC_EINVAL, NOT_SERVED);
+        return s_refusal (TXC_EINVAL, NOT_SERVED);
 
     region_t region = {0};
     status_losses_t losses = s_losses (self, index, request, &region);
@@ -678,20 +682,23 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
 {
     uint32_t index = s_requested_rm (self, request);
     if (index == self->served.n)
-        return s_no (TXC_EINVAL, NOT_SERVED);
+        return s_refusal (TXC_EINVAL, NOT_SERVED);
+
     database_view_t view;
     agent_database (self->agent, index, &view);
     size_t deleted = markers_count (view.lost) + markers_count (view.unlogged);
     int rc = agentd_step (self, &(agent_event_t){.type = AGENT_REPAIRED, .id.rm = (uint8_t) index});
     if (rc == TXC_EPROTO)
-        return s_no (rc,
-                     "older branches in this database are still in doubt: end them first (txctl in-doubt)");
+        return s_refusal (
+            rc, "older branches in this database are still in doubt: end them first (txctl in-doubt)");
     if (rc != TXC_OK)
-        return s_no (rc, "the database has not accepted the coordinator's log, or this agent does not serve "
-                         "it now; txctl status tells why");
+        return s_refusal (rc,
+                          "the database has not accepted the coordinator's log, or this agent does not serve "
+                          "it now; txctl status tells why");
+
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",
-                 s_text (request->json, "operator"), self->served.items[index].target.name);
+                 s_argument (request->json, "operator"), self->served.items[index].target.name);
 
     region_t region = {0};
     answer_repaired_t answer = {.losses = s_losses (self, index, request, &region), .deleted = deleted};
@@ -702,12 +709,12 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
 static json_t *s_committed (agentd_t *self, const request_t *request)
 {
     uint32_t index = s_requested_rm (self, request);
-    const char *text = s_text (request->json, "gtrid");
+    const char *text = s_argument (request->json, "gtrid");
     gtrid_t gtrid;
     if (index == self->served.n)
-        return s_no (TXC_EINVAL, NOT_SERVED);
+        return s_refusal (TXC_EINVAL, NOT_SERVED);
     if (!gtrid_parse (text, strlen (text), &gtrid))
-        return s_no (TXC_EINVAL, "the gtrid does not have the form txc-CLUSTER.SESSION.NMODE");
+        return s_refusal (TXC_EINVAL, "the gtrid does not have the form txc-CLUSTER.SESSION.NMODE");
 
     database_view_t view;
     agent_database (self->agent, index, &view);
@@ -786,11 +793,12 @@ static bool s_read_token (const char *text, uint64_t *token)
 
 static const char *s_read_wanted (const json_t *request, wanted_t *wanted)
 {
-    const char *gtrid = s_text (request, "gtrid"), *verdict = s_text (request, "verdict");
-    const char *token = s_text (request, "token");
-    wanted->rm = s_text (request, "rm");
+    const char *gtrid = s_argument (request, "gtrid"), *verdict = s_argument (request, "verdict");
+    const char *token = s_argument (request, "token");
+    wanted->rm = s_argument (request, "rm");
     wanted->commit = strcmp (verdict, "commit") == 0;
     wanted->if_open = json_is_true (json_object_get (request, "if_open"));
+
     bool has_verdict = wanted->commit || strcmp (verdict, "rollback") == 0;
     bool is_rm_valid = !*wanted->rm || name_is_valid (wanted->rm);
     bool is_token_valid = !*token || s_read_token (token, &wanted->token);
@@ -846,7 +854,7 @@ static bool s_resolve_one (agentd_t *self, const wanted_t *wanted, uint32_t i, c
 static void s_tell_resolve (const request_t *request, const wanted_t *wanted)
 {
     report_line (REPORT_WARNING, &wanted->gtrid, "operator %.64s ends branches by hand: %s",
-                 s_text (request->json, "operator"), s_text (request->json, "verdict"));
+                 s_argument (request->json, "operator"), s_argument (request->json, "verdict"));
 }
 
 static const listed_t *s_find_stray (const wanted_t *wanted, const buffer_t *strays)
@@ -870,15 +878,15 @@ static json_t *s_resolve_foreign (agentd_t *self, const request_t *request, cons
         if (!branch)
             continue;
         if (!*wanted->rm || !wanted->token)
-            return s_no (TXC_EINVAL,
-                         "to end a branch of another cluster or database, name it by rm and token");
+            return s_refusal (TXC_EINVAL,
+                              "to end a branch of another cluster or database, name it by rm and token");
         if (wanted->if_open)
-            return s_no (TXC_EPROTO, "the branch is prepared, so its transaction may still commit");
+            return s_refusal (TXC_EPROTO, "the branch is prepared, so its transaction may still commit");
         s_tell_resolve (request, wanted);
         pool_finish_foreign (rm->pool, branch, wanted->commit, request->route);
         return NULL;
     }
-    return s_no (TXC_ENOTA, "this agent has no such branch; \"branches\" lists its branches");
+    return s_refusal (TXC_ENOTA, "this agent has no such branch; \"branches\" lists its branches");
 }
 
 void agentd_foreign_finished (agentd_t *self, const item_t *item)
@@ -894,7 +902,7 @@ void agentd_foreign_finished (agentd_t *self, const item_t *item)
                   item->done.status == WORK_LOST ? "may not be" : "was not", verdict, item->done.error.text);
 
     report_line (REPORT_WARNING, &item->work.id.gtrid, "%s", text);
-    s_reply (self, item->route, is_ended ? s_changed (text) : s_no (item->done.error.code, text));
+    s_reply (self, item->route, is_ended ? s_changed (text) : s_refusal (item->done.error.code, text));
     s_look (self); /* the next scan removes the branch from the list */
 }
 
@@ -903,7 +911,7 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
     wanted_t wanted = {.n = 0};
     const char *wrong = s_read_wanted (request->json, &wanted);
     if (wrong)
-        return s_no (TXC_EINVAL, wrong);
+        return s_refusal (TXC_EINVAL, wrong);
     agent_each (self->agent, s_match, &wanted);
     if (!wanted.n)
         return s_resolve_foreign (self, request, &wanted);
@@ -924,16 +932,18 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
     if (done)
         return s_changed (text);
     bool ends_by_itself = wanted.branches[0].phase == BRANCH_ENDING && !wanted.branches[0].has_obstacle;
-    return s_no (ends_by_itself ? TXC_ESTALE : TXC_EPROTO, text);
+    return s_refusal (ends_by_itself ? TXC_ESTALE : TXC_EPROTO, text);
 }
 
 /* --- dispatch ------------------------------------------------------------------------------ */
 
 typedef struct command {
     const char *name;
-    json_t *(*answer) (agentd_t *self,
-                       const request_t *request); /* returns NULL if the answer is sent later */
-    bool only_reads;                              /* a monitor may give the command */
+
+    /* Returns the answer, or NULL if it is sent later. */
+    json_t *(*answer) (agentd_t *self, const request_t *request);
+
+    bool only_reads; /* a monitor may give the command */
 } command_t;
 
 /* clang-format off */
@@ -966,19 +976,19 @@ static json_t *s_unknown_command (void)
     for (const command_t *command = s_commands; command->name; command++)
         snprintf (text + strlen (text), sizeof text - strlen (text), " %s%s", command->name,
                   command[1].name ? "," : "");
-    return s_no (TXC_EINVAL, text);
+    return s_refusal (TXC_EINVAL, text);
 }
 
 static json_t *s_answer (agentd_t *self, const request_t *request)
 {
     char audit[TEXT_MAX + 1];
-    const char *name = s_text (request->json, "command");
+    const char *name = s_argument (request->json, "command");
     const command_t *command = s_command (name);
     const char *refused = role_refuses_command (net_sender (self->net), name, command->only_reads, audit);
     if (refused) {
         static report_limit_t refusals;
         report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
-        return s_no (TXC_EPERM, refused);
+        return s_refusal (TXC_EPERM, refused);
     }
 
     if (*audit)
@@ -992,7 +1002,7 @@ void agentd_admin (agentd_t *self, const msg_t *message)
     if (!message->body)
         return;
     if (size > REQUEST_MAX) {
-        s_reply (self, message->route, s_no (TXC_ELIMIT, "the command is longer than 4096 bytes"));
+        s_reply (self, message->route, s_refusal (TXC_ELIMIT, "the command is longer than 4096 bytes"));
         return;
     }
 

@@ -79,7 +79,7 @@ static bool s_is_given (const section_t *section, const char *key)
     return config_line (section->config, s_path (section, key, path)) > 0;
 }
 
-static bool s_is_common (const char *key)
+static bool s_is_key_of_agent (const char *key)
 {
     char path[128];
     snprintf (path, sizeof path, "rm/?/%.64s", key);
@@ -89,7 +89,7 @@ static bool s_is_common (const char *key)
     return strcmp (key, "accounts") == 0;
 }
 
-static bool s_is_plugins (const txc_rm_switch_t *plugin, const char *key)
+static bool s_is_key_of_plugin (const txc_rm_switch_t *plugin, const char *key)
 {
     const char *const *at = plugin->keys;
     while (*at && strcmp (*at, key) != 0)
@@ -123,7 +123,7 @@ static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin
 
     const char *key;
     for (size_t i = 0; (key = config_child (section->config, path, i)); i++)
-        if (!s_is_common (key) && !s_is_plugins (plugin, key)) {
+        if (!s_is_key_of_agent (key) && !s_is_key_of_plugin (plugin, key)) {
             char full[128];
             return error_set (error, TXC_ECONFIG, "rm/%.31s/%.64s (line %u): unknown key for the plugin '%s'",
                               section->rm, key, config_line (section->config, s_path (section, key, full)),
@@ -179,8 +179,8 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
 
     if (target->n_logins == 0)
         return TXC_OK;
-    const txc_rm_connection_t *calls = target->plugin->connection;
-    if (!calls->set_logins)
+    const txc_rm_connection_t *connection_ops = target->plugin->connection;
+    if (!connection_ops->set_logins)
         return error_set (error, TXC_ECONFIG, "%.60s: the plugin '%s' has no accounts; remove the section",
                           path, target->plugin->name);
     if (config_bool (section->config, "agent/insecure"))
@@ -198,14 +198,14 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
             path);
 
     txc_rm_error_t rm_error = {0};
-    if (calls->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
+    if (connection_ops->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
         return error_set (error, TXC_ECONFIG, "%.45s: %.200s", path, rm_error.text);
     return TXC_OK;
 }
 
 /* --- secrets -------------------------------------------------------------------- */
 
-/* is_line: the secret is the first line of the file. */
+/* Checks the file that this key names.  is_line says that the secret is the first line of the file. */
 static int s_check_secret (const section_t *section, const char *key, bool is_line, errinfo_t *error)
 {
     char path[128], line[SECRET_SIZE];
@@ -247,7 +247,7 @@ int served_check_secrets (const served_list_t *self, const config_t *config, err
 
 /* --- opening -------------------------------------------------------------------- */
 
-static void s_limits (served_t *self, const section_t *section)
+static void s_read_limits (served_t *self, const section_t *section)
 {
     target_t *target = &self->target;
     target->connections = (uint32_t) s_int (section, "connections");
@@ -294,7 +294,9 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
 
     /* The environment can replace the configured directories, for a build that is not installed. */
     const char *directories = getenv ("TXC_PLUGIN_PATH");
-    directories = directories && *directories ? directories : config_string (config, "agent/plugins");
+    if (!directories || !*directories)
+        directories = config_string (config, "agent/plugins");
+
     copy_text (self->target.name, sizeof self->target.name, name);
     copy_text (self->target.instance, sizeof self->target.instance, config_string (config, "agent/name"));
     self->target.keeps_cluster = agentd_config_keeps_cluster (config);
@@ -316,7 +318,7 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     if (rc == TXC_OK)
         rc = s_read_accounts (&self->target, &section, error);
     if (rc == TXC_OK)
-        s_limits (self, &section);
+        s_read_limits (self, &section);
     else
         s_close (self);
     return rc;
@@ -356,8 +358,11 @@ void served_close (served_list_t *self)
 const char *agentd_config_endpoint (const config_t *config)
 {
     const char *advertised = config_string (config, "agent/advertise");
+    if (advertised)
+        return advertised;
+
     const char *first = config_nth (config, "agent/listen", 0);
-    return advertised ? advertised : first ? first : DEFAULT_BIND;
+    return first ? first : DEFAULT_BIND;
 }
 
 bool agentd_config_keeps_cluster (const config_t *config)

@@ -22,18 +22,18 @@ static bool s_is_of_participant (msg_type_t type)
 
 /* True if the sender may send this message.  Among participants, only the leader has an epoch.  Another agent
  * to which this one has connected may send only the messages of participants. */
-static bool s_is_in_place (const agentd_t *self, const msg_t *message, bool coordinator)
+static bool s_is_allowed (const agentd_t *self, const msg_t *message, bool is_from_coordinator)
 {
     msg_type_t type = (msg_type_t) message->type;
     if (s_is_of_participant (type))
-        return coordinator == (message->epoch.round != 0);
-    return coordinator == s_is_of_coordinator (type) && !agentd_is_peer (self, message->route);
+        return is_from_coordinator == (message->epoch.round != 0);
+    return is_from_coordinator == s_is_of_coordinator (type) && !agentd_is_peer (self, message->route);
 }
 
 static void s_refuse (agentd_t *self, const msg_t *message)
 {
     static report_limit_t limit;
-    self->misplaced++;
+    self->n_forbidden++;
     report_limited (&limit, REPORT_WARNING, &message->gtrid,
                     "refused %s: its sender may not send this message",
                     msg_name ((msg_type_t) message->type));
@@ -44,10 +44,11 @@ void agentd_received (void *arg, const msg_t *message)
     static report_limit_t limit;
     agentd_t *self = arg;
     const char *coordinator = replica_links_endpoint (&self->coordinators, message->route);
-    if (!s_is_in_place (self, message, coordinator != NULL)) {
+    if (!s_is_allowed (self, message, coordinator != NULL)) {
         s_refuse (self, message);
         return;
     }
+
     if (message->type == MSG_ADMIN) {
         agentd_admin (self, message);
         return;
@@ -56,8 +57,10 @@ void agentd_received (void *arg, const msg_t *message)
     if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)
         report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
+
     if (message->type == MSG_EXEC)
         budget_hold_back (self->budget, message->route, message->exec.pauses_results);
+
     msg_t copy;
     if (coordinator) { /* any replica: the core recognises the leader by its epoch */
         copy = *message;

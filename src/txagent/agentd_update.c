@@ -103,29 +103,40 @@ bool agentd_is_peer (const agentd_t *self, uint64_t route)
     return false;
 }
 
+static void s_send_to_agent (agentd_t *self, const char *endpoint, const msg_t *message)
+{
+    static report_limit_t limit;
+    uint64_t route = s_peer_route (self, endpoint);
+
+    /* Agents turn to each other only if nobody leads, which an operator should know. */
+    if (message->type == MSG_TERMINATE)
+        report_limited (&limit, REPORT_WARNING, &message->gtrid,
+                        "the coordinator is silent: ending the transaction together with the agents of its "
+                        "other branches");
+    else if (message->type == MSG_DECIDED)
+        report_line (REPORT_WARNING, &message->gtrid,
+                     "the agents of the branches decided without the coordinator: %s",
+                     message->participant.vote == VOTE_YES ? "COMMIT" : "ABORT");
+
+    if (route)
+        s_send_to (self, route, message);
+}
+
+static void s_send_to_replica (agentd_t *self, const char *endpoint, const msg_t *message)
+{
+    s_send_to (self, replica_links_route (&self->coordinators, self->net, endpoint), message);
+}
+
 static void s_send (agentd_t *self, const msg_t *message)
 {
     const char *endpoint = agent_peer (self->agent, message->route);
-    if (endpoint) {
-        static report_limit_t limit;
-        uint64_t route = s_peer_route (self, endpoint);
-        if (message->type == MSG_TERMINATE) /* an operator should know that nobody leads */
-            report_limited (
-                &limit, REPORT_WARNING, &message->gtrid,
-                "the coordinator is silent: ending the transaction together with the agents of its "
-                "other branches");
-        else if (message->type == MSG_DECIDED)
-            report_line (REPORT_WARNING, &message->gtrid,
-                         "the agents of the branches decided without the coordinator: %s",
-                         message->participant.vote == VOTE_YES ? "COMMIT" : "ABORT");
-        if (route)
-            s_send_to (self, route, message);
-    } else if (message->route == ROUTE_LEADER)
-        s_send_to (self, replica_links_route (&self->coordinators, self->net, agent_leader (self->agent)),
-                   message);
+    if (endpoint)
+        s_send_to_agent (self, endpoint, message);
+    else if (message->route == ROUTE_LEADER)
+        s_send_to_replica (self, agent_leader (self->agent), message);
     else if (message->route == ROUTE_ALL)
         for (uint32_t i = 0; (endpoint = agent_coordinator_nth (self->agent, i)) != NULL; i++)
-            s_send_to (self, replica_links_route (&self->coordinators, self->net, endpoint), message);
+            s_send_to_replica (self, endpoint, message);
     else
         s_send_to (self, message->route, message);
 }
@@ -157,7 +168,7 @@ static const char *s_nth (const void *agent, uint32_t i)
     return agent_coordinator_nth (agent, i);
 }
 
-static bool s_core_calls (const agentd_t *self, const char *endpoint)
+static bool s_core_knows_peer (const agentd_t *self, const char *endpoint)
 {
     const char *peer;
     for (uint32_t i = 0; (peer = agent_peer (self->agent, ROUTE_PEER (i))) != NULL; i++)
@@ -171,7 +182,7 @@ void agentd_close_others (agentd_t *self)
     peer_t *peers = ARRAY_OF (peer_t, self->peers);
     replica_links_close_others (&self->coordinators, self->net, s_nth, self->agent);
     for (uint32_t i = ARRAY_COUNT (peer_t, self->peers); i-- > 0;) {
-        if (s_core_calls (self, peers[i].endpoint))
+        if (s_core_knows_peer (self, peers[i].endpoint))
             continue;
         net_disconnect (self->net, peers[i].route);
         self->peers.size -= sizeof *peers;

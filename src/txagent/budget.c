@@ -126,8 +126,9 @@ bool budget_review (budget_t *self, net_t *net)
 
 /* The memory that readers occupy, as one of them sees it. */
 typedef struct usage {
-    size_t
-        kept; /* large buffers of connections, and half-read results whose clients have asked for a pause */
+    /* The large buffers of connections, and the half-read results whose clients have asked for a pause. */
+    size_t kept;
+
     size_t reading;         /* results of the other readers */
     size_t running;         /* the part of `reading` whose readers do not pause */
     const reader_t *widest; /* has the largest buffer; may be NULL */
@@ -139,11 +140,14 @@ static usage_t s_usage (const reader_t *self)
     usage_t usage = {0};
     LIST_EACH (&self->budget->readers, link) {
         const reader_t *other = CONTAINER (link, reader_t, link);
-        usage.kept += other->buffered + (s_find_hold (self->budget, other->route) ? other->reading : 0);
+        usage.kept += other->buffered;
+        if (s_find_hold (self->budget, other->route))
+            usage.kept += other->reading;
         if (other->buffered > (usage.widest ? usage.widest->buffered : 0))
             usage.widest = other;
         if (other == self || other->reading == 0)
             continue;
+
         usage.reading += other->reading;
         if (other->paused_ms == 0) {
             usage.running += other->reading;
@@ -164,8 +168,9 @@ static bool s_has_room (const reader_t *reader, const usage_t *usage)
     size_t unsent = budget->unsent + reader->unsent;
     if (unsent >= SEND_QUOTA_BYTES / 2) /* The network could drop the result. */
         return false;
-    return unsent + (reader == usage->widest ? 0 : usage->kept - reader->buffered) <
-           FINISHED_FACTOR * budget->result_size;
+
+    size_t kept_by_others = reader == usage->widest ? 0 : usage->kept - reader->buffered;
+    return unsent + kept_by_others < FINISHED_FACTOR * budget->result_size;
 }
 
 /* Returns NULL if the reader may go on.  Otherwise returns the reader for which it waits, or the reader
@@ -174,13 +179,18 @@ static const reader_t *s_blocker (const reader_t *self)
 {
     const budget_t *budget = self->budget;
     usage_t usage = s_usage (self);
-    if (!s_has_room (self, &usage))
-        return usage.widest && s_has_room (self, &(usage_t){.widest = self}) ? usage.widest : self;
+    if (!s_has_room (self, &usage)) {
+        bool lacks_room_only_for_buffers = usage.widest && s_has_room (self, &(usage_t){.widest = self});
+        return lacks_room_only_for_buffers ? usage.widest : self;
+    }
+
     if (usage.reading < budget->result_size)
         return NULL;
     if (usage.running >= budget->result_size)
         return usage.runner;
 
+    /* The other readers have used the budget up, and some of them pause.  The oldest that has room goes on.
+     */
     for (list_t *link = budget->readers.next; link != &self->link; link = link->next) {
         const reader_t *older = CONTAINER (link, reader_t, link);
         if (older->reading > 0 && s_has_room (older, &usage))
@@ -265,9 +275,10 @@ bool reader_grow (void *arg, size_t size, size_t row_size)
 {
     reader_t *self = arg;
 
-    /* Only this thread changes `reading` now.  The rule is too costly for each row. */
+    /* Only this thread changes `reading` now, so it needs no lock to see that the result has grown little. */
     if (size >= self->reading && size - self->reading < SMALL)
         return true;
+
     pthread_mutex_lock (&self->budget->lock);
     bool was_expected = size < self->reading;
     if (row_size > TXC_RM_LARGE_ROW && row_size > self->buffered)
@@ -287,6 +298,7 @@ int reader_expect (void *arg, int wait_ms)
     bool goes_on = s_await_turn (self, wait_ms < 0 ? UINT64_MAX : clock_ms() + (uint64_t) wait_ms);
     s_set_reading (self, goes_on ? self->budget->result_size : before);
     pthread_mutex_unlock (&self->budget->lock);
+
     if (goes_on)
         return TXC_OK;
     return self->is_canceled ? TXC_ECANCELED : TXC_ETIMEDOUT;

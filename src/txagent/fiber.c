@@ -29,7 +29,7 @@ enum {
     POLL_MS = 60000
 };
 
-/* A fiber is on the loop's list `ready` or `waiting` exactly in the states READY, and WAITING or BLOCKED. */
+/* A fiber is on the list `ready` while it is READY, and on `waiting` while it is WAITING or BLOCKED. */
 typedef enum state { READY, RUNNING, SLEEPING, WAITING, BLOCKED, ENDED } state_t;
 
 typedef struct context {
@@ -173,10 +173,12 @@ static bool s_start_thread (fiber_t *self)
 {
     static report_limit_t limit;
     pthread_attr_t attributes;
+
     int rc = pthread_attr_init (&attributes);
-    if (rc == TXC_OK)
+    if (rc == 0)
         rc = pthread_attr_setstacksize (&attributes, STACK);
     ASSERT (rc == 0);
+
     self->has_thread = pthread_create (&self->thread, &attributes, s_thread, self) == 0;
     pthread_attr_destroy (&attributes);
     if (!self->has_thread)
@@ -194,12 +196,14 @@ void fiber_block (fiber_fn *call, void *arg)
 
     while (!self->has_thread && !s_start_thread (self))
         s_wait (-1, 0, THREAD_AGAIN_MS);
+
     self->call = call;
     self->call_arg = arg;
     self->until_ms = UINT64_MAX;
     atomic_store (&self->has_returned, false);
     sem_post (&self->ordered);
     s_suspend (self, BLOCKED, &self->scheduler->waiting);
+
     self->has_thread = call && self->keeps_thread;
     if (!self->has_thread)
         pthread_join (self->thread, NULL);
@@ -240,12 +244,14 @@ fiber_t *fiber_new (scheduler_t *scheduler, fiber_fn *run, void *arg, bool keeps
     char *memory = mmap (NULL, GUARD + STACK, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     int rc = memory == MAP_FAILED ? -1 : mprotect (memory + GUARD, STACK, PROT_READ | PROT_WRITE);
     ASSERT (rc == 0); /* like mem_alloc, this ends a process that has no memory left */
+
     fiber_t *self = mem_alloc (sizeof *self);
     *self = (fiber_t){
         .scheduler = scheduler, .run = run, .arg = arg, .keeps_thread = keeps_thread, .memory = memory};
     rc = sem_init (&self->ordered, 0, 0);
     ASSERT (rc == 0);
     s_make_context (&self->context, memory + GUARD);
+
     list_init (&self->node);
     s_make_ready (self);
     return self;
@@ -320,15 +326,20 @@ static int s_add_awaited (scheduler_t *self, uint64_t until_ms)
     return until_ms - now_ms < POLL_MS ? (int) (until_ms - now_ms) : POLL_MS;
 }
 
-/* The time is that before the poll, so an answer that came while the agent was stopped is not overlooked. */
+/* Makes the fibers ready whose waits are over.  polled_ms is the time before the poll, so that an answer that
+ * came while the agent was stopped is not overlooked. */
 static void s_end_waits (scheduler_t *self, const struct pollfd *awaited, uint64_t polled_ms)
 {
     LIST_EACH (&self->waiting, node) {
         fiber_t *fiber = CONTAINER (node, fiber_t, node);
-        if (fiber->state == WAITING)
+        bool is_over;
+        if (fiber->state == WAITING) {
             fiber->awaited = *awaited++;
-        if (fiber->state == WAITING ? fiber->awaited.revents || fiber->until_ms <= polled_ms
-                                    : atomic_load (&fiber->has_returned))
+            is_over = fiber->awaited.revents || fiber->until_ms <= polled_ms;
+        } else
+            is_over = atomic_load (&fiber->has_returned);
+
+        if (is_over)
             s_make_ready (fiber);
     }
 }

@@ -83,11 +83,14 @@ typedef struct item {
     item_purpose_t purpose;
     work_t work;      /* the item owns work.body */
     work_done_t done; /* the item owns done.body until the core takes it */
+
     /* Before the run: the lost connection of this branch, whose session must be ended first.  After the run:
      * the same if that has failed, or the connection that was lost during the run. */
     txc_rm_conn_t *dead;
-    /* the identity that the recovery worker has read last, for the position of a snapshot */
+
+    /* The identity that the recovery worker has read last, for the position of a snapshot. */
     uint64_t database;
+
     uint64_t began_ms;
     uint64_t lock_wait_ms; /* when the server last listed its session as waiting for a lock, or 0 */
     uint64_t deadline_ms;  /* when its time-out passes; UINT64_MAX: never */

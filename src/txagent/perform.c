@@ -100,7 +100,7 @@ typedef struct execution {
     bool expects_rows; /* of any statement */
 } execution_t;
 
-static void s_call_init (execution_t *self, const statement_list_t *list, const job_t *job)
+static void s_execution_init (execution_t *self, const statement_list_t *list, const job_t *job)
 {
     size_t n = (size_t) list->n, n_params = 0;
     for (size_t i = 0; i < n; i++)
@@ -110,6 +110,7 @@ static void s_call_init (execution_t *self, const statement_list_t *list, const 
                           .params = mem_calloc (n_params, sizeof *self->params),
                           .sinks = mem_calloc (n, sizeof *self->sinks),
                           .results = mem_calloc (n, sizeof *self->results)};
+
     txc_rm_param_t *param = self->params;
     for (size_t i = 0; i < n; i++) {
         const statement_t *statement = &list->statements[i];
@@ -129,7 +130,7 @@ static void s_call_init (execution_t *self, const statement_list_t *list, const 
     }
 }
 
-static void s_call_fini (execution_t *self)
+static void s_execution_fini (execution_t *self)
 {
     for (int i = 0; i < self->n; i++)
         rows_builder_destroy (&self->results[i]);
@@ -141,10 +142,11 @@ static void s_call_fini (execution_t *self)
 
 /* Returns the index of the first of n statements with an unexpected number of rows, and sets *error.  Returns
  * n if there is none. */
-static int s_check_rows (const statement_list_t *list, const execution_t *call, int n, txc_rm_error_t *error)
+static int s_check_rows (const statement_list_t *list, const execution_t *execution, int n,
+                         txc_rm_error_t *error)
 {
     for (int i = 0; i < n; i++) {
-        int64_t expected = list->statements[i].rows, count = rows_builder_count (call->results[i]);
+        int64_t expected = list->statements[i].rows, count = rows_builder_count (execution->results[i]);
         if (expected == ANY_ROWS || expected == count)
             continue;
         *error = (txc_rm_error_t){.code = TXC_EROWS};
@@ -160,41 +162,44 @@ static int s_check_rows (const statement_list_t *list, const execution_t *call, 
     return n;
 }
 
-static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, const execution_t *call)
+static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, const execution_t *execution)
 {
     const txc_rm_branch_t *branch = job->target->plugin->branch;
     const work_t *work = &job->item->work;
     work_done_t *done = &job->item->done;
     txc_rm_branch_options_t options = s_options (job);
     txc_rm_status_t prepared = TXC_RM_LOST;
+
     txc_rm_status_t status =
         work->first ? branch->start (job->conn, job->xid, &options, &job->error) : TXC_RM_OK;
     if (status != TXC_RM_OK)
         return status;
 
     /* A restarted agent votes yes for every prepared branch, so the rows are checked before the prepare. */
-    bool prepares_at_once = work->last && !call->expects_rows;
+    bool prepares_at_once = work->last && !execution->expects_rows;
     int n_done = 0;
-    status = branch->execute (job->conn, call->n, call->statements, call->sinks, &n_done,
+    status = branch->execute (job->conn, execution->n, execution->statements, execution->sinks, &n_done,
                               prepares_at_once ? &prepared : NULL, &job->error);
-    int n_good = s_check_rows (list, call, n_done, &job->error);
+    int n_good = s_check_rows (list, execution, n_done, &job->error);
     if (n_good < n_done && status != TXC_RM_LOST)
         status = TXC_RM_ERROR;
     if (status != TXC_RM_OK) {
-        done->error.statement = n_good < call->n ? (uint32_t) n_good + 1 : 0;
+        done->error.statement = n_good < execution->n ? (uint32_t) n_good + 1 : 0;
         return status;
     }
 
     if (work->last) {
         if (!prepares_at_once)
             prepared = branch->prepare (job->conn, job->xid, &job->error);
-        target_answer (job->target, job->item, s_prepare_answer (prepared),
-                       &job->error); /* keeps the error */
+        target_answer (job->target, job->item, s_prepare_answer (prepared), &job->error);
+
+        /* The statements have succeeded.  The answer of the prepare, with its error, is reported beside them.
+         */
         done->prepare_status = done->status;
         done->status = WORK_OK;
     }
 
-    int rc = rows_list_finish (call->n, call->results, &done->body);
+    int rc = rows_list_finish (execution->n, execution->results, &done->body);
     if (rc == TXC_OK)
         return TXC_RM_OK;
 
@@ -207,6 +212,7 @@ static txc_rm_status_t s_exec (job_t *job)
 {
     if (job->item->work.snapshot != SNAPSHOT_NONE)
         return s_snapshot (job);
+
     const blob_t *body = job->item->work.body;
     size_t size = blob_size (body);
     statement_list_t *list = NULL;
@@ -218,16 +224,16 @@ static txc_rm_status_t s_exec (job_t *job)
                          rc == TXC_ELIMIT ? "the statement is larger than the agent's statement_size"
                                           : "the statement cannot be read");
 
-    execution_t call;
+    execution_t execution;
     txc_rm_status_t status;
-    s_call_init (&call, list, job);
-    if (job->target->plugin->is_service && (call.n > 1 || call.expects_rows))
+    s_execution_init (&execution, list, job);
+    if (job->target->plugin->is_service && (execution.n > 1 || execution.expects_rows))
         status = job_fail (job, TXC_RM_ERROR, TXC_EINVAL,
                            "a service takes one call in a transaction, without an expected number of rows");
     else
-        status = s_exec_list (job, list, &call);
+        status = s_exec_list (job, list, &execution);
 
-    s_call_fini (&call);
+    s_execution_fini (&execution);
     statement_list_destroy (&list);
     return status;
 }
@@ -291,11 +297,11 @@ static txc_rm_status_t s_end_session (job_t *job)
 /* Ends the session of the item's lost connection, which may still work on the branch or hold the lock. */
 static txc_rm_status_t s_fence (job_t *job)
 {
-    const txc_rm_connection_t *calls = job->target->plugin->connection;
-    txc_rm_status_t status = calls->fence (job->conn, job->item->dead, &job->error);
+    const txc_rm_connection_t *connection_ops = job->target->plugin->connection;
+    txc_rm_status_t status = connection_ops->fence (job->conn, job->item->dead, &job->error);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    calls->disconnect (&job->item->dead);
+    connection_ops->disconnect (&job->item->dead);
     return TXC_RM_OK;
 }
 
@@ -305,18 +311,19 @@ static void s_warn (void *arg, const char *text)
     report_line (REPORT_WARNING, NULL, "resource manager %s: %s", job->target->name, text);
 }
 
-/* The leader does not hear the agent that holds the lock.  Another database under the same name is not this
- * leader's to take. */
+/* Ends the session of the agent that holds the database's lock, because the leader no longer hears that
+ * agent. Does nothing if this name leads to another database than the one that the leader means. */
 static txc_rm_status_t s_take_over (job_t *job)
 {
-    const txc_rm_connection_t *calls = job->target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = job->target->plugin->connection;
     txc_rm_identity_t identity = {0};
-    if (!calls->evict || calls->identify (job->conn, &identity, &job->error) != TXC_RM_OK ||
+    if (!connection_ops->evict || connection_ops->identify (job->conn, &identity, &job->error) != TXC_RM_OK ||
         identity.database != job->item->work.take_over)
         return TXC_RM_OK;
+
     s_warn (job,
             "the coordinator does not hear the agent that holds the lock, so this agent ends its session");
-    return calls->evict (job->conn, &job->error);
+    return connection_ops->evict (job->conn, &job->error);
 }
 
 static void s_examine (const job_t *job)
@@ -362,22 +369,25 @@ static txc_rm_status_t s_operate (job_t *job)
 
 void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
 {
-    const txc_rm_connection_t *calls = target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = target->plugin->connection;
     names_t names;
     job_t job = {.target = target, .conn = conn, .item = item, .xid = target_xid (target, item, &names)};
+
     txc_rm_status_t status = item->dead ? s_fence (&job) : TXC_RM_OK;
     if (status == TXC_RM_OK && item->work.take_over)
         status = s_take_over (&job);
     if (status == TXC_RM_OK && item->work.op == WORK_RECOVER)
-        status = calls->check (conn, target->instance, item->work.lock, s_warn, &job, &job.error);
+        status = connection_ops->check (conn, target->instance, item->work.lock, s_warn, &job, &job.error);
     if (status == TXC_RM_OK)
         s_examine (&job);
+
     if (status == TXC_RM_OK && item->purpose == ITEM_MARKERS)
         status = recovery_list_markers (&job);
     if (status == TXC_RM_OK && item->work.op != WORK_NONE)
         status = s_operate (&job);
+
     if (status != TXC_RM_OK)
         target_answer (target, item, status, &job.error);
-    if (!calls->is_alive (conn))
+    if (!connection_ops->is_alive (conn))
         item->done.connection_lost = true;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "daemon/report.h"
@@ -97,7 +98,7 @@ static worker_t *s_pinned (const pool_t *self, uint64_t branch)
 static void s_look_later (pool_t *self, item_t *item, uint64_t now_ms)
 {
     uint64_t look_ms = now_ms + WORKER_LOOK_MS;
-    item->due_ms = s_schedule (self, look_ms < item->deadline_ms ? look_ms : item->deadline_ms);
+    item->due_ms = s_schedule (self, earlier_ms (look_ms, item->deadline_ms));
 }
 
 static void s_post (pool_t *self, worker_t *worker, item_t *item)
@@ -144,7 +145,8 @@ static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_
     return s_new_worker (self, kind);
 }
 
-/* The worker first closes its connection.  After that item, s_release calls this function again. */
+/* Takes a branch worker out of service, because the limit was lowered.  If the worker has a connection, it
+ * first closes that; after that item, s_release connection_ops this function again. */
 static void s_retire (pool_t *self, worker_t *worker)
 {
     if (worker->conn) {
@@ -174,6 +176,7 @@ static void s_release (pool_t *self, worker_t *worker)
     list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
         node = s_take_waiting (self, worker->kind);
+
     if (node)
         s_post (self, worker, CONTAINER (node, item_t, node));
     else if (worker->conn) {
@@ -278,8 +281,8 @@ static void s_fence (pool_t *self, lost_t *lost)
 
 static bool s_is_bloated (const pool_t *self, const worker_t *worker)
 {
-    const txc_rm_connection_t *calls = self->group.target->plugin->connection;
-    return worker->conn && calls->is_bloated && calls->is_bloated (worker->conn);
+    const txc_rm_connection_t *connection_ops = self->group.target->plugin->connection;
+    return worker->conn && connection_ops->is_bloated && connection_ops->is_bloated (worker->conn);
 }
 
 /* A connection that still has a prepared branch is closed, so that other connections can finish this
@@ -523,7 +526,7 @@ static void s_take_findings (const pool_t *self, buffer_t *known, buffer_t *fres
     array_move (known, fresh);
 }
 
-static void s_examined (pool_t *self, item_t *item)
+static void s_note_examination (pool_t *self, item_t *item)
 {
     for (int scope = 0; scope < SCOPES; scope++)
         if (item->findings[scope].size > 0)
@@ -613,15 +616,18 @@ static void s_close_idle (pool_t *self, uint64_t spared_sender)
 }
 
 /* Takes an item back from its worker.  Returns false if the item concerns only the pool. */
-static bool s_finished (pool_t *self, item_t *item)
+static bool s_take_back (pool_t *self, item_t *item)
 {
     list_remove (&item->owned);
     worker_t *worker = item->worker;
-    if (item->canceled_ms >= item->deadline_ms && item->done.status == WORK_ERROR)
+    bool was_canceled_by_timeout = item->canceled_ms >= item->deadline_ms;
+    if (was_canceled_by_timeout && item->done.status == WORK_ERROR)
         item->done.error.code = TXC_ETIMEDOUT;
+
+    /* The pool keeps what the item has learnt about the database. */
     if (item->work.op == WORK_LOCK_WAITS)
         s_waits_finished (self, item);
-    s_examined (self, item);
+    s_note_examination (self, item);
     progress_note (self->progress, item, clock_ms());
     if (worker && worker->kind == WORKER_RECOVERY)
         self->lock = worker->lock;
@@ -631,6 +637,7 @@ static bool s_finished (pool_t *self, item_t *item)
         self->database = item->done.scan.database;
     if (item->done.scan.connections)
         s_take_share (self, item->done.scan.connections);
+
     if (worker)
         s_take_worker (self, worker, item);
     if (item->dead || item->purpose == ITEM_FENCE)
@@ -639,8 +646,8 @@ static bool s_finished (pool_t *self, item_t *item)
     if (item->done.is_server_full) /* Idle connections of other keys may be what fills the server. */
         s_close_idle (self, item->work.sender);
 
-    /* The server may have no room for another work connection, because all of them wait for this very
-     * commit. */
+    /* A commit or rollback whose branch worker could not connect goes to a service worker.  The server may
+     * have no room for another work connection, because all of them wait for this very commit. */
     if (item->unconnected && worker->kind == WORKER_BRANCH && s_is_finish (&item->work)) {
         item->work.own = false;
         pool_submit (self, &item->work);
@@ -670,7 +677,7 @@ item_t *pool_take_finished (pool_t *self)
         item_t *item = CONTAINER (node, item_t, back);
         if (s_pass_to_recovery_worker (self, item))
             continue;
-        if (s_finished (self, item))
+        if (s_take_back (self, item))
             return item;
         item_destroy (&item);
     }
@@ -762,18 +769,18 @@ pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budg
 
 static void s_discard_items_and_lost (pool_t *self)
 {
-    const txc_rm_connection_t *calls = self->group.target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = self->group.target->plugin->connection;
     LIST_EACH (&self->items, node) {
         item_t *item = CONTAINER (node, item_t, owned);
         if (item->dead)
-            calls->disconnect (&item->dead);
+            connection_ops->disconnect (&item->dead);
         item_destroy (&item);
     }
 
     LIST_EACH (&self->lost, node) {
         lost_t *lost = CONTAINER (node, lost_t, node);
         if (lost->conn)
-            calls->disconnect (&lost->conn);
+            connection_ops->disconnect (&lost->conn);
         s_forget_lost (lost);
     }
 }

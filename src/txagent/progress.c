@@ -11,8 +11,8 @@
 
 enum {
     RECENT_MS = 5000,
-    FAILURE_MS = 15000, /* for this time after the last failure, the database counts as failing */
-    DOUBT_MS = 60000,   /* and until this time, a probe cannot prove the opposite */
+    FAILURE_MS = 15000,   /* for this time after the last failure, the database counts as failing */
+    SUSPICION_MS = 60000, /* and until this time, a probe cannot prove the opposite */
     PROBE_PAUSE_MS = 1000
 };
 
@@ -59,7 +59,7 @@ static bool s_is_within (uint64_t then_ms, uint64_t span_ms, uint64_t now_ms)
 
 static void s_extend (streak_t *streak, uint64_t now_ms)
 {
-    if (!s_is_within (streak->last_ms, DOUBT_MS, now_ms))
+    if (!s_is_within (streak->last_ms, SUSPICION_MS, now_ms))
         streak->first_ms = now_ms;
     streak->last_ms = now_ms;
 }
@@ -135,7 +135,7 @@ static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
         self->slow.has_work_followed = true;
 
     /* A sweep finds earlier commits, and cannot tell how long they took. */
-    if (item->work.op == WORK_SWEEP && s_is_within (self->slow.ended_ms, DOUBT_MS, now_ms))
+    if (item->work.op == WORK_SWEEP && s_is_within (self->slow.ended_ms, SUSPICION_MS, now_ms))
         return;
 
     if (s_shows_commit (item)) {
@@ -231,28 +231,36 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
 
     if (s_persists (&self->failures, FAILURE_MS, now_ms))
         return s_by_error ("nothing commits, and transactions fail", &self->failure);
+
     uint64_t unanswered_ms = s_longest_ms (items, s_must_be_quick, now_ms);
     if (unanswered_ms >= STUCK_MS)
         return s_by_wait (PROGRESS_FAILING, "the database has not answered its agent", unanswered_ms);
+
     if (queued_ms >= STUCK_MS && !s_is_within (self->ended_ms, STUCK_MS, now_ms))
         return s_by_wait (PROGRESS_FAILING, "transactions have waited for a connection", queued_ms);
+
     bool is_probed = s_is_within (self->probed_ms, RECENT_MS, now_ms);
     bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
     if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
         return s_by_error ("the agent's probe fails", &self->probe_error);
+
     if (s_is_within (self->slow.ended_ms, WRITE_EVIDENCE_MS, now_ms))
         return s_by_slow_write (self->slow.took_ms);
 
     uint64_t last_ms = s_longest_ms (items, s_may_be_preparing, now_ms);
     if (last_ms >= STUCK_MS)
         return s_by_wait (PROGRESS_UNKNOWN, "a last statement or its prepare has run", last_ms);
-    if (s_persists (&self->failures, DOUBT_MS, now_ms) || s_persists (&self->timeouts, FAILURE_MS, now_ms))
+
+    if (s_persists (&self->failures, SUSPICION_MS, now_ms) ||
+        s_persists (&self->timeouts, FAILURE_MS, now_ms))
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "nothing has committed since transactions failed or timed out"};
+
     bool has_work = self->slow.has_work_followed || s_longest_ms (items, s_is_statement, now_ms) > 0;
-    if (has_work && s_is_within (self->slow.ended_ms, DOUBT_MS, now_ms))
+    if (has_work && s_is_within (self->slow.ended_ms, SUSPICION_MS, now_ms))
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "statements run, but no quick commit has followed a slow write"};
+
     if (needs_probe && !is_probed)
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "nothing commits, and the agent's probe has no result yet"};

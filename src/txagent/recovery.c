@@ -25,7 +25,8 @@ static uint64_t s_cluster (const item_t *item)
 
 /* --- lists ---------------------------------------------------------------------- */
 
-/* Each branch is a suspect until a scan has found its marker. */
+/* Adds a prepared transaction with the name of one of this agent's branches.  It is a suspect until the scan
+ * has found its marker. */
 static void s_add_own (item_t *item, const found_t *found, const char *remedy)
 {
     suspect_t suspect = {.found = *found};
@@ -115,9 +116,10 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     return status;
 }
 
-/* A prepared transaction has the branch's name.  It is the branch only if the marker is held.  Maintenance
- * may wait for this very branch, so a marker that cannot be read counts as held, but not for a vote.
- * TXC_RM_ABSENT: the branch has been rolled back since it was listed, or the transaction is a stranger's. */
+/* Settles a branch whose name a prepared transaction has.  That transaction is the branch only if the marker
+ * is held.  Maintenance may wait for this very branch, so a marker that cannot be read counts as held, but
+ * not for a vote.  TXC_RM_ABSENT: the branch has been rolled back since it was listed, or the transaction is
+ * a stranger's. */
 static txc_rm_status_t s_settle_prepared (job_t *job)
 {
     item_t *item = job->item;
@@ -139,8 +141,8 @@ static txc_rm_status_t s_settle_quickly (job_t *job)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
     status = s_is_prepared (job->item) ? s_settle_prepared (job) : s_ask_marker (job, false);
 
-    /* When questions pile up, most of their branches have ended, and their markers are swept.  If such a
-     * question were the most costly one, the agent would never catch up. */
+    /* When requests to settle pile up, most of their branches have ended, and their markers are swept.  If
+     * that case were the most costly one, the agent would never catch up. */
     const txc_rm_sessions_t *sessions = job->target->plugin->sessions;
     bool marker_tells_all = sessions && sessions->marks_at_begin && !job->item->work.refuse;
     if (status == TXC_RM_ABSENT && marker_tells_all)
@@ -175,20 +177,20 @@ txc_rm_status_t recovery_settle (job_t *job)
 
 /* --- scan ----------------------------------------------------------------------- */
 
-typedef struct reader {
+typedef struct marker_listing {
     item_t *item;
     uint32_t n_markers; /* that the plugin has listed, valid or not */
-} reader_t;
+} marker_listing_t;
 
 static void s_add_marker (void *arg, const txc_rm_marker_t *found)
 {
-    reader_t *reader = arg;
+    marker_listing_t *listing = arg;
     marker_t marker = {.session = found->key.session,
                        .n = found->key.n,
                        .token = found->key.token,
                        .letter = found->key.mode};
     gtrid_t gtrid;
-    if (++reader->n_markers > MARKERS_MAX)
+    if (++listing->n_markers > MARKERS_MAX)
         return;
 
     switch (found->kind) {
@@ -208,7 +210,7 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *found)
         return;
     }
     if (gtrid_set_letter (&gtrid, marker.letter)) /* no branch has written a row with another letter */
-        buffer_add (&reader->item->markers, &marker, sizeof marker);
+        buffer_add (&listing->item->markers, &marker, sizeof marker);
 }
 
 /* Replicas that create their logs by themselves begin a new cluster when all their disks are lost.  Only the
@@ -229,14 +231,14 @@ static txc_rm_status_t s_list_markers (job_t *job)
     if (!job->target->plugin->markers || !s_cluster (item))
         return TXC_RM_OK;
 
-    reader_t reader = {.item = item};
+    marker_listing_t listing = {.item = item};
     txc_rm_cursor_t cursor = {0};
     txc_rm_status_t status = job->target->plugin->markers->list_markers (
         job->conn, rm_key (s_cluster (item), job->target->name), &cursor, MARKERS_MAX + 1,
-        item->work.read_markers ? s_add_marker : NULL, &reader, &job->error);
+        item->work.read_markers ? s_add_marker : NULL, &listing, &job->error);
     item->done.scan.cursor = (cursor_t){
         .epoch = {.round = cursor.round, .replica = cursor.replica}, .slot = cursor.slot, .gap = cursor.gap};
-    item->done.scan.truncated = reader.n_markers > MARKERS_MAX;
+    item->done.scan.truncated = listing.n_markers > MARKERS_MAX;
     return job->target->keeps_cluster && cursor.is_foreign ? s_refuse_cluster (job) : status;
 }
 
@@ -246,8 +248,9 @@ txc_rm_status_t recovery_list_markers (job_t *job)
     return s_list_markers (job);
 }
 
-/* Maintenance that locks the markers may wait for a prepared branch, so the scan must still find those. */
-static txc_rm_status_t s_pass_block (job_t *job, txc_rm_status_t status)
+/* Notes in the item that the table of markers is locked, and lets the scan go on without the markers.  The
+ * maintenance that locks them may wait for a prepared branch, so the scan must still find those. */
+static txc_rm_status_t s_go_on_if_blocked (job_t *job, txc_rm_status_t status)
 {
     if (status != TXC_RM_BLOCKED)
         return status;
@@ -258,7 +261,7 @@ static txc_rm_status_t s_pass_block (job_t *job, txc_rm_status_t status)
 }
 
 /* Asks for the marker of a prepared transaction: HELD, ABSENT (it is not held), BLOCKED, LOST.  Only the
- * first question of a scan waits for a locked table. */
+ * first request of a scan waits for a locked table. */
 static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const char *rm)
 {
     if (job->item->done.is_blocked)
@@ -267,13 +270,14 @@ static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const c
     txc_rm_key_t key = {rm_key (gtrid->cluster, rm), gtrid->session, gtrid->n, branch->token,
                         gtrid_letter (gtrid)};
     txc_rm_status_t status = job->target->plugin->markers->settle (job->conn, &key, false, &job->error);
-    s_pass_block (job, status);
+    s_go_on_if_blocked (job, status);
     if (status == TXC_RM_RETRY)
         return TXC_RM_BLOCKED;
     return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
 }
 
-/* True if the list also has the name for which this one's token was made, which then owns the marker. */
+/* True if another suspect has the same token, and that token was made for its gtrid (token_fits).  The marker
+ * then belongs to that one, and this one is a forgery. */
 static bool s_is_twin (const item_t *item, const found_t *found)
 {
     if (token_fits (&found->gtrid, found->token))
@@ -335,18 +339,20 @@ txc_rm_status_t recovery_scan (job_t *job)
     txc_rm_identity_t identity = {0};
     txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
     if (status == TXC_RM_OK)
-        status = s_pass_block (job, s_list_markers (job));
+        status = s_go_on_if_blocked (job, s_list_markers (job));
     if (status == TXC_RM_OK)
         status = s_list_prepared (job);
     if (status == TXC_RM_OK)
-        status = s_pass_block (job, s_list_sessions (job));
+        status = s_go_on_if_blocked (job, s_list_sessions (job));
     if (status == TXC_RM_OK)
         status = s_find_branches (job);
     if (status == TXC_RM_OK && identity.lists_server && job->target->plugin->markers)
         status = s_drop_neighbours (job);
+
     bool has_only_foreign = scan->cursor.slot == 0 && item->foreign.size > 0;
     if (status == TXC_RM_OK && job->target->keeps_cluster && has_only_foreign)
         status = s_refuse_cluster (job);
+
     if (status != TXC_RM_OK) {
         *scan = (scan_t){0};
         return status;
@@ -454,7 +460,7 @@ txc_rm_status_t recovery_lock_waits (job_t *job)
     txc_rm_status_t status =
         sessions->lock_waits (job->conn, item->purpose == ITEM_DESCRIBE, s_add_wait, job, &job->error);
     if (status == TXC_RM_OK && item->waits.size > 0) /* usually nobody waits, which saves this query */
-        status = s_pass_block (job, s_list_sessions (job));
+        status = s_go_on_if_blocked (job, s_list_sessions (job));
     if (status != TXC_RM_OK)
         item->waits.size = 0;
     return status;
@@ -475,17 +481,17 @@ static void s_add_finding (void *arg, const txc_rm_finding_t *found)
 
 void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item)
 {
-    const txc_rm_connection_t *calls = target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = target->plugin->connection;
     buffer_t *findings = &item->findings[scope];
     txc_rm_error_t error = {0};
-    if (!calls->examine)
+    if (!connection_ops->examine)
         return;
 
-    txc_rm_status_t status = calls->examine (conn, scope, s_add_finding, findings, &error);
+    txc_rm_status_t status = connection_ops->examine (conn, scope, s_add_finding, findings, &error);
     if (status != TXC_RM_OK && item->purpose == ITEM_PROBE) {
         findings->size = 0;
         target_answer (target, item, status, &error);
-    } else if (status == TXC_RM_LOST || !calls->is_alive (conn))
+    } else if (status == TXC_RM_LOST || !connection_ops->is_alive (conn))
         findings->size = 0;
     else if (status != TXC_RM_OK)
         s_add_finding (findings, &(txc_rm_finding_t){.check = "examination",

@@ -62,15 +62,17 @@ static void s_warn (void *rm, const char *text)
  * caller must disconnect *conn, also after a failure. */
 static int s_check (const target_t *target, const s_point_t *point, txc_rm_conn_t **conn, errinfo_t *error)
 {
-    const txc_rm_connection_t *calls = target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = target->plugin->connection;
     txc_rm_error_t why = {0};
     txc_rm_identity_t identity;
     txc_rm_cursor_t cursor = {0};
-    txc_rm_status_t status = calls->connect (target->rm, TXC_RM_RECOVERY, conn, &why);
+
+    txc_rm_status_t status = connection_ops->connect (target->rm, TXC_RM_RECOVERY, conn, &why);
     if (status == TXC_RM_OK)
-        status = calls->check (*conn, target->instance, random64(), s_warn, (char *) target->name, &why);
+        status =
+            connection_ops->check (*conn, target->instance, random64(), s_warn, (char *) target->name, &why);
     if (status == TXC_RM_OK)
-        status = calls->identify (*conn, &identity, &why);
+        status = connection_ops->identify (*conn, &identity, &why);
     if (status == TXC_RM_OK && target->plugin->markers)
         status = target->plugin->markers->list_markers (*conn, rm_key (point->cluster, target->name), &cursor,
                                                         0, NULL, NULL, &why);
@@ -84,10 +86,12 @@ static int s_check (const target_t *target, const s_point_t *point, txc_rm_conn_
             error, TXC_EINVAL,
             "%s is not the database of this point: check the file, and the agent's configuration",
             target->name);
+
     if (cursor.slot > point->slot)
         return error_set (error, TXC_EINVAL,
                           "%s is newer than the point, or an agent has already served it: restore it again",
                           target->name);
+
     if (target->plugin->markers &&
         cursor.slot < (uint64_t) json_integer_value (json_object_get (database, "swept")))
         return error_set (error, TXC_EINVAL,
@@ -162,8 +166,9 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *marker)
         notes->has_losses = true;
 }
 
-/* The note tells txctl lost that the restore explains the lost commits.  So a backup that has earlier losses
- * gets none.  To store the note, we sweep it like a commit: it has no marker, and so becomes a row "lost". */
+/* Stores a note from which txctl lost learns that the restore explains the lost commits.  A backup that has
+ * earlier losses therefore gets none.  The note is swept like a commit: it has no marker, and so the plugin
+ * stores it as a row "lost". */
 static int s_leave_note (const target_t *target, const s_point_t *point, txc_rm_conn_t *conn,
                          errinfo_t *error)
 {
@@ -174,6 +179,7 @@ static int s_leave_note (const target_t *target, const s_point_t *point, txc_rm_
     s_notes_t notes = {.has_losses = false};
     txc_rm_cursor_t cursor;
     txc_rm_error_t why = {0};
+
     txc_rm_status_t status =
         markers->list_markers (conn, rm, &cursor, MARKERS_MAX, s_add_marker, &notes, &why);
     if (status == TXC_RM_OK)

@@ -96,7 +96,9 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
     if (done->status == WORK_OK || done->status == WORK_READ_ONLY)
         return;
 
-    int code = error->code ? error->code : done->status == WORK_LOST ? TXC_ERMFAIL : TXC_ERM;
+    int code = error->code;
+    if (code == TXC_OK)
+        code = done->status == WORK_LOST ? TXC_ERMFAIL : TXC_ERM;
     done->error.code = code;
     done->error.native = error->native;
     copy_text (done->error.text, sizeof done->error.text, error->text[0] ? error->text : txc_strerror (code));

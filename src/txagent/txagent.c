@@ -17,8 +17,8 @@
 
 enum { EXIT_CONFIG = 78 };
 
-static bool s_init;
-static const char *s_point;
+static bool s_init;         /* --init */
+static const char *s_point; /* --restored-to */
 
 static const flag_t s_flags[] = {
     {"init", "create the agent's key, print its line for the keyring, then exit", &s_init, NULL, NULL},
@@ -74,6 +74,23 @@ static int s_make_key (const config_t *config, errinfo_t *error)
     return rc;
 }
 
+/* Does what the options ask for in place of serving: --check-config, --init or --restored-to. */
+static int s_run_task (const config_t *config, const served_list_t *served, const options_t *options,
+                       errinfo_t *error)
+{
+    if (options->check_config) {
+        int rc = agentd_use_keys (config, NULL, OWN_KEY_CHECK, error);
+        if (rc == TXC_OK)
+            printf ("the configuration is valid\n");
+        return rc;
+    }
+    if (s_init)
+        return s_make_key (config, error);
+
+    signal (SIGPIPE, SIG_IGN);
+    return restored_roll_back (served, s_point, error);
+}
+
 int main (int argc, char **argv)
 {
     options_t options;
@@ -82,27 +99,24 @@ int main (int argc, char **argv)
     config_t *config = options_start (&s_daemon, argc, argv, &options, &status);
     if (!config)
         return status;
-
     s_set_level (config, &options);
+
+    /* The key can be made before the files with the passwords exist. */
     static served_list_t served;
     errinfo_t error;
-    bool makes_key = s_init && !options.check_config;
+    bool only_makes_key = s_init && !options.check_config;
     int rc = agentd_check (config, &error);
     if (rc == TXC_OK)
         rc = served_open (&served, config, &error);
-    if (rc == TXC_OK)
-        rc = makes_key ? s_make_key (config, &error) : served_check_secrets (&served, config, &error);
-    if (rc == TXC_OK && !s_init && !options.check_config) {
-        if (!s_point)
-            return s_serve (config, &served);
-        signal (SIGPIPE, SIG_IGN);
-        rc = restored_roll_back (&served, s_point, &error);
-    }
+    if (rc == TXC_OK && !only_makes_key)
+        rc = served_check_secrets (&served, config, &error);
 
-    if (rc == TXC_OK && options.check_config)
-        rc = agentd_use_keys (config, NULL, OWN_KEY_CHECK, &error);
-    if (rc == TXC_OK && options.check_config)
-        printf ("the configuration is valid\n");
+    bool has_task = options.check_config || s_init || s_point;
+    if (rc == TXC_OK && !has_task)
+        return s_serve (config, &served);
+    if (rc == TXC_OK)
+        rc = s_run_task (config, &served, &options, &error);
+
     served_close (&served);
     config_destroy (&config);
     return rc == TXC_OK ? EXIT_SUCCESS : s_fail (&error);

@@ -9,7 +9,8 @@
 
 enum { PARTIES_MAX = 512, WORD = 64, WORDS = PARTIES_MAX / WORD };
 
-/* Each party has an index, and sets with one bit for each other party. */
+/* The graph of waits.  Each party (a session, or a prepared branch) has an index, and two sets of parties
+ * with one bit for each index. */
 typedef struct graph {
     uint32_t n;
     party_t parties[PARTIES_MAX];
@@ -19,12 +20,12 @@ typedef struct graph {
 
 static bool s_has (const uint64_t *bits, uint32_t i)
 {
-    return bits[i / WORD] >> i % WORD & 1;
+    return (bits[i / WORD] >> (i % WORD)) & 1;
 }
 
 static void s_set (uint64_t *bits, uint32_t i)
 {
-    bits[i / WORD] |= UINT64_C (1) << i % WORD;
+    bits[i / WORD] |= UINT64_C (1) << (i % WORD);
 }
 
 static bool s_is_branch (const party_t *party)
@@ -70,8 +71,9 @@ static void s_follow (graph_t *self, uint32_t waiter)
     }
 }
 
-/* Each waiter for a row waits for all that came before it.  If i waits for j, and j for k, then the wait of i
- * for k is dropped.  The waits are dropped one after the other, so no cycle is broken. */
+/* Drops the waits that follow from others: if i waits for j, and j for k, then the wait of i for k is
+ * dropped. There are many of these, because each waiter for a row waits for all that came before it.  The
+ * waits are dropped one after the other, so no cycle is broken. */
 static void s_reduce (graph_t *self)
 {
     for (uint32_t i = 0; i < self->n; i++)
@@ -104,6 +106,7 @@ blob_t *waits_between_branches (const seen_wait_t *waits, uint32_t n_waits)
 {
     if (n_waits == 0)
         return blob_new (NULL, 0);
+
     graph_t *self = mem_calloc (1, sizeof *self);
     for (uint32_t i = 0; i < n_waits; i++) {
         uint32_t waiter = s_index (self, &waits[i].waiter), blocker = s_index (self, &waits[i].blocker);
@@ -114,6 +117,7 @@ blob_t *waits_between_branches (const seen_wait_t *waits, uint32_t n_waits)
     for (uint32_t i = 0; i < self->n; i++)
         if (s_is_branch (&self->parties[i]))
             s_follow (self, i);
+
     s_reduce (self);
     blob_t *pairs = s_pairs (self);
     free (self);

@@ -84,12 +84,14 @@ static void s_tell_foreign (watch_t *self, const buffer_t *list)
     self->has_foreign = branch != NULL;
 }
 
-/* A true branch is a suspect if it has ended during the scan.  But then the next scan does not list it. */
+/* Keeps the suspects of a scan, and warns of one that two scans in a row have listed.  A true branch is a
+ * suspect if it has ended during the scan, but then the next scan does not list it. */
 static void s_take_suspects (watch_t *self, buffer_t *list)
 {
     char gtrid[GTRID_MAX + 1];
-    const suspect_t *before = ARRAY_OF (suspect_t, self->suspects), *now = ARRAY_OF (suspect_t, *list),
-                    *forged = NULL;
+    const suspect_t *before = ARRAY_OF (suspect_t, self->suspects);
+    const suspect_t *now = ARRAY_OF (suspect_t, *list);
+    const suspect_t *forged = NULL;
     for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, *list) && !forged; i++)
         for (uint32_t k = 0; k < ARRAY_COUNT (suspect_t, self->suspects); k++)
             if (s_is_same (&now[i].found, &before[k].found))
@@ -124,10 +126,14 @@ static void s_scanned (watch_t *self, item_t *item)
 
 static void s_scan_failed (watch_t *self, const work_done_t *done)
 {
-    bool was_locked_out = self->is_locked_out, is_news = s_is_news (self->scan_error, done->error.text);
+    bool was_locked_out = self->is_locked_out;
+    bool is_news = s_is_news (self->scan_error, done->error.text);
     self->is_locked_out = done->error.code == TXC_ELOCKED;
+
+    /* The lists of the last scan may no longer be true. */
     self->foreign.size = self->others.size = self->sessions.size = self->suspects.size = 0;
     self->forged = NULL;
+
     if (self->is_locked_out && !was_locked_out)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: this agent waits as a standby: %s", self->rm,
                      done->error.text);
@@ -136,11 +142,14 @@ static void s_scan_failed (watch_t *self, const work_done_t *done)
                      done->status == WORK_LOST ? "" : "not served: ", done->error.text);
 }
 
-/* RETRY is no error: a listed branch is still prepared, and the core commits it first. */
 static void s_swept (watch_t *self, const work_done_t *done)
 {
-    if ((done->status == WORK_RETRY && !done->is_blocked) || !s_is_news (self->sweep_error, done->error.text))
+    /* A plain RETRY is no error: a listed branch is still prepared, and the core commits it first. */
+    if (done->status == WORK_RETRY && !done->is_blocked)
         return;
+    if (!s_is_news (self->sweep_error, done->error.text))
+        return;
+
     if (done->status == WORK_OK)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: the sweep of its markers works again",
                      self->rm);
@@ -168,6 +177,7 @@ static void s_tell_rm_state (watch_t *self, const database_view_t *view)
     if (view->rm_state == before)
         return;
 
+    bool had_objected = before == RM_STATE_REJECTED || before == RM_STATE_QUESTIONED;
     if (view->rm_state == RM_STATE_REJECTED)
         report_line (REPORT_ERROR, NULL,
                      "resource manager %s rejects the coordinator's log: %s; see txctl status", self->rm,
@@ -177,9 +187,8 @@ static void s_tell_rm_state (watch_t *self, const database_view_t *view)
                      "resource manager %s has a commit that the coordinator's log lacks: see txctl status",
                      self->rm);
     else if (view->rm_state == RM_STATE_ACCEPTED)
-        report_line (before == RM_STATE_REJECTED || before == RM_STATE_QUESTIONED ? REPORT_NOTICE
-                                                                                  : REPORT_INFO,
-                     NULL, "resource manager %s accepts the coordinator's log", self->rm);
+        report_line (had_objected ? REPORT_NOTICE : REPORT_INFO, NULL,
+                     "resource manager %s accepts the coordinator's log", self->rm);
     else if (view->rm_state == RM_STATE_BLOCKED)
         report_line (REPORT_WARNING, NULL, "resource manager %s cannot check the coordinator's log yet: %s",
                      self->rm, view->last_error);

@@ -40,8 +40,13 @@ static bool s_set_outage (outage_t *outage, const char *text)
 {
     bool has_changed = strcmp (outage->text, text) != 0;
     uint32_t doublings = outage->failures < BACKOFF_DOUBLINGS ? outage->failures : BACKOFF_DOUBLINGS;
-    outage->retry_ms = text[0] ? clock_ms() + ((uint64_t) BACKOFF_MS << doublings) : 0;
-    outage->failures = text[0] ? doublings + 1 : 0;
+    if (text[0]) {
+        outage->retry_ms = clock_ms() + ((uint64_t) BACKOFF_MS << doublings);
+        outage->failures = doublings + 1;
+    } else {
+        outage->retry_ms = 0;
+        outage->failures = 0;
+    }
     copy_text (outage->text, sizeof outage->text, text);
     return has_changed;
 }
@@ -72,21 +77,21 @@ typedef struct plugin_call {
     txc_rm_status_t status;
 } plugin_call_t;
 
-static void s_make (void *arg)
+static void s_make_call (void *arg)
 {
     plugin_call_t *call = arg;
     const target_t *target = call->target;
-    const txc_rm_connection_t *calls = target->plugin->connection;
+    const txc_rm_connection_t *connection_ops = target->plugin->connection;
     if (call->function == CONNECT)
-        call->status = calls->connect (target->rm, call->account, &call->conn, call->error);
+        call->status = connection_ops->connect (target->rm, call->account, &call->conn, call->error);
     else if (call->function == DISCONNECT)
-        calls->disconnect (&call->conn);
+        connection_ops->disconnect (&call->conn);
     else if (call->function == CANCEL)
-        calls->cancel (call->conn);
+        connection_ops->cancel (call->conn);
     else if (call->function == CUT_OFF)
-        calls->cut_off (call->conn, call->when);
+        connection_ops->cut_off (call->conn, call->when);
     else if (call->function == PING)
-        call->status = calls->ping (call->conn, call->item->work.lock, call->error);
+        call->status = connection_ops->ping (call->conn, call->item->work.lock, call->error);
     else if (call->function == EXAMINE)
         recovery_examine (target, call->conn, TXC_RM_SERVER, call->item);
     else
@@ -105,9 +110,9 @@ static txc_rm_status_t s_call (const worker_t *self, plugin_call_t call)
     call.conn = self->conn;
     call.item = self->item;
     if (s_runs_on_loop (self) && (call.function == PING || call.function == PERFORM))
-        s_make (&call);
+        s_make_call (&call);
     else
-        fiber_block (s_make, &call);
+        fiber_block (s_make_call, &call);
     return call.status;
 }
 
@@ -116,20 +121,20 @@ static txc_rm_conn_t *s_dial (const worker_t *self, txc_rm_account_t account, tx
 {
     plugin_call_t call = {
         .function = CONNECT, .target = self->group->target, .account = account, .error = error};
-    fiber_block (s_make, &call);
+    fiber_block (s_make_call, &call);
     return call.status == TXC_RM_OK ? call.conn : NULL;
 }
 
 static void s_disconnect (const worker_t *self, txc_rm_conn_t *conn)
 {
     if (conn)
-        fiber_block (s_make,
+        fiber_block (s_make_call,
                      &(plugin_call_t){.function = DISCONNECT, .target = self->group->target, .conn = conn});
 }
 
 /* --- connections ------------------------------------------------------------------- */
 
-static const txc_rm_connection_t *s_calls (const worker_t *self)
+static const txc_rm_connection_t *s_connection_ops (const worker_t *self)
 {
     return self->group->target->plugin->connection;
 }
@@ -168,8 +173,9 @@ static txc_rm_account_t s_account (const worker_t *self)
 static outage_t *s_outage (const worker_t *self)
 {
     txc_rm_account_t account = s_account (self);
-    return &self->group->outages[account < TXC_RM_FIRST_KEY ? self->kind
-                                                            : WORKER_KINDS + account - TXC_RM_FIRST_KEY];
+    if (account < TXC_RM_FIRST_KEY)
+        return &self->group->outages[self->kind];
+    return &self->group->outages[WORKER_KINDS + account - TXC_RM_FIRST_KEY];
 }
 
 /* Replaces the worker's connection, if it has one, only when the new one is open. */
@@ -202,7 +208,7 @@ static txc_rm_status_t s_ping (worker_t *self, txc_rm_error_t *error)
 static bool s_is_usable (worker_t *self, uint64_t lock)
 {
     txc_rm_error_t error = {0};
-    if (!self->conn || !s_calls (self)->is_alive (self->conn))
+    if (!self->conn || !s_connection_ops (self)->is_alive (self->conn))
         return false;
     bool may_be_stale = self->group->losses != self->seen_losses || clock_ms() - self->used_ms > IDLE_MS;
     return (self->lock == lock && !may_be_stale) || s_ping (self, &error) == TXC_RM_OK;
@@ -218,8 +224,9 @@ static bool s_connect_and_ping (worker_t *self, uint64_t lock, txc_rm_error_t *e
 
     s_drop_connection (self);
 
-    /* A client can make the query fail, with a setting of its account.  That must not cost the agent its
-     * lock. */
+    /* The ping has not found the agent's lock, so the recovery worker must give it up (s_run_with_lock).  The
+     * codes ECONFIG and ERM only say that the query has failed.  A client can cause that with a setting of
+     * its account, which must not cost the agent its lock. */
     if (status == TXC_RM_ERROR && error->code != TXC_ECONFIG && error->code != TXC_ERM) {
         self->group->missed_lock = lock;
         *error = (txc_rm_error_t){
@@ -242,12 +249,15 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     self->sender = work->sender;
     if (work->op == WORK_EXEC && s_outage (self)->lock == work->lock && s_backs_off (s_outage (self), error))
         return false;
+
     bool is_connected = s_connect_and_ping (self, work->lock, error);
     if (!is_connected && error->code == TXC_EPERM)
         return false; /* The agent is meant to have no work account, so this is no outage. */
 
     s_outage (self)->lock = work->lock;
-    const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
+    const char *text = "";
+    if (!is_connected)
+        text = error->text[0] ? error->text : "cannot connect";
     if (s_set_outage (s_outage (self), text) && !is_connected)
         report_line (REPORT_ERROR, NULL, "resource manager %s: %s", group->target->name, text);
     if (!is_connected && error->code == TXC_EOVERLOAD)
@@ -267,25 +277,30 @@ static void s_lose (const worker_t *self, item_t *item, const char *text)
  * keep rows of participants locked. */
 static bool s_needs_fence (const worker_t *self, const item_t *item)
 {
-    if (!s_calls (self)->fence || item->dead || item->work.branch == 0)
+    if (!s_connection_ops (self)->fence || item->dead || item->work.branch == 0)
         return false;
     if (item->work.op == WORK_READ_ROWS || item->work.op == WORK_WRITE_ROWS)
         return true;
     return self->branch || item->work.op == WORK_COMMIT || item->work.op == WORK_ROLLBACK;
 }
 
+static const char *s_operation_name (const item_t *item)
+{
+    if (item->purpose == ITEM_FENCE)
+        return "FENCE";
+    return item->work.op == WORK_NONE ? "EXAMINE" : work_name (item->work.op);
+}
+
 static void s_connection_lost (worker_t *self, item_t *item)
 {
     static report_limit_t limit;
     worker_group_t *group = self->group;
-    const gtrid_t *gtrid =
-        item->work.id.gtrid.session ? &item->work.id.gtrid : NULL; /* else only a cluster */
+
+    /* An item that concerns no transaction has only a cluster in its gtrid. */
+    const gtrid_t *gtrid = item->work.id.gtrid.session ? &item->work.id.gtrid : NULL;
     report_limited (&limit, REPORT_WARNING, gtrid, "resource manager %s: connection lost in %s: %s",
-                    group->target->name,
-                    item->purpose == ITEM_FENCE  ? "FENCE"
-                    : item->work.op == WORK_NONE ? "EXAMINE"
-                                                 : work_name (item->work.op),
-                    item->done.error.text);
+                    group->target->name, s_operation_name (item), item->done.error.text);
+
     group->losses++;
     if (s_needs_fence (self, item))
         item->dead = s_take_connection (self);
@@ -293,6 +308,7 @@ static void s_connection_lost (worker_t *self, item_t *item)
         s_drop_connection (self);
 }
 
+/* Runs an item on a branch worker or a service worker. */
 static void s_run (worker_t *self, item_t *item)
 {
     const target_t *target = self->group->target;
@@ -336,8 +352,9 @@ static void s_run (worker_t *self, item_t *item)
  * so its session must be ended before the lock can be taken again. */
 static void s_give_up_lock (worker_t *self)
 {
-    const txc_rm_connection_t *calls = s_calls (self);
-    if (self->conn && !calls->is_alive (self->conn) && calls->fence && !self->recovery_worker.lost)
+    const txc_rm_connection_t *connection_ops = s_connection_ops (self);
+    if (self->conn && !connection_ops->is_alive (self->conn) && connection_ops->fence &&
+        !self->recovery_worker.lost)
         self->recovery_worker.lost = s_take_connection (self);
     else
         s_drop_connection (self);
@@ -393,7 +410,7 @@ static void s_recover (worker_t *self, item_t *item)
 /* The result of a service worker's item says nothing about the lock, unless the connection was lost. */
 static void s_after_service (worker_t *self, item_t *item)
 {
-    if (!self->conn || s_calls (self)->is_alive (self->conn))
+    if (!self->conn || s_connection_ops (self)->is_alive (self->conn))
         return;
     if (s_needs_fence (self, item))
         s_connection_lost (self, item);
@@ -401,7 +418,8 @@ static void s_after_service (worker_t *self, item_t *item)
         s_give_up_lock (self);
 }
 
-static void s_keep (worker_t *self, item_t *item)
+/* Runs an item on the recovery worker, and gives the lock up if the result puts it in question. */
+static void s_run_with_lock (worker_t *self, item_t *item)
 {
     const work_t *work = &item->work;
     const work_done_t *done = &item->done;
@@ -409,19 +427,21 @@ static void s_keep (worker_t *self, item_t *item)
         s_give_up_lock (self);
         return;
     }
+
+    /* The address of the database can move to another server while the old server lives on.  Then the
+     * recovery worker must give up its lock, so that it connects to the new server. */
+    bool has_server_moved = self->group->missed_lock == self->lock;
     if (work->op == WORK_RECOVER)
         s_recover (self, item);
     else if (!self->conn || self->lock != work->lock)
         s_lose (self, item, "the connection that held the agent's lock is closed");
-    /* The address of the database can move to another server while the old server lives on.  Then the
-     * recovery worker must give up its lock, so that it connects to the new server. */
-    else if (self->group->missed_lock == self->lock)
+    else if (has_server_moved)
         s_lose (self, item,
                 "new connections reach another server than the one on which the agent holds its lock");
     else {
         s_call (self, (plugin_call_t){.function = PERFORM});
 
-        /* If this loses the connection, the next item reports it. */
+        /* If the examination loses the connection, the next item reports it. */
         if (work->op == WORK_SCAN && done->status == WORK_OK &&
             clock_ms() >= self->recovery_worker.examine_ms) {
             self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
@@ -433,11 +453,13 @@ static void s_keep (worker_t *self, item_t *item)
         s_after_service (self, item);
         return;
     }
+
     bool keeps_lock = work->op == WORK_SWEEP ? done->status != WORK_LOST : done->status == WORK_OK;
     s_set_outage (s_outage (self), keeps_lock ? "" : done->error.text);
     bool stands_by = work->op == WORK_RECOVER && done->error.code == TXC_ELOCKED && !done->connection_lost;
     if (keeps_lock || stands_by)
         return;
+
     if (self->lock != 0 && done->connection_lost)
         self->group->losses++;
     s_give_up_lock (self);
@@ -448,12 +470,13 @@ static void s_keep (worker_t *self, item_t *item)
 static void s_interrupt (worker_t *worker)
 {
     uint64_t canceled_ms = worker->item->canceled_ms;
-    bool is_canceled = canceled_ms != 0, can_cut_off = s_calls (worker)->cut_off != NULL;
+    bool is_canceled = canceled_ms != 0, can_cut_off = s_connection_ops (worker)->cut_off != NULL;
 
     /* The recovery worker's own items can be repeated, so they are also cut off if the server cannot be
      * asked. */
     txc_rm_cut_t when =
         item_is_for_recovery_worker (worker->item) ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
+
     worker->is_interrupted = true;
     if (is_canceled && can_cut_off && clock_ms() >= canceled_ms + WORKER_OBEY_MS)
         s_call (worker, (plugin_call_t){.function = CUT_OFF, .when = TXC_RM_CUT_ALWAYS});
@@ -486,6 +509,7 @@ void worker_interrupt (worker_t *self)
         self->kind == WORKER_RECOVERY ? &self->group->recovery_worker_canceler : &self->group->canceler;
     if (!self->item || !self->conn || self->is_interrupted || !list_is_empty (&self->order))
         return;
+
     list_append (&canceler->orders, &self->order);
     if (s_reap (&canceler->fiber))
         canceler->fiber = fiber_new (self->group->scheduler, s_canceler, canceler, false);
@@ -501,7 +525,11 @@ static void s_worker (void *arg)
             fiber_sleep();
             continue;
         }
-        (self->kind == WORKER_RECOVERY ? s_keep : s_run) (self, self->item);
+
+        if (self->kind == WORKER_RECOVERY)
+            s_run_with_lock (self, self->item);
+        else
+            s_run (self, self->item);
         s_await_canceler (self);
 
         /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.

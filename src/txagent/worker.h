@@ -5,6 +5,10 @@
  * The pool gives a worker one item at a time, and finds it in the group's list
  * of finished items.  A worker connects when it first needs a connection.
  *
+ * "The lock" is the agent's lock in the database, which keeps a second agent from
+ * serving it.  Each time that the agent takes it, it gets a new random number, and
+ * an item carries the number under which the core has asked for it (work_t.lock).
+ *
  * All of this runs on the loop's thread.  Only calls of the plugin go to other
  * threads: all calls of the worker, or, for a branch worker whose plugin has
  * use_loop, only connect, disconnect, cancel and cut_off.
@@ -42,8 +46,10 @@ typedef enum worker_kind {
 /* Why the workers of one kind, or the account of one key, get no connection. */
 typedef struct outage {
     uint32_t failures; /* to connect, in a row */
-    uint64_t
-        lock; /* of the last attempt; a failure under an earlier lock says nothing about the present one */
+
+    /* The lock of the last attempt.  A failure under an earlier lock says nothing about the present one. */
+    uint64_t lock;
+
     uint64_t retry_ms;       /* until this time (clock_ms), no connection is made for a new branch */
     char text[TEXT_MAX + 1]; /* "": there is no outage */
 } outage_t;
@@ -65,12 +71,15 @@ typedef struct worker_group {
     uint32_t connections; /* that are open now */
     uint32_t losses;      /* of connections; after a loss, the others are pinged before they are used */
     uint64_t missed_lock; /* a new connection has reached a server on which this lock is not held */
-    /* One for each kind of worker, and then one for each login, so that a broken account stops only its
-     * key. */
+
+    /* There is one outage for each kind of worker, and then one for each login, so that a broken account
+     * stops only its key. */
     outage_t *outages;
+
+    /* The recovery worker has a canceler of its own, because its orders take long while the database is away.
+     */
     canceler_t canceler;
-    canceler_t
-        recovery_worker_canceler; /* separate, because its orders take long while the database is away */
+    canceler_t recovery_worker_canceler;
 } worker_group_t;
 
 typedef struct worker {

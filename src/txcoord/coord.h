@@ -11,11 +11,17 @@
  *   coord_report.c    reports to the system log and to the service manager
  *   coord_activity.c  recent commits and rollbacks, for the console
  *   coord_stop.c      orderly stop: hands leadership over, or lets transactions end
+ *   coord_removal.c   forgets the agents and databases that an operator has removed
+ *   coord_gateways.c  the reports of the HTTP gateways
  *   coord_admin.c     the commands of operators
  *   coord_status.c    the answers to "status" and "agents"
  *   coord_group.c     the commands that show or change the group
- *   coord_damage.c    lists and acknowledges damage
+ *   coord_damage.c    lists and acknowledges damage: transactions that are or may be mixed
  *   coord_answer.c    the answers to these commands
+ *
+ * "The core" is the state machine of src/core/coordinator.  A "disk" is the random number that a replica's
+ * log gets when it is created; with it, the group tells a replica that has lost its log from one that still
+ * has it.
  *
  * All this code runs in one thread.  Only the log and ZeroMQ have threads of their own.
  */
@@ -100,38 +106,44 @@ typedef struct coord {
     update_t update;
     coord_queue_t queue;
     coord_activity_t activity;
+
     coord_held_t held[COORD_HELD_MAX];
     size_t n_held;
     coord_peer_t peers[COORD_PEERS_MAX];
     size_t n_peers;
     coord_gateway_t gateways[COORD_GATEWAYS_MAX];
+
     replica_config_t group; /* the configuration that the core was given */
     uint64_t settings;      /* digest of the settings that must be equal on all replicas */
     uint64_t cluster;       /* 0: not known yet */
     uint64_t disk;
-    bool called; /* the connections match `members` and the configuration; false: update them */
+    bool are_peers_current; /* the connections match `members` and the configuration */
     member_t members[REPLICAS_MAX];
     uint32_t n_members;
     struct {
         json_int_t request_id; /* 0: there is none */
         uint32_t replica;
     } last_add; /* the last member-add that this replica has proposed */
+
     uint64_t advertise_due_ms;
     uint64_t removal_due_ms;
     uint64_t checkpoint_slot;        /* of the checkpoint that is under way */
-    uint64_t latest_checkpoint_size; /* of the latest one */
+    uint64_t latest_checkpoint_size; /* in bytes */
     uint64_t checkpoint_size;        /* log/checkpoint_size */
-    bool checkpointing;              /* core has yet to be told that it is durable */
+    bool checkpointing;              /* the core has yet to be told that a checkpoint is durable */
     bool checkpoint_wanted;          /* the core has asked for a checkpoint */
+
     int signal_fd;
     uint64_t now_ms;
-    uint64_t refused;     /* messages that core dropped */
+    uint64_t refused;     /* messages that the core dropped */
     uint64_t denied;      /* those of them that were about a session of another key */
     uint64_t watchdog_ms; /* how often the service manager expects a sign of life; 0: never */
     uint64_t watchdog_due_ms;
+
     uint64_t stop_until_ms;   /* 0: not stopping */
     uint64_t transfer_due_ms; /* stopping: when leadership is to be handed over (again) */
     epoch_t led;              /* stopping: the epoch in which this replica led; round 0: it did not lead */
+
     uint64_t status_due_ms;
     uint32_t told_leader; /* the leader that was last reported in the system log */
     epoch_t told_epoch;
@@ -196,7 +208,7 @@ void coord_peers_update (coord_t *self, const replica_status_t *status);
  * example because the sender belongs to another group or has different settings. */
 bool coord_peers_heard (coord_t *self, const msg_t *message);
 
-/* Sends a message of core's to the replica that its route names. */
+/* Sends a message of the core to the replica that its route names. */
 void coord_peers_send (coord_t *self, const msg_t *message);
 
 /* Returns the peer with this number, or NULL if there is none. */

@@ -46,7 +46,7 @@ void coord_activity_applied (void *arg, uint64_t slot, const rec_t *record)
     }
 }
 
-/* The answer to a question can concern a rollback of long ago, so it does not count. */
+/* The answer to a query can concern a rollback of long ago, so it does not count. */
 void coord_activity_sent (coord_t *self, const msg_t *message)
 {
     if (message->type == MSG_OUTCOME && message->outcome.code == TXC_ROLLED_BACK && !message->outcome.query)

@@ -255,6 +255,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
     bool commit = verdict && strcmp (verdict, "commit") == 0;
     branch_ref_t branches[BRANCHES_MAX];
     json_t *answer = NULL;
+
     if (!s_gtrid (request, &event.gtrid))
         answer = coord_answer_error (TXC_EINVAL, NO_GTRID);
     else if (!commit && !(verdict && strcmp (verdict, "rollback") == 0))
@@ -273,6 +274,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
     event.text = who ? who : "operator";
     report_line (REPORT_WARNING, &event.gtrid, "operator %.60s resolves the transaction: %s", event.text,
                  verdict);
+
     coord_feed (self, &event);
     answer = s_take_answer (self, route);
     coord_carry_out (self);
@@ -280,6 +282,20 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
 }
 
 /* --- agents --------------------------------------------------------------------------------- */
+
+static const char *s_why_not_forgotten (int rc)
+{
+    switch (rc) {
+    case TXC_EINVAL:
+        return "no agent with this name is registered";
+    case TXC_ELOCKED:
+        return "the agent may be alive: it was heard, or this leader was elected, less than 5 s ago; try "
+               "again "
+               "later";
+    default:
+        return txc_strerror (rc);
+    }
+}
 
 static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request)
 {
@@ -292,12 +308,7 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
 
     int rc = coord_step (self, &event);
     if (rc) {
-        coord_answer (self, route,
-                      coord_answer_error (rc, rc == TXC_EINVAL ? "no agent with this name is registered"
-                                              : rc == TXC_ELOCKED
-                                                  ? "the agent may be alive: it was heard, or this leader "
-                                                    "was elected, less than 5 s ago; try again later"
-                                                  : txc_strerror (rc)));
+        coord_answer (self, route, coord_answer_error (rc, s_why_not_forgotten (rc)));
         return;
     }
 
@@ -361,9 +372,9 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
         return;
     }
 
-    int rc = rm && agent
-                 ? coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent})
-                 : TXC_EINVAL;
+    int rc = TXC_EINVAL;
+    if (rm && agent)
+        rc = coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent});
     if (rc) {
         coord_answer (self, route, coord_answer_error (rc, s_why_no_consent (rc)));
         return;
@@ -411,6 +422,8 @@ static answer_acquisition_t s_acquisition (const coord_t *self, const acquisitio
     return acquisition;
 }
 
+/* A lock is "obstructed" if its holder has released or lost it, but a transaction that it guarded has not
+ * ended. The next holder must wait for that transaction. */
 typedef struct lock_listing {
     const coord_t *coord;
     region_t region;
@@ -468,6 +481,18 @@ static json_t *s_list_locks (const coord_t *self, const json_t *request)
     return coord_answer_finish (answer_locks_fields(), &listing.answer, &listing.region);
 }
 
+static const char *s_why_not_broken (int rc)
+{
+    switch (rc) {
+    case TXC_ENOTA:
+        return "there is nothing to break: this lock does not wait for a transaction of a former holder now";
+    case TXC_EINVAL:
+        return "the name of the lock is not valid";
+    default:
+        return txc_strerror (rc);
+    }
+}
+
 /* The answers tell the lock's state, not its cause: the transactions can end before the record is applied,
  * and a request is repeated after a change of leader. */
 static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
@@ -481,12 +506,7 @@ static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
 
     int rc = coord_step (self, &(event_t){.type = EVENT_LOCK_BREAK, .text = lock ? lock : ""});
     if (rc) {
-        const char *why = rc == TXC_ENOTA
-                              ? "there is nothing to break: this lock does not wait for a transaction "
-                                "of a former holder now"
-                          : rc == TXC_EINVAL ? "the name of the lock is not valid"
-                                             : txc_strerror (rc);
-        coord_answer (self, route, coord_answer_error (rc, why));
+        coord_answer (self, route, coord_answer_error (rc, s_why_not_broken (rc)));
         return;
     }
 

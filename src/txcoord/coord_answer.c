@@ -162,8 +162,10 @@ void coord_admin_held (coord_t *self)
 {
     if (self->n_held == 0)
         return;
+
     replica_status_t status;
     replica_status (self->replica, &status);
+
     size_t kept = 0;
     for (size_t i = 0; i < self->n_held; i++) {
         coord_held_t held = self->held[i];

@@ -51,13 +51,13 @@ const config_key_t coord_keys[] = {
 
 /* --- the group ---------------------------------------------------------------------- */
 
-static bool s_is_wild (const char *endpoint)
+static bool s_has_wildcard (const char *endpoint)
 {
     return strchr (endpoint, '*') || strstr (endpoint, "//0.0.0.0:") || strstr (endpoint, "//[::]:");
 }
 
 /* Parses one value of group/member, such as "2 tcp://10.0.0.2:7400". */
-static int s_member (const char *text, member_t *member, errinfo_t *error)
+static int s_parse_member (const char *text, member_t *member, errinfo_t *error)
 {
     char *end;
     unsigned long id = strtoul (text, &end, 10);
@@ -80,14 +80,14 @@ static int s_member (const char *text, member_t *member, errinfo_t *error)
 
 /* Parses all members.  Returns TXC_ECONFIG with error set if one is malformed, or repeats a number or an
  * endpoint. */
-static int s_members (const config_t *config, member_t *members, uint32_t *n, errinfo_t *error)
+static int s_parse_members (const config_t *config, member_t *members, uint32_t *n, errinfo_t *error)
 {
     const char *text;
     for (*n = 0; (text = config_nth (config, "group/member", *n)); ++*n) {
         if (*n == REPLICAS_MAX)
             return error_set (error, TXC_ECONFIG, "group/member: at most %d replicas are allowed",
                               REPLICAS_MAX);
-        int rc = s_member (text, &members[*n], error);
+        int rc = s_parse_member (text, &members[*n], error);
         if (rc)
             return rc;
         for (uint32_t i = 0; i < *n; i++)
@@ -116,7 +116,7 @@ static const char *s_advertised (const config_t *config, const member_t *listed)
         return advertise;
     if (listed)
         return listed->endpoint;
-    return s_is_wild (first) ? "" : first;
+    return s_has_wildcard (first) ? "" : first;
 }
 
 /* Checks the configuration of a replica that joins an existing group. */
@@ -157,7 +157,7 @@ static int s_check_group (const config_t *config, errinfo_t *error)
 {
     member_t members[REPLICAS_MAX];
     uint32_t n;
-    int rc = s_members (config, members, &n, error);
+    int rc = s_parse_members (config, members, &n, error);
     if (rc)
         return rc;
 
@@ -172,7 +172,7 @@ static int s_check_group (const config_t *config, errinfo_t *error)
                                               : s_check_list (config, me, n, error);
 }
 
-/* --- all of it ------------------------------------------------------------------------- */
+/* --- the whole configuration ------------------------------------------------------------------------- */
 
 int coord_config_check (const config_t *config, errinfo_t *error)
 {
@@ -181,7 +181,10 @@ int coord_config_check (const config_t *config, errinfo_t *error)
         int rc = net_check_endpoint (endpoint, true, error);
         if (rc)
             return rc;
-        for (size_t k = 0; !strstr (endpoint, ":*") && k < i; k++)
+
+        /* An endpoint with a wildcard port may be listed twice, because each gets a port of its own. */
+        bool must_be_unique = !strstr (endpoint, ":*");
+        for (size_t k = 0; must_be_unique && k < i; k++)
             if (strcmp (config_nth (config, "coordinator/listen", k), endpoint) == 0)
                 return error_set (error, TXC_ECONFIG, "coordinator/listen: %s is listed twice", endpoint);
     }
@@ -202,7 +205,7 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
 {
     REPLICA_SETTINGS (CONFIG_READ)
     settings->id = (uint32_t) config_int (config, "coordinator/replica");
-    int rc = s_members (config, settings->members, &settings->n_members, NULL);
+    int rc = s_parse_members (config, settings->members, &settings->n_members, NULL);
     ASSERT (rc == TXC_OK);
     copy_text (settings->endpoint, sizeof settings->endpoint,
                s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
@@ -220,20 +223,21 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
 uint64_t coord_config_settings (const replica_config_t *replica)
 {
     const uint32_t alike[] = {replica->election_ms, replica->clock_skew};
-    return digest64 (0, alike, sizeof alike) | 1;
+    return digest64 (0, alike, sizeof alike) | 1; /* never 0 */
 }
 
-/* --- keys --------------------------------------------------------------------------- */
+/* --- the CURVE key --------------------------------------------------------------------------- */
 
 static bool s_uses_tcp (const config_t *config, const replica_config_t *replica)
 {
     const char *endpoint;
-    bool tcp = false;
     for (size_t i = 0; (endpoint = config_nth (config, "coordinator/listen", i)); i++)
-        tcp = tcp || strncmp (endpoint, "tcp:", 4) == 0;
+        if (strncmp (endpoint, "tcp:", 4) == 0)
+            return true;
     for (uint32_t i = 0; i < replica->n_members; i++)
-        tcp = tcp || strncmp (replica->members[i].endpoint, "tcp:", 4) == 0;
-    return tcp;
+        if (strncmp (replica->members[i].endpoint, "tcp:", 4) == 0)
+            return true;
+    return false;
 }
 
 int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net,
@@ -263,7 +267,7 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
 
 #define RECORD_NAME(name, value) #name,
 
-/* Values of the log, and what else an acceptor keeps. */
+/* The names of the log's entries: the types of records, and the other things that an acceptor keeps. */
 static const char *const s_entries[] = {RECORD_MAP (RECORD_NAME) "PROMISED", "LEARNED", "CHOSEN", NULL};
 
 static const char *const s_messages[] = {MESSAGES_OF_REPLICA, NULL};

@@ -35,7 +35,7 @@ static const char *s_databases (const coord_t *self, char text[NAMES_SIZE])
     return count ? text : "all databases";
 }
 
-static const char *s_text (const coord_t *self, const damage_t *damage, region_t *region)
+static const char *s_describe (const coord_t *self, const damage_t *damage, region_t *region)
 {
     char gtrid[GTRID_MAX + 1], first[TIME_SIZE], last[TIME_SIZE], names[NAMES_SIZE];
     const char *since = s_time (damage->since_ms, first), *until = s_time (damage->time_ms, last);
@@ -87,7 +87,7 @@ status_damage_list_t coord_damage_list (const coord_t *self, region_t *region)
                                      .rm = all[i].rm,
                                      .since_ms = all[i].since_ms,
                                      .time_ms = all[i].time_ms,
-                                     .text = s_text (self, &all[i], region)};
+                                     .text = s_describe (self, &all[i], region)};
     return (status_damage_list_t){items, n};
 }
 

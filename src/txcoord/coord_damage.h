@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coord_damage.h - the open damage in words, and its acknowledgement.
+ * coord_damage.h - describes the damage that no operator has acknowledged yet, and takes acknowledgements.
+ *
+ * Damage is a transaction that is or may be mixed (committed in some databases, and rolled back in others),
+ * or an event after which such transactions cannot be ruled out.
  */
 #ifndef TXCOORD_COORD_DAMAGE_H
 #define TXCOORD_COORD_DAMAGE_H

@@ -14,11 +14,12 @@
 
 enum { SILENT_MS = 3 * STATUS_GATEWAY_REPORT_MS };
 
-static coord_gateway_t *s_place (coord_t *self, const char *name, const char *host)
+/* Returns the entry of this gateway, or else the one that has been silent longest, which is then reused. */
+static coord_gateway_t *s_entry_for (coord_t *self, const char *name, const char *host)
 {
     coord_gateway_t *oldest = self->gateways;
-    for (coord_gateway_t *gateway = self->gateways; gateway < self->gateways + COORD_GATEWAYS_MAX;
-         gateway++) {
+    for (size_t i = 0; i < COORD_GATEWAYS_MAX; i++) {
+        coord_gateway_t *gateway = &self->gateways[i];
         if (strcmp (gateway->name, name) == 0 && strncmp (gateway->host, host, sizeof gateway->host - 1) == 0)
             return gateway;
         if (gateway->heard_ms < oldest->heard_ms)
@@ -35,7 +36,7 @@ bool coord_gateways_take (coord_t *self, const json_t *request)
     if (report) {
         const principal_t *sender = net_sender (self->net);
         const char *name = sender ? sender->name : "local";
-        coord_gateway_t *gateway = s_place (self, name, report->host);
+        coord_gateway_t *gateway = s_entry_for (self, name, report->host);
         *gateway = (coord_gateway_t){.heard_ms = self->now_ms, .keyring = report->keyring};
         copy_text (gateway->name, sizeof gateway->name, name);
         copy_text (gateway->host, sizeof gateway->host, report->host);

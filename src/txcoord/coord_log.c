@@ -120,6 +120,7 @@ int coord_log_checkpoint (coord_t *self)
 {
     if (log_is_checkpointing (self->log))
         return TXC_PENDING;
+
     uint64_t slot;
     parts_t parts = replica_checkpoint (self->replica, &slot);
     size_t size = parts.size;
@@ -192,9 +193,9 @@ const char *coord_log_advice (const coord_t *self)
         return "keep the damaged log, and never start this replica from a copy: it would forget its "
                "promises. "
                "Give it a new number with txctl replace (doc/operations/cluster.md)";
+
     return "keep the damaged log. If other replicas have joined this one, never start it from a copy, but "
-           "run "
-           "txctl replace. If it is the only replica, restore the whole directory from a backup "
+           "run txctl replace. If it is the only replica, restore the whole directory from a backup "
            "(doc/operations/runbook.md, \"The coordinator's log is old\")";
 }
 
@@ -238,6 +239,8 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     error_set (error, TXC_OK, "%s", "");
     int rc = log_replay (self->log, s_replay_entry, &replay, error);
     self->latest_checkpoint_size = replay.checkpoint_size;
+
+    /* The log describes its own errors.  Those of the core come without a text, and get one here. */
     bool has_outdated_checkpoint = rc == TXC_EVERSION && !error->text[0];
     if (rc == TXC_ECONFIG && !error->text[0])
         error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", directory,

@@ -21,7 +21,8 @@ enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, 
 
 /* --- events ----------------------------------------------------------------------------- */
 
-/* Returns the hello with only the granted resource managers.  The result is valid until the next call. */
+/* Returns an agent's hello with only those resource managers that the keyring grants to this agent.  The
+ * result is valid until the next call. */
 static const msg_t *s_granted_hello (coord_t *self, const msg_t *message)
 {
     static report_limit_t limit;
@@ -39,7 +40,7 @@ static const msg_t *s_granted_hello (coord_t *self, const msg_t *message)
     return &granted;
 }
 
-static void s_message (void *arg, const msg_t *message)
+static void s_handle_message (void *arg, const msg_t *message)
 {
     static report_limit_t limit;
     coord_t *self = arg;
@@ -81,7 +82,7 @@ static void s_message_while_blocked (void *arg, const msg_t *message)
 }
 
 /* Tells the core which entries have become durable. */
-static void s_durable (coord_t *self)
+static void s_tell_durable (coord_t *self)
 {
     uint64_t durable = log_durable (self->log), number;
     if (coord_log_next_durable (self, durable, &number))
@@ -105,12 +106,12 @@ static void s_reload (coord_t *self)
     reload_begin (&self->reload);
     reload_files (&self->reload, self->config, self->net);
     s_configure (self);
-    self->called = false; /* connects to the replicas whose endpoints the keyring lacked */
+    self->are_peers_current = false; /* connects to the replicas whose endpoints the keyring lacked */
     coord_step (self, &(event_t){.type = EVENT_KEYRING});
     reload_end (&self->reload);
 }
 
-static void s_signals (coord_t *self)
+static void s_handle_signals (coord_t *self)
 {
     for (int number; (number = signals_next (self->signal_fd)) != 0;) {
         if (number == SIGHUP)
@@ -122,9 +123,8 @@ static void s_signals (coord_t *self)
     }
 }
 
-/* If this replica leads and its endpoint has changed, proposes the new endpoint to the group.
- * A follower with a new endpoint asks the leader to record it
- * (paxos_join_tick). */
+/* If this replica leads and its endpoint has changed, proposes the new endpoint to the group.  A follower
+ * with a new endpoint asks the leader to record it (paxos_join_tick). */
 static void s_advertise (coord_t *self, const replica_status_t *status)
 {
     if (!status->leading || !self->group.endpoint[0] || self->now_ms < self->advertise_due_ms)
@@ -199,6 +199,7 @@ static int s_timeout_ms (const coord_t *self)
     return due_ms - now_ms > IDLE_MS ? IDLE_MS : (int) (due_ms - now_ms);
 }
 
+/* True if the log has had no room for so long that the daemon must read its sockets again. */
 static bool s_is_blocked (const coord_t *self)
 {
     return self->queue.waiting && replica_disk_wait_ms (self->replica, self->now_ms) >= BLOCKED_MS;
@@ -226,19 +227,21 @@ static int s_round (coord_t *self, errinfo_t *error)
     bool log, signals;
     s_wait (self, &log, &signals);
     self->now_ms = clock_ms();
+
     if (signals)
-        s_signals (self);
+        s_handle_signals (self);
     if (self->watches_keyring && net_keyring_has_changed (self->net, self->now_ms))
         s_reload (self);
     if (log)
-        s_durable (self);
+        s_tell_durable (self);
     if (!self->queue.waiting)
-        net_receive (self->net, s_message, self, FRAMES_A_ROUND);
+        net_receive (self->net, s_handle_message, self, FRAMES_A_ROUND);
     else if (s_is_blocked (self))
         net_receive (self->net, s_message_while_blocked, self, FRAMES_A_ROUND);
 
     if (replica_next_ms (self->replica) <= self->now_ms)
         coord_step (self, &(event_t){.type = EVENT_TICK});
+
     coord_admin_held (self);
     coord_removal_review (self);
     int rc = s_check_log (self, error);
@@ -276,11 +279,13 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
     report_set_label (s_label);
     s_configure (self);
     self->watches_keyring = config_bool (self->config, "coordinator/watch_keyring");
+
     replica_status (self->replica, &status);
     if (!once)
         coord_peers_update (self, &status);
     coord_step (self, &(event_t){.type = EVENT_START});
     log_flush (self->log);
+
     for (;;) {
         int rc = s_round (self, error);
         if (rc)
@@ -292,6 +297,7 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
             coord_peers_update (self, &status);
             s_advertise (self, &status);
         }
+
         coord_report_state (self, &status);
         coord_activity_round (self, &status);
         if (coord_stop_is_over (self, &status))

@@ -83,9 +83,9 @@ static void s_connect (coord_t *self, uint32_t id, const char *endpoint)
         report_line (REPORT_ERROR, NULL, "cannot connect to replica %u: %s", id, error.text);
 }
 
-static bool s_is_known (const coord_t *self, const replica_status_t *status)
+static bool s_are_connections_current (const coord_t *self, const replica_status_t *status)
 {
-    return self->called && self->cluster == status->cluster && self->disk == status->disk &&
+    return self->are_peers_current && self->cluster == status->cluster && self->disk == status->disk &&
            self->n_members == status->n_members &&
            memcmp (self->members, status->members, status->n_members * sizeof *status->members) == 0;
 }
@@ -112,14 +112,16 @@ static void s_report_removal (const coord_t *self, const replica_status_t *statu
 
 void coord_peers_update (coord_t *self, const replica_status_t *status)
 {
-    if (s_is_known (self, status))
+    if (s_are_connections_current (self, status))
         return;
+
     s_report_removal (self, status);
-    self->called = true;
+    self->are_peers_current = true;
     self->cluster = status->cluster;
     self->disk = status->disk;
     self->n_members = status->n_members;
     memcpy (self->members, status->members, sizeof self->members);
+
     for (size_t i = 0; i < self->n_peers; i++)
         self->peers[i].wanted = false;
 
@@ -139,19 +141,19 @@ void coord_peers_update (coord_t *self, const replica_status_t *status)
 
 /* Returns false for a message from another group, or from a replica with different lease settings.  The first
  * would mix the logs of two groups after a mistake in an endpoint.  The second would make leases unsafe. */
-static bool s_counts (const coord_t *self, const msg_t *message)
+static bool s_is_from_own_group (const coord_t *self, const msg_t *message)
 {
-    static report_limit_t stranger, dead, otherwise;
+    static report_limit_t other_group, other_disk, other_settings;
     if (message->paxos.cluster && self->cluster && message->paxos.cluster != self->cluster) {
         report_limited (
-            &stranger, REPORT_ERROR, NULL,
+            &other_group, REPORT_ERROR, NULL,
             "replica %u of another group (%016" PRIx64
             ") sends messages to this one: one of the two groups has a wrong endpoint in its configuration",
             message->paxos.replica, message->paxos.cluster);
         return false;
     }
     if (!self->cluster && message->paxos.your_disk && message->paxos.your_disk != self->disk) {
-        report_limited (&dead, REPORT_ERROR, NULL,
+        report_limited (&other_disk, REPORT_ERROR, NULL,
                         "replica %u belongs to group %016" PRIx64
                         ", and this replica's log was formatted for another group: stop replica %u if its "
                         "group is given up; "
@@ -160,7 +162,7 @@ static bool s_counts (const coord_t *self, const msg_t *message)
         return false;
     }
     if (message->paxos.settings != self->settings) {
-        report_limited (&otherwise, REPORT_ERROR, NULL,
+        report_limited (&other_settings, REPORT_ERROR, NULL,
                         "messages of replica %u are ignored: its group/election or group/clock_skew differs "
                         "from this replica's",
                         message->paxos.replica);
@@ -171,8 +173,10 @@ static bool s_counts (const coord_t *self, const msg_t *message)
 
 bool coord_peers_heard (coord_t *self, const msg_t *message)
 {
-    if (message->paxos.replica == 0 || message->paxos.replica == self->group.id || !s_counts (self, message))
+    if (message->paxos.replica == 0 || message->paxos.replica == self->group.id ||
+        !s_is_from_own_group (self, message))
         return false;
+
     coord_peer_t *peer = s_add (self, message->paxos.replica);
     peer->answers = message->route;
     peer->heard_ms = self->now_ms;
@@ -198,5 +202,9 @@ void coord_peers_send (coord_t *self, const msg_t *message)
     sent.paxos.cluster = self->cluster;
     sent.paxos.settings = self->settings;
     sent.paxos.your_disk = s_disk_of (self, (uint32_t) message->route);
-    net_send (self->net, !peer ? 0 : peer->route ? peer->route : peer->answers, &sent);
+
+    uint64_t route = 0;
+    if (peer)
+        route = peer->route ? peer->route : peer->answers;
+    net_send (self->net, route, &sent);
 }

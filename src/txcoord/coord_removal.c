@@ -10,7 +10,8 @@
 
 enum { REVIEW_MS = 1000 };
 
-/* Each replica has its own list of agents, and would show a removed one as unreachable whenever it leads. */
+/* Forgets the silent agents whose lines have left the keyring.  Each replica has its own list of agents, and
+ * would otherwise show a removed one as unreachable whenever it leads. */
 static void s_drop_agents (coord_t *self, const keyring_t *keyring)
 {
     static rm_entry_t agents[AGENTS_MAX];
@@ -22,7 +23,8 @@ static void s_drop_agents (coord_t *self, const keyring_t *keyring)
     }
 }
 
-/* The keyring alone is no reason, because an operator may only have revoked the key of the last agent. */
+/* Removes the databases that coordinator/retired names, once the keyring has no agent for them.  The keyring
+ * alone is no reason, because an operator may only have revoked the key of the last agent. */
 static void s_remove_databases (coord_t *self, const keyring_t *keyring)
 {
     const char *rm;

@@ -73,7 +73,13 @@ void coord_report_message (const msg_t *message)
 /* Logs each change of the leader or of the epoch. */
 static void s_report_leader (coord_t *self, const replica_status_t *status)
 {
-    uint32_t leader = status->leading ? status->id : status->leader == status->id ? 0 : status->leader;
+    /* A replica that has been elected counts as the leader only when it has begun to lead. */
+    uint32_t leader = status->leader;
+    if (status->leading)
+        leader = status->id;
+    else if (leader == status->id)
+        leader = 0;
+
     bool same_epoch = epoch_compare (self->told_epoch, status->epoch) == 0;
     if (leader == self->told_leader && (same_epoch || !leader))
         return;
@@ -99,6 +105,8 @@ static bool s_is_due (uint64_t lasts_ms)
     uint64_t mark = WAIT_MS;
     while (mark <= lasts_ms / 2)
         mark *= 2;
+
+    /* The waits are looked at every STATUS_MS, so exactly one look falls into about this span. */
     return lasts_ms >= mark && lasts_ms - mark <= STATUS_MS + 1000;
 }
 
@@ -130,6 +138,19 @@ static void s_report_agents (const coord_t *self)
                             duration_format (entries[i].silent_ms, since));
 }
 
+static const char *s_state_text (const coord_t *self, const replica_status_t *status)
+{
+    if (self->stop_until_ms)
+        return "stopping";
+    if (status->leading)
+        return "leading";
+    if (status->n_members == 1)
+        return "starting";
+    if (!status->voter)
+        return "not a member";
+    return self->told_leader ? "following" : "looking for a leader";
+}
+
 void coord_report_state (coord_t *self, const replica_status_t *status)
 {
     s_report_leader (self, status);
@@ -147,13 +168,7 @@ void coord_report_state (coord_t *self, const replica_status_t *status)
             replica_each_running (self->replica, WAIT_MS, s_report_waiting, NULL);
             s_report_agents (self);
         }
-        notify ("STATUS=%s; %u agents, %u sessions, %u transactions",
-                self->stop_until_ms      ? "stopping"
-                : status->leading        ? "leading"
-                : status->n_members == 1 ? "starting"
-                : !status->voter         ? "not a member"
-                : self->told_leader      ? "following"
-                                         : "looking for a leader",
+        notify ("STATUS=%s; %u agents, %u sessions, %u transactions", s_state_text (self, status),
                 status->agents, status->sessions, status->transactions);
     }
 

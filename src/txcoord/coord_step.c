@@ -7,9 +7,10 @@
 #include "os/system.h"
 #include "txcoord/coord.h"
 
+/* The core's route to a replica has the highest bit set, and the replica's number in its low bits. */
 static bool s_is_for_replica (uint64_t route)
 {
-    return route >> 63 && route != ROUTE_ALL;
+    return (route >> 63) != 0 && route != ROUTE_ALL;
 }
 
 /* Appends the entries and then sends the messages, as core/protocol/update.h requires.  No message of an

@@ -51,8 +51,10 @@ static bool s_is_handed_over (coord_t *self, const replica_status_t *status)
     }
     if (status->leading)
         return status->draining && status->transactions == 0;
-    return self->led.round == 0 ||
-           (status->leader && status->leader != status->id && epoch_compare (status->epoch, self->led) > 0);
+
+    bool has_led = self->led.round != 0;
+    bool knows_other_leader = status->leader && status->leader != status->id;
+    return !has_led || (knows_other_leader && epoch_compare (status->epoch, self->led) > 0);
 }
 
 bool coord_stop_is_over (coord_t *self, const replica_status_t *status)

@@ -28,19 +28,19 @@ enum {
     OWN_FILES = 128 /* descriptors for the log, and for connections to other replicas */
 };
 
-static void s_malformed (void *arg, const char *text)
+static void s_report_net (void *arg, const char *text)
 {
     (void) arg;
     report_line (REPORT_WARNING, NULL, "%s", text);
 }
 
-static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
+static int s_listen (coord_t *self, bool only_creates_log, errinfo_t *error)
 {
     net_config_t config = {
         .max_routes = (uint32_t) config_int (self->config, "coordinator/max_peers"),
         .max_frame = PEER_FRAME_MAX,
         .linger_ms = LINGER_MS,
-        .report = s_malformed,
+        .report = s_report_net,
     };
     resources_raise_limit (config.max_routes + OWN_FILES);
     bool insecure = config_bool (self->config, "coordinator/insecure");
@@ -48,17 +48,18 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: %s", strerror (errno));
 
-    int rc = coord_config_keys (self->config, &self->group, self->net, quiet ? OWN_KEY_INIT : OWN_KEY_SERVE,
-                                error);
+    int rc = coord_config_keys (self->config, &self->group, self->net,
+                                only_creates_log ? OWN_KEY_INIT : OWN_KEY_SERVE, error);
     if (rc)
         return rc;
 
-    const char *endpoint; /* A process that only creates the log (quiet) does not listen. */
-    for (size_t i = 0; !quiet && (endpoint = config_nth (self->config, "coordinator/listen", i)); i++) {
+    const char *endpoint;
+    for (size_t i = 0; !only_creates_log && (endpoint = config_nth (self->config, "coordinator/listen", i));
+         i++) {
         rc = net_bind (self->net, endpoint, insecure, error);
-        rc = rc ? rc
-                : endpoint_permit (endpoint, config_string (self->config, "coordinator/socket_mode"),
-                                   config_string (self->config, "coordinator/socket_group"), error);
+        if (rc == TXC_OK)
+            rc = endpoint_permit (endpoint, config_string (self->config, "coordinator/socket_mode"),
+                                  config_string (self->config, "coordinator/socket_group"), error);
         if (rc)
             return rc;
         report_line (REPORT_NOTICE, NULL, "listening on %s", net_endpoint (self->net, i));
@@ -80,6 +81,7 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     if (self->signal_fd < 0)
         return error_set (error, TXC_EIO, "cannot create a signalfd: %s", strerror (errno));
 
+    /* The numbers of a new cluster and a new disk are made odd, because 0 means "none". */
     bool join = config_bool (self->config, "group/join") && !force;
     self->group = (replica_config_t){.seed = random64(),
                                      .new_cluster = join ? 0 : random64() | 1,
@@ -92,6 +94,7 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     self->settings = coord_config_settings (&self->group);
     self->activity.recent = activity_new (clock_wall_ms());
     self->replica = replica_new (&self->group);
+
     int rc = coord_log_open (self, init, error);
     return rc ? rc : s_listen (self, init || force, error);
 }
@@ -179,6 +182,18 @@ static int s_force (coord_t *self, const char *word, errinfo_t *error)
     return TXC_OK;
 }
 
+static const char *s_last_words (const coord_t *self, bool init, bool force)
+{
+    if (force)
+        return "now start txcoord without --force-new-group";
+    if (!init)
+        return "stopped";
+
+    bool has_peers = self->group.n_members > 1 || !self->group.new_cluster;
+    return has_peers ? "created the log of this replica; now start txcoord without --init"
+                     : "created a new log; now start txcoord without --init";
+}
+
 static int s_run (coord_t *self, bool init, const char *force)
 {
     errinfo_t error;
@@ -211,12 +226,7 @@ static int s_run (coord_t *self, bool init, const char *force)
     if (rc)
         report_line (REPORT_ERROR, NULL, "cannot close the log: %s", txc_strerror (rc));
     else
-        report_line (REPORT_NOTICE, NULL,
-                     force   ? "now start txcoord without --force-new-group"
-                     : !init ? "stopped"
-                     : self->group.n_members > 1 || !self->group.new_cluster
-                         ? "created the log of this replica; now start txcoord without --init"
-                         : "created a new log; now start txcoord without --init");
+        report_line (REPORT_NOTICE, NULL, "%s", s_last_words (self, init, force != NULL));
     return rc;
 }
 
@@ -242,6 +252,7 @@ int main (int argc, char **argv)
 {
     if (argc > 1 && strcmp (argv[1], "dev") == 0)
         return s_run_dev (argv + 1);
+
     memory_use_one_heap();
     bool init = false;
     const char *force = NULL;
@@ -258,6 +269,7 @@ int main (int argc, char **argv)
         .points = coord_crash_points,
         .flags = flags,
     };
+
     coord_t self = {.signal_fd = -1};
     int status;
     self.config = options_start (&daemon, argc, argv, &self.options, &status);

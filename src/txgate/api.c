@@ -52,11 +52,13 @@ static const char *s_split_path (const char *path, char id[GTRID_MAX + 1])
  * none. */
 static const struct route *s_find_route (const char *method, const char *rest)
 {
-    for (const struct route *route = s_routes; route < s_routes + sizeof s_routes / sizeof *s_routes;
-         route++) {
+    for (size_t i = 0; i < sizeof s_routes / sizeof *s_routes; i++) {
+        const struct route *route = &s_routes[i];
         size_t size = strlen (route->path);
         if (strcmp (method, route->method) != 0 || strncmp (rest, route->path, size) != 0)
             continue;
+
+        /* The path must go on if the route ends with a slash, and must end otherwise. */
         bool needs_name = size > 0 && route->path[size - 1] == '/';
         if (needs_name == (rest[size] != '\0'))
             return route;
@@ -67,10 +69,14 @@ static const struct route *s_find_route (const char *method, const char *rest)
 static bool s_is_json (const char *type)
 {
     static const char json[] = "application/json";
-    return type && strncasecmp (type, json, strlen (json)) == 0 && strchr ("; ", type[strlen (json)]);
+    if (!type || strncasecmp (type, json, strlen (json)) != 0)
+        return false;
+
+    char next = type[strlen (json)];
+    return next == '\0' || next == ';' || next == ' ';
 }
 
-/* An upper limit for the values of a JSON text. */
+/* Returns an upper bound of the number of values of a JSON text. */
 static size_t s_count_values (const char *text, size_t size)
 {
     size_t count = 1;
@@ -93,10 +99,12 @@ static answer_t s_server_refusal (const api_request_t *request)
 static answer_t s_read_body (const api_request_t *request, json_t **body)
 {
     json_error_t error;
+
     if (request->refusal.status)
         return s_server_refusal (request);
     if (strcmp (request->method, "POST") != 0 && strcmp (request->method, "PUT") != 0)
         return (answer_t){0};
+
     if (!s_is_json (request->content_type))
         return api_problem (415, TXC_EINVAL, RETRY_NO, "send the header Content-Type: application/json");
     if (s_count_values (request->body, request->size) > API_VALUES_MAX)
@@ -130,7 +138,7 @@ static answer_t s_operate (const struct route *route, const api_request_t *reque
     operation.done = json_incref (json_object_get (operation.body, "done"));
     json_object_del (operation.body, "done");
     if (!answer.status && operation.done)
-        answer = own_check_done (operation.done);
+        answer = binding_check_done (operation.done);
     if (!answer.status)
         answer = route->serve (&operation);
     json_decref (operation.done);

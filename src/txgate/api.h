@@ -10,7 +10,8 @@
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     the statements of a request, and their answer
  *   values.c        parameters and results
- *   enlist.c           the steps on the program's own connections
+ *   budget.c        limits the memory of large results
+ *   enlist.c        the steps on the program's own connections
  *
  * doc/guide/http.md and openapi.json describe the interface.  Every function may be
  * called by any thread.
@@ -29,9 +30,10 @@
 #include "base/list.h"
 #include "net/keyring.h"
 
-/* Of one request or result.  In memory, a JSON value takes up to a hundred times its text. */
+/* The most values in one request or result.  In memory, a JSON value takes up to a hundred times its text. */
 enum { API_VALUES_MAX = 100000 };
 
+/* An HTTP answer.  Functions that only check something return status 0 for "no objection". */
 typedef struct answer {
     unsigned status;
     json_t *body; /* the receiver owns it; NULL: no body.  From status 400 on, a problem of RFC 9457 */
@@ -77,15 +79,20 @@ typedef struct api_request {
 } api_request_t;
 
 void api_start (const api_config_t *config);
+
 /* Rolls back what is open.  No request may be running. */
 void api_stop (void);
+
 /* Notes the work that a request asks for, as soon as its headers have come.  The transaction cannot commit
  * without this work, even if the body never arrives. */
 void api_expect (const api_request_t *request);
+
 /* Can wait for as long as a statement takes. */
 answer_t api_serve (const api_request_t *request);
+
 /* Counts an answer. */
 void api_count (unsigned status);
+
 /* Prints txgate's own metrics. */
 void api_print_metrics (FILE *out);
 
@@ -99,11 +106,14 @@ void budget_release (claim_t *self);
 
 /* True if the text is valid UTF-8. */
 bool api_is_text (const char *text);
-/* code: a TXC_ code. */
+
+/* Makes the answer for a failure.  code is one of the TXC_ codes. */
 answer_t api_problem (unsigned status, int code, retry_t retry, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
+
 /* The same for an error of the library, with what the resource manager has said. */
 answer_t api_error (unsigned status, const txc_error_info_t *error, retry_t retry);
+
 /* The problem for a body that jansson could not unpack. */
 answer_t api_invalid (const json_error_t *error);
 
@@ -113,20 +123,27 @@ typedef struct gateway_client gateway_client_t;
 
 void clients_start (const api_config_t *config);
 void clients_stop (void);
+
 /* Reads the keyring again.  If it is valid, new transactions get new sessions, and open ones keep theirs. */
 void clients_reload (void);
+
 /* True if the keyring exists, or has existed since the start. */
 bool keys_are_used (void);
+
 /* Returns the digest of the keyring in use, or 0.  *refusal says why a newer file was refused, or is
  * empty. */
 uint64_t keys_digest (errinfo_t *refusal);
+
 /* Returns the token in a header Authorization, which may be NULL; "" if it has no bearer token. */
 const char *key_of_bearer (const char *authorization);
+
 /* True if the keyring, as it is now, has a monitor or an operator with this secret key. */
 bool key_may_monitor (const char *secret);
-/* Finds the owner of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must
+
+/* Finds the principal of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must
  * follow. */
 answer_t caller_find (const char *authorization, caller_t *caller);
+
 /* Status 0: the caller may use this resource manager. */
 answer_t caller_check_rm (const caller_t *caller, const char *rm);
 void caller_clear (caller_t *caller);
@@ -134,25 +151,29 @@ void caller_clear (caller_t *caller);
 /* A client that asks for outcomes has no transactions: the library answers for its own ones from memory, and
  * would not tell how the slowest branch has ended. */
 typedef enum client_use { FOR_TRANSACTIONS, FOR_OUTCOMES } client_use_t;
+
 /* Returns a client with the caller's key, which must be given back; NULL: *problem says why. */
 gateway_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem);
 txc_client_t *client_library (const gateway_client_t *self);
+
 /* Begins a transaction with the caller's key.  *client_p must be given back after the transaction is
  * destroyed.  NULL: *problem says why. */
 txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gateway_client_t **client_p,
                         answer_t *problem);
 void client_give_back (gateway_client_t **self_p);
+
 /* Closes the sessions that nobody needs any more. */
 void clients_sweep (void);
 
 /* --- transactions.c */
 
 void transactions_start (const api_config_t *config);
+
 /* Takes one step of the planned stop, and is repeated until it returns true: no transaction is open any more,
  * and none will begin. */
 bool transactions_drain (const drain_t *drain);
 
-/* Cancels all whose commit was not requested, with their statements. */
+/* Cancels all transactions whose commit was not requested, with their statements. */
 void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
@@ -162,9 +183,9 @@ unsigned transactions_waiting (void);
 
 /* One of the permits that --max-transactions limits. */
 typedef struct permit {
-    list_t link;       /* empty while the permit is not taken */
-    uint64_t owner;    /* principal_t.id */
-    uint64_t begun_ms; /* of its transaction */
+    list_t link;        /* empty while the permit is not taken */
+    uint64_t principal; /* principal_t.id */
+    uint64_t begun_ms;  /* of its transaction */
     uint32_t timeout_ms;
     uint64_t taken_ms; /* when the transaction first got a permit; 0: it has not */
 } permit_t;
@@ -185,6 +206,7 @@ void transactions_leave (oneshot_permit_t *permit);
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they
  * are valid. */
 answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx_options_t *options);
+
 /* The answer to a commit whose transaction has not ended as committed.  error: why; NULL: nobody knows. */
 answer_t answer_not_committed (int outcome, const txc_error_info_t *error);
 
@@ -202,6 +224,7 @@ answer_t transaction_execute (const operation_t *operation);
 answer_t transaction_enlist (const operation_t *operation);
 answer_t transaction_commit (const operation_t *operation);
 answer_t transaction_roll_back (const operation_t *operation);
+
 /* Unlike transaction_roll_back, this lets the program end the branches on its own connections. */
 answer_t transaction_roll_back_in_steps (const operation_t *operation);
 answer_t transaction_state (const operation_t *operation);
@@ -210,8 +233,10 @@ answer_t transaction_state (const operation_t *operation);
 
 /* From now on the transaction commits only if this statement has run. */
 void transaction_expect_statement (const operation_t *operation);
+
 /* From now on the transaction commits only if this connection has begun its branch. */
 void transaction_expect_connection (const operation_t *operation);
+
 /* Rolls the transaction back, because a request was refused.  Adds the state to the refusal. */
 void transaction_refuse (const operation_t *operation, answer_t *refusal);
 
@@ -241,15 +266,20 @@ typedef struct statements {
 answer_t statements_read_list (statements_t *self, const caller_t *caller, const json_t *list);
 answer_t statements_read_body (statements_t *self, const caller_t *caller, json_t *body);
 void statements_clear (statements_t *self);
+
 /* True if this statement calls a service. */
 bool statements_is_call (const statements_t *self, int index);
+
 /* Adds the index of the failed statement to the problem of a list.  -1: no single statement is the cause. */
 answer_t statements_blame (const statements_t *self, int index, answer_t problem);
+
 /* Returns the sum of values_size for all results. */
 size_t statements_result_size (const statements_t *self);
+
 /* Returns one result with status 200, or the problem that JSON cannot hold it.  *room: how many values the
  * answer may still have; it is reduced by those of this result. */
 answer_t statements_result (const statements_t *self, int index, int64_t *room);
+
 /* Does the same for all results, in the form of the request. */
 answer_t statements_answer (const statements_t *self);
 
@@ -257,9 +287,11 @@ answer_t statements_answer (const statements_t *self);
 
 /* True if there is a number with a fraction or an exponent anywhere in it. */
 bool values_have_fraction (const json_t *json);
+
 /* Converts an element of "params".  The parameter points into json, or to *owned, which the caller frees.
  * False: it is not valid. */
 bool values_param (const json_t *json, txc_param_t *param, char **owned);
+
 /* Returns about how many bytes values_result needs for this result. */
 size_t values_size (const txc_result_t *result);
 
@@ -268,33 +300,37 @@ json_t *values_result (const txc_result_t *result);
 
 /* --- enlist.c */
 
-typedef enum own_task { OWN_IDLE, OWN_ENLIST, OWN_COMMIT, OWN_ROLLBACK } own_task_t;
+typedef enum binding_task { BINDING_IDLE, BINDING_ENLIST, BINDING_COMMIT, BINDING_ROLLBACK } binding_task_t;
 
-/* The operation of the library that runs for a transaction, and its steps. */
-typedef struct own {
-    own_task_t task;
-    char rm[RM_NAME_MAX + 1]; /* of OWN_ENLIST */
+/* txgate's side of a program that runs SQL on its own connections: the operation of the library that is
+ * running for a transaction, and its steps (txc_steps.h). */
+typedef struct binding {
+    binding_task_t task;
+    char rm[RM_NAME_MAX + 1]; /* of BINDING_ENLIST */
     txc_step_t *steps;        /* the program has not replied to these; NULL: none */
     char round[24];           /* the name under which they were handed out */
     unsigned rounds;
     bool has_read_only; /* the program has declared a connection read-only */
     bool has_one_phase; /* a commit in one phase was handed out */
     bool is_abandoned;  /* the program runs no more steps, so all count as lost */
-} own_t;
+} binding_t;
 
 /* These three read a part of a request.  Status 0: it is valid. */
-answer_t own_read_connection (json_t *body, txc_connection_t *connection);
-answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply);
-answer_t own_check_done (json_t *done);
+answer_t binding_read_connection (json_t *body, txc_connection_t *connection);
+answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply);
+answer_t binding_check_done (json_t *done);
 
 /* True if the program has run steps, but no commit in one phase.  done was checked, or is NULL. */
-bool own_is_two_phase (const json_t *done);
+bool binding_is_two_phase (const json_t *done);
+
 /* Takes the replies, if they are for the present steps.  done was checked, or is NULL. */
-void own_take_replies (own_t *self, const json_t *done);
-/* Continues the task.  Returns its result, or TXC_PENDING: the program must get own_answer. */
-int own_advance (own_t *self, txc_tx_t *tx);
+void binding_take_replies (binding_t *self, const json_t *done);
+
+/* Continues the task.  Returns its result, or TXC_PENDING: the program must get binding_answer. */
+int binding_advance (binding_t *self, txc_tx_t *tx);
+
 /* Ends the task without the program, and returns its result. */
-int own_finish (own_t *self, txc_tx_t *tx);
-answer_t own_answer (const own_t *self);
+int binding_finish (binding_t *self, txc_tx_t *tx);
+answer_t binding_answer (const binding_t *self);
 
 #endif

@@ -31,8 +31,9 @@ static struct {
        .granted = {&s.granted, &s.granted},
        .waiting = {&s.waiting, &s.waiting}};
 
-/* Each key has one client.  Its own bytes count twice, so it leaves room for other keys.  A result counts as
- * at most a quarter of the budget, so one slow reader does not stop the other requests of its key. */
+/* True if the budget has room for this claim.  Each key has one client, whose own bytes count twice, so that
+ * it leaves room for other keys.  A result counts as at most a quarter of the budget, so that one slow reader
+ * does not stop the other requests of its key. */
 static bool s_has_room (const claim_t *self)
 {
     size_t used = 0;

@@ -27,7 +27,8 @@
 #include "txgate/api.h"
 
 enum {
-    HANDLES_MAX = 30000, /* of one key; those without work have no place, and so no other limit */
+    HANDLES_MAX =
+        30000, /* transactions of one key; those without work hold no permit, so only this limits them */
     IDLE_MS = 600000,
     KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
 };
@@ -100,15 +101,18 @@ static bool s_read_keyring (void)
     return true;
 }
 
-/* A key is revoked as soon as its line is gone.  True if a valid keyring was read now. */
+/* Reads the keyring if its file has changed, so that a key is revoked as soon as its line is gone.  Returns
+ * true if a valid keyring was read now. */
 static bool s_follow_keyring (void)
 {
     struct stat file = {0};
     bool exists = stat (s.config.keyring, &file) == 0;
     if (exists || errno != ENOENT)
         s.uses_keys = true;
-    if (file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
-        memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
+
+    bool is_unchanged = file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
+                        memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0;
+    if (is_unchanged)
         return false;
 
     s.file = file;
@@ -121,7 +125,8 @@ static bool s_follow_keyring (void)
     return false;
 }
 
-/* To compute a public key takes longer than the rest of a request.  Compares in constant time. */
+/* Looks for this secret among the keys of the open sessions, because computing its public key would take
+ * longer than the rest of a request.  The comparison takes constant time. */
 static bool s_recall_key (const char *secret, key_pair_t *key)
 {
     LIST_EACH (&s.clients, link) {
@@ -147,7 +152,7 @@ static bool s_make_pair (const char *secret, key_pair_t *key)
 }
 
 /* The caller holds s.lock, and the result is valid only that long.  NULL: the keyring lacks the key. */
-static const principal_t *s_find_owner (const key_pair_t *key)
+static const principal_t *s_find_principal (const key_pair_t *key)
 {
     s_follow_keyring();
     return s.keyring ? keyring_find (s.keyring, key->public_key) : NULL;
@@ -187,8 +192,8 @@ bool key_may_monitor (const char *secret)
         return false;
 
     pthread_mutex_lock (&s.lock);
-    const principal_t *owner = s_find_owner (&key);
-    bool may = owner && (owner->role == ROLE_MONITOR || owner->role == ROLE_OPERATOR);
+    const principal_t *principal = s_find_principal (&key);
+    bool may = principal && (principal->role == ROLE_MONITOR || principal->role == ROLE_OPERATOR);
     pthread_mutex_unlock (&s.lock);
     explicit_bzero (&key, sizeof key);
     return may;
@@ -205,11 +210,11 @@ answer_t caller_find (const char *authorization, caller_t *caller)
 
     bool is_key = s_make_pair (secret, &caller->key);
     pthread_mutex_lock (&s.lock);
-    const principal_t *owner = is_key ? s_find_owner (&caller->key) : NULL;
-    bool may = owner && (owner->role == ROLE_CLIENT || owner->role == ROLE_OPERATOR);
+    const principal_t *principal = is_key ? s_find_principal (&caller->key) : NULL;
+    bool may = principal && (principal->role == ROLE_CLIENT || principal->role == ROLE_OPERATOR);
     if (may) {
-        caller->principal = *owner;
-        caller->principal.rms = mem_strdup (owner->rms);
+        caller->principal = *principal;
+        caller->principal.rms = mem_strdup (principal->rms);
         caller->principal.endpoints = NULL;
     }
 
@@ -261,18 +266,23 @@ static gateway_client_t *s_new (const caller_t *caller, client_use_t use, answer
         .key = caller->key, .use = use, .key_fd = memfd_create ("key", MFD_CLOEXEC), .users = 1};
     snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
     snprintf (keyring, sizeof keyring, "/proc/self/fd/%d", s.copy_fd);
-    if (fchmod (self->key_fd, 0600) != 0 || write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT)
+
+    if (fchmod (self->key_fd, 0600) != 0 ||
+        write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT) {
         *problem = api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "txgate has too many open files");
-    else if ((self->library = txc_client_new (
-                  s.config.endpoints,
-                  &(txc_client_options_t){.key = file, .keyring = keyring, .max_transactions = HANDLES_MAX})))
-        return self;
-    else {
+        s_destroy (self);
+        return NULL;
+    }
+
+    txc_client_options_t options = {.key = file, .keyring = keyring, .max_transactions = HANDLES_MAX};
+    self->library = txc_client_new (s.config.endpoints, &options);
+    if (!self->library) {
         txc_error_info_t error = txc_last_error();
         *problem = s_problem (&error);
+        s_destroy (self);
+        return NULL;
     }
-    s_destroy (self);
-    return NULL;
+    return self;
 }
 
 static gateway_client_t *s_take_open (const caller_t *caller, client_use_t use)
@@ -304,6 +314,7 @@ gateway_client_t *client_take (const caller_t *caller, client_use_t use, answer_
         return NULL;
     }
 
+    /* Another thread may have opened the session while this one waited. */
     self = s_take_open (caller, use);
     if (!self && (self = s_new (caller, use, problem))) {
         pthread_mutex_lock (&s.lock);
@@ -331,8 +342,11 @@ txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options,
     }
 
     *client_p = client_take (caller, FOR_TRANSACTIONS, problem);
-    txc_tx_t *tx = *client_p ? txc_tx_begin ((*client_p)->library, options) : NULL;
-    if (*client_p && !tx) {
+    if (!*client_p)
+        return NULL;
+
+    txc_tx_t *tx = txc_tx_begin ((*client_p)->library, options);
+    if (!tx) {
         txc_error_info_t error = txc_last_error();
         *problem = error.code == TXC_EINVAL ? api_error (400, &error, RETRY_NO) : s_problem (&error);
         client_give_back (client_p);
@@ -389,7 +403,8 @@ void clients_start (const api_config_t *config)
     }
 }
 
-/* A session has its own copy of the keyring, with the keys of the coordinator and the agents. */
+/* Each session has read the keyring for itself, for the keys of the coordinator and the agents.  So the
+ * sessions are retired, and new ones read the new keyring. */
 void clients_reload (void)
 {
     pthread_mutex_lock (&s.lock);

@@ -19,8 +19,9 @@
 #include "base/mem.h"
 #include "txgate/api.h"
 
-/* The name of a round has this end until a commit in one phase is handed out.  So a txgate that does not know
- * the transaction can tell from the name what the program may have run. */
+/* The name of a round ends with this suffix until a commit in one phase is handed out.  So a txgate that does
+ * not know the transaction can tell from the name whether the program may have committed without the
+ * coordinator. */
 #define TWO_PHASE_SUFFIX "-2pc"
 
 /* --- requests ------------------------------------------------------------------------------------ */
@@ -51,7 +52,7 @@ static bool s_is_sqlstate (const char *text)
     return text[size] == '\0' && (size == 0 || size == 5);
 }
 
-answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply)
+answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply)
 {
     const char *text = NULL, *sqlstate = "";
     json_t *values = NULL;
@@ -73,7 +74,7 @@ answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply)
     return (answer_t){0};
 }
 
-answer_t own_read_connection (json_t *body, txc_connection_t *connection)
+answer_t binding_read_connection (json_t *body, txc_connection_t *connection)
 {
     const char *dialect, *session = NULL;
     json_error_t error;
@@ -93,7 +94,7 @@ answer_t own_read_connection (json_t *body, txc_connection_t *connection)
     return (answer_t){0};
 }
 
-answer_t own_check_done (json_t *done)
+answer_t binding_check_done (json_t *done)
 {
     const char *round;
     json_t *replies;
@@ -107,7 +108,7 @@ answer_t own_check_done (json_t *done)
     txc_sql_reply_t reply;
     for (void *at = json_object_iter (replies); at && !answer.status;
          at = json_object_iter_next (replies, at))
-        answer = own_read_reply (json_object_iter_value (at), &reply);
+        answer = binding_read_reply (json_object_iter_value (at), &reply);
     return answer;
 }
 
@@ -116,44 +117,45 @@ static const char *s_round_of (const json_t *done)
     return done ? json_string_value (json_object_get (done, "round")) : "";
 }
 
-bool own_is_two_phase (const json_t *done)
+bool binding_is_two_phase (const json_t *done)
 {
     return strstr (s_round_of (done), TWO_PHASE_SUFFIX) != NULL;
 }
 
-void own_take_replies (own_t *self, const json_t *done)
+void binding_take_replies (binding_t *self, const json_t *done)
 {
     if (strcmp (s_round_of (done), self->round) != 0)
         return;
     for (txc_step_t *step = self->steps; step; step = step->next) {
         json_t *reply = json_object_get (json_object_get (done, "replies"), step->rm);
         if (reply)
-            own_read_reply (reply, &step->reply); /* own_check_done has accepted it */
+            binding_read_reply (reply, &step->reply); /* binding_check_done has accepted it */
     }
     self->steps = NULL;
 }
 
 /* --- steps --------------------------------------------------------------------------------------- */
 
-int own_finish (own_t *self, txc_tx_t *tx)
+int binding_finish (binding_t *self, txc_tx_t *tx)
 {
     int rc;
     do
         rc = txc_tx_step_wait (tx, &self->steps);
     while (rc == TXC_PENDING);
-    self->task = OWN_IDLE;
+    self->task = BINDING_IDLE;
     return rc;
 }
 
-int own_advance (own_t *self, txc_tx_t *tx)
+int binding_advance (binding_t *self, txc_tx_t *tx)
 {
     if (self->is_abandoned)
-        return own_finish (self, tx);
+        return binding_finish (self, tx);
     if (self->steps)
         return TXC_PENDING;
+
     int rc = txc_tx_step_wait (tx, &self->steps);
     if (rc != TXC_PENDING) {
-        self->task = OWN_IDLE;
+        self->task = BINDING_IDLE;
         return rc;
     }
 
@@ -164,7 +166,7 @@ int own_advance (own_t *self, txc_tx_t *tx)
     return TXC_PENDING;
 }
 
-answer_t own_answer (const own_t *self)
+answer_t binding_answer (const binding_t *self)
 {
     static const char *const phases[] = {[TXC_PHASE_BEGIN] = "begin",
                                          [TXC_PHASE_PREPARE] = "prepare",

@@ -14,10 +14,10 @@
 #include "admin/health.h"
 
 enum {
-    ASK_MS = 2000,      /* for which a coordinator is looked for */
-    OTHERS_MS = 2000,   /* for which all replicas, and then all agents, are waited for */
+    ASK_MS = 2000,      /* how long txgate looks for a coordinator */
+    OTHERS_MS = 2000,   /* how long it waits for all replicas, and then for all agents */
     IN_DOUBT_MS = 3000, /* a branch that has waited for so long is in doubt, as for txctl in-doubt */
-    LABELS = 512
+    LABEL_SIZE = 512
 };
 
 /* --- the format ----------------------------------------------------------------------- */
@@ -29,11 +29,11 @@ typedef struct family {
     bool begun;
 } family_t;
 
-/* A label's value, escaped. */
-static const char *s_escape (const char *value, char text[LABELS])
+/* Escapes the value of a label into `text`, and returns that. */
+static const char *s_escape (const char *value, char text[LABEL_SIZE])
 {
     size_t size = 0;
-    for (; *value && size + 3 < LABELS; value++) {
+    for (; *value && size + 3 < LABEL_SIZE; value++) {
         if (*value == '\\' || *value == '"' || *value == '\n')
             text[size++] = '\\';
         text[size++] = *value == '\n' ? 'n' : *value;
@@ -42,19 +42,21 @@ static const char *s_escape (const char *value, char text[LABELS])
     return text;
 }
 
-static void s_sample (family_t *self, const char *key, const char *value, const char *more, const char *other,
-                      double number)
+/* Prints one sample with up to two labels.  A label whose name is NULL is left out. */
+static void s_sample (family_t *self, const char *label, const char *value, const char *second_label,
+                      const char *second_value, double number)
 {
-    char text[LABELS], second[LABELS];
     if (!self->begun)
         fprintf (self->out, "# HELP %s %s\n# TYPE %s %s\n", self->name, self->help, self->name, self->type);
     self->begun = true;
+
+    char text[LABEL_SIZE];
     fputs (self->name, self->out);
-    if (key)
-        fprintf (self->out, "{%s=\"%s\"", key, s_escape (value, text));
-    if (more)
-        fprintf (self->out, ",%s=\"%s\"", more, s_escape (other, second));
-    fprintf (self->out, "%s %.17g\n", key ? "}" : "", number);
+    if (label)
+        fprintf (self->out, "{%s=\"%s\"", label, s_escape (value, text));
+    if (second_label)
+        fprintf (self->out, ",%s=\"%s\"", second_label, s_escape (second_value, text));
+    fprintf (self->out, "%s %.17g\n", label ? "}" : "", number);
 }
 
 /* A family whose samples are one member of structs of the same type. */
@@ -62,9 +64,10 @@ typedef struct column {
     const char *name, *type, *help;
     size_t offset;
     bool is_flag; /* the member is a bool; otherwise a uint64_t */
-    double unit;
+    double unit;  /* the factor that converts the member to the metric's unit */
 } column_t;
 
+/* The offset and is_flag of a column.  A member of any other type does not compile. */
 #define AT(type, member)                                                                                     \
     offsetof (type, member), _Generic(((type *) 0)->member, bool : true, uint64_t : false)
 #define COLUMNS(columns) columns, sizeof columns / sizeof *columns
@@ -255,7 +258,8 @@ static unsigned s_count_problem (const health_finding_t *finding, const health_f
 {
     unsigned count = 0;
     for (const health_finding_t *other = from; other < to; other++)
-        count += s_is_same_problem (finding, other);
+        if (s_is_same_problem (finding, other))
+            count++;
     return count;
 }
 
@@ -320,6 +324,7 @@ static void s_print_rms (FILE *out, status_rm_list_t rms)
 
     s_columns (out, "rm", rows, rms.n, COLUMNS (columns));
     free (rows);
+
     family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
                         "1: the database shows commits that the coordinator's log lacks.", false};
     family_t standby = {out, "txcoord_rm_standby_agents", "gauge", "Agents that can take the database over.",
@@ -528,6 +533,7 @@ char *metrics_text (const char *endpoints, size_t *size)
     char *text = NULL;
     FILE *out = open_memstream (&text, size);
     ASSERT (out != NULL);
+
     survey_t *survey = survey_new (&cluster, &error);
     bool has_leader = false;
     if (survey) {
@@ -539,6 +545,7 @@ char *metrics_text (const char *endpoints, size_t *size)
     }
 
     s_print_health (out, survey ? s_print_problems (out, survey) : HEALTH_UNKNOWN);
+
     family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
     if (has_leader || (survey && survey_is_leaderless (survey)))
         s_sample (&family, NULL, NULL, NULL, NULL, has_leader);
@@ -563,8 +570,9 @@ char *metrics_readiness (const char *endpoints, size_t *size)
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     errinfo_t error;
     char text[TEXT_MAX + 64] = "";
-    const status_directory_t *answer =
-        cluster_ask_directory (&cluster, &error); /* only a leader answers this */
+
+    /* Only a leader answers this request. */
+    const status_directory_t *answer = cluster_ask_directory (&cluster, &error);
     const char *key_problem = answer ? NULL : survey_key_problem (NULL, &cluster, &error);
     if (key_problem)
         snprintf (text, sizeof text, "txgate has no valid monitor key: %s\n", key_problem);

@@ -7,8 +7,8 @@
 
 #include <stddef.h>
 
-/* Asks all replicas and agents.  endpoints: of the coordinator, a list with commas.  The text is the
- * caller's; with no coordinator it says only that. */
+/* Asks all replicas and agents, and returns the metrics.  endpoints are those of the coordinator, separated
+ * by commas.  If no coordinator answers, the text says only that.  The caller frees it. */
 char *metrics_text (const char *endpoints, size_t *size);
 
 /* Returns why no leader serves, or an empty text if one does.  The caller frees the text. */

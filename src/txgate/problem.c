@@ -14,7 +14,8 @@ bool api_is_text (const char *text)
     return json != NULL;
 }
 
-/* A database may have cut its text in the middle of a character, or use another encoding. */
+/* Converts a text that need not be valid UTF-8.  A database may have cut it in the middle of a character, of
+ * which up to three bytes are then dropped.  Or it uses another encoding, and then only its ASCII is kept. */
 static json_t *s_text (const char *text)
 {
     char ascii[512];

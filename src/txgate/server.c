@@ -38,7 +38,8 @@ static _Atomic size_t s_uploaded; /* bytes in the bodies of running requests */
 
 /* --- connections ----------------------------------------------------------------------- */
 
-/* Peers without a key must not take all connections.  So the oldest of them makes room for each new one. */
+/* A connection.  Peers without a key must not take all connections.  So the oldest of them makes room for
+ * each new one. */
 typedef struct peer {
     list_t link; /* in s_strangers, until a request has had a valid key */
     int fd;
@@ -77,10 +78,11 @@ static void s_on_connection (void *arg, struct MHD_Connection *connection, void 
     (void) arg;
     pthread_mutex_lock (&s_strangers_lock);
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
-        list_t *oldest =
-            ++s_connections > s_config->max_connections / 4 * 3 ? list_take_first (&s_strangers) : NULL;
+        bool is_crowded = ++s_connections > s_config->max_connections / 4 * 3;
+        list_t *oldest = is_crowded ? list_take_first (&s_strangers) : NULL;
         if (oldest)
             shutdown (CONTAINER (oldest, peer_t, link)->fd, SHUT_RDWR);
+
         self = *state = mem_alloc (sizeof *self);
         self->fd = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
         self->tls = s_config->tls ? s_present_tls (connection) : NULL;
@@ -116,6 +118,7 @@ static bool s_must_close (struct MHD_Connection *connection)
     /* Idle connections must leave room for the requests that end transactions. */
     if (s_connections > s_config->max_connections / 2 || s_is_draining)
         return true;
+
     /* libmicrohttpd accepts malformed chunks that framing_fault cannot see, and a proxy has faults of its
      * own. So the bytes that follow may be a request that the proxy has not checked. */
     return s_config->url || s_header (connection, MHD_HTTP_HEADER_TRANSFER_ENCODING);
@@ -136,12 +139,13 @@ static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned sta
         MHD_add_response_header (response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
     if (s_must_close (connection))
         MHD_add_response_header (response, MHD_HTTP_HEADER_CONNECTION, "close");
+
     enum MHD_Result result = MHD_queue_response (connection, status, response);
     MHD_destroy_response (response);
     return result;
 }
 
-/* text: freed afterwards. */
+/* Answers with this text, which libmicrohttpd frees afterwards. */
 static enum MHD_Result s_give (struct MHD_Connection *connection, unsigned status, const char *type,
                                char *text, size_t size)
 {
@@ -184,7 +188,7 @@ static void s_report_refusal (report_limit_t *limit, struct MHD_Connection *conn
     report_limited (limit, REPORT_WARNING, NULL, "refused %s from %s: %s", kind, peer, why);
 }
 
-/* Both may go on with a port. */
+/* True if the header Host has this name.  Each of the two may end with a port, which is ignored. */
 static bool s_is_named (const char *host, const char *name)
 {
     size_t size = strcspn (host, ":");
@@ -305,7 +309,8 @@ static shared_t s_state = {.ask = console_state, .asking = PTHREAD_MUTEX_INITIAL
 /* The checks let the agents list the prepared branches in their databases. */
 static shared_t s_doctor = {.ask = console_doctor, .keep_ms = 15000, .asking = PTHREAD_MUTEX_INITIALIZER};
 
-/* Its text, which is the caller's. */
+/* Returns a copy of the answer, which the caller frees.  Asks the cluster, unless another thread has begun to
+ * do so after this call, or the latest answer may still be used. */
 static char *s_share (shared_t *self, size_t *size)
 {
     uint64_t before = self->begun;
@@ -359,6 +364,7 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
     static report_limit_t limit;
     const console_file_t *file = console_file (url);
     size_t size;
+
     if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST))) {
         s_report_refusal (&limit, connection, kind, s_other_host);
         return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
@@ -369,11 +375,13 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
         s_report_refusal (&limit, connection, kind, "it has no key of a monitor or an operator");
         return s_say (connection, MHD_HTTP_UNAUTHORIZED, s_no_console_key);
     }
+
     if (file)
         return s_answer (connection, MHD_HTTP_OK, file->type,
                          MHD_create_response_from_buffer ((size_t) (file->end - file->begin),
                                                           (void *) (uintptr_t) file->begin,
                                                           MHD_RESPMEM_PERSISTENT));
+
     if (strcmp (url, "/api/cluster") == 0) {
         char *text = s_share (&s_state, &size);
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
@@ -383,12 +391,13 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
     }
     if (strncmp (url, one, strlen (one)) == 0) {
-        static pthread_mutex_t asking = PTHREAD_MUTEX_INITIALIZER; /* each question takes descriptors */
+        static pthread_mutex_t asking = PTHREAD_MUTEX_INITIALIZER; /* each query needs descriptors */
         pthread_mutex_lock (&asking);
         char *text = console_transaction (s_config->endpoints, url + strlen (one), &size);
         pthread_mutex_unlock (&asking);
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
     }
+
     return s_say (connection, MHD_HTTP_NOT_FOUND,
                   "there are / (the console), /metrics, /healthz, /readyz and /v1/openapi.json\n");
 }
@@ -434,7 +443,9 @@ static upload_t *s_upload_new (struct MHD_Connection *connection, const char *fr
     self->has_caller = !unknown.status;
     self->caller.socket = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     self->caller.claim = &self->claim;
-    s_requests += self->has_caller;
+    if (self->has_caller)
+        s_requests++;
+
     self->refusal = framing ? s_malformed (connection, framing) : s_check_origin (connection, self->base);
     if (self->refusal.status)
         json_decref (unknown.body);
@@ -477,7 +488,8 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
     json_decref (self->refusal.body);
     caller_clear (&self->caller);
     budget_release (&self->claim);
-    s_requests -= self->has_caller;
+    if (self->has_caller)
+        s_requests--;
     s_uploaded -= self->size;
     free (self->body);
     free (self);
@@ -507,8 +519,9 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
 
 /* --- requests -------------------------------------------------------------------------------- */
 
-/* Called when the headers have come, for each part of the body, and at its end.  A malformed request is
- * answered before its body is read, so libmicrohttpd closes its connection. */
+/* libmicrohttpd calls this when the headers have come, for each part of the body, and at the body's end.
+ * *state is NULL in the first call, and afterwards the upload_t of a request for a transaction.  A malformed
+ * request is answered before its body is read, so libmicrohttpd closes its connection. */
 static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, const char *url,
                                 const char *method, const char *version, const char *data, size_t *size,
                                 void **state)
@@ -516,6 +529,7 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
     static const char api[] = "/v1/";
     const char *fault = *state ? NULL : framing_fault (connection, method, version);
     (void) arg;
+
     if (!*state && strncmp (url, api, strlen (api)) == 0 && !console_file (url)) {
         const char *path = url + strlen (api) - 1;
         upload_t *upload = *state = s_upload_new (connection, fault);
@@ -525,14 +539,17 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
     }
     if (fault)
         return s_give_json (connection, s_malformed (connection, fault));
+
     if (*size > 0) {
         if (*state)
             s_upload_add (*state, data, *size);
         *size = 0;
         return MHD_YES;
     }
+
     if (*state)
         return s_serve_api (connection, method, url + strlen (api) - 1, *state);
+
     if (strcmp (method, MHD_HTTP_METHOD_GET) != 0 && strcmp (method, MHD_HTTP_METHOD_HEAD) != 0)
         return s_say (connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
     if (strcmp (url, "/healthz") == 0)
@@ -553,9 +570,11 @@ server_t *server_start (const server_config_t *config)
         {MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls ? tls_cert_pem (config->tls) : NULL},
         {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls ? tls_key_pem (config->tls) : NULL},
         {MHD_OPTION_END, 0, NULL}};
+    struct MHD_OptionItem no_options[] = {{MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
                      MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0) |
                      (config->tls ? MHD_USE_TLS : 0);
+
     s_config = config;
     list_init (&s_strangers);
     server_replace_tls (config->tls ? tls_ref (config->tls) : NULL);
@@ -564,7 +583,7 @@ server_t *server_start (const server_config_t *config)
         MHD_OPTION_CONNECTION_LIMIT, config->max_connections, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned) STRANGER_IDLE_S, MHD_OPTION_NOTIFY_COMPLETED, s_upload_destroy, NULL,
         MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL, MHD_OPTION_STRICT_FOR_CLIENT, 1,
-        MHD_OPTION_ARRAY, config->tls ? tls : tls + 3, MHD_OPTION_END);
+        MHD_OPTION_ARRAY, config->tls ? tls : no_options, MHD_OPTION_END);
 }
 
 bool server_drain (void)

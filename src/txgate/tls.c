@@ -25,8 +25,13 @@ static char *s_read (const char *path, bool is_secret, errinfo_t *error)
 {
     char *text = NULL;
     size_t size = 0;
-    int fd = is_secret ? -1 : open (path, O_RDONLY | O_CLOEXEC);
-    const char *why = is_secret ? secret_open (path, &fd) : NULL;
+    int fd = -1;
+    const char *why = NULL;
+    if (is_secret)
+        why = secret_open (path, &fd);
+    else
+        fd = open (path, O_RDONLY | O_CLOEXEC);
+
     FILE *file = fd >= 0 ? fdopen (fd, "r") : NULL;
     if (!file) {
         error_set (error, TXC_ECONFIG, "cannot read %s: %s", path, why ? why : strerror (errno));

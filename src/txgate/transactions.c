@@ -8,8 +8,12 @@
  *
  * A refused request rolls its transaction back: s_is_fatal in api.c has the rule.
  *
- * One request at a time works on a transaction: it holds it.  The table's lock is
+ * One request at a time works on a transaction: it "holds" it.  The table's lock is
  * never held while a request waits for the cluster.
+ *
+ * A transaction needs one of the permits that --max-transactions limits.  It gets one
+ * at its begin, gives it back if no work follows soon, and then waits for another one
+ * with its first statement.
  */
 #include "config.h"
 
@@ -30,12 +34,18 @@
 #include "txgate/api.h"
 
 enum {
-    IDLE_MS = 10000, /* without a request a transaction is rolled back; one that has ended is forgotten */
-    UNUSED_MS =
-        500, /* then a transaction without work gives up its permit: the answer to begin may be lost */
+    /* After this time without a request, a transaction is rolled back, and one that has ended is forgotten.
+     */
+    IDLE_MS = 10000,
+
+    /* After this time, a transaction without work gives up its permit: the answer to its begin may be lost.
+     */
+    UNUSED_MS = 500,
+
     SWEEP_MS = 1000,
     WATCH_MS = 100, /* how often txgate looks for callers that have left, while any may be waiting */
     LEFT_MS = 1000, /* a caller whose connection has closed may repeat its first statement for this time */
+
     /* More waiting begins would take the connections that other requests need to end transactions. */
     WAITING_MAX = 512,
     KEPT_MAX = 32 << 20, /* bytes of the results that are kept for repeated requests */
@@ -50,37 +60,44 @@ enum {
 
 typedef struct transaction {
     hash_node_t node;
-    list_t link;  /* in the order of used_ms */
-    list_t fresh; /* until its first work, or UNUSED_MS */
+    list_t link;  /* in s.by_use, which is in the order of used_ms */
+    list_t fresh; /* in s.fresh until its first work, or for UNUSED_MS */
     permit_t permit;
     char gtrid[GTRID_MAX + 1];
     uint64_t used_ms;
-    list_t watched;     /* while its first statement runs, until another request comes */
-    int socket;         /* of that statement's caller */
-    uint64_t left_ms;   /* when that caller was found to have left; 0: it has not */
+
+    /* While the first statement runs, and until another request comes, txgate watches whether its caller
+     * leaves. */
+    list_t watched;   /* in s.watched */
+    int socket;       /* of that caller */
+    uint64_t left_ms; /* when that caller was found to have left; 0: it has not */
+
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
-    /* The work that requests have asked for, whether it was done or not; under the table's lock. */
+
+    /* The work that requests have asked for, whether it was done or not.  The table's lock protects it. */
     json_int_t expected_statements;
     json_t *expected_connections; /* an object with the names of the resource managers */
+
     gateway_client_t *client;
     txc_tx_t *tx; /* NULL: it has ended */
-    /* the rest belongs to the request that holds it */
-    own_t own;
+
+    /* The remaining fields belong to the request that holds the transaction. */
+    binding_t binding;
     bool is_snapshot, committing;
-    json_int_t statements; /* the number of the last one, */
-    json_t *statement;     /* its request, */
-    json_t *result;        /* and its answer; NULL: that was too large to keep */
+    json_int_t statements; /* the number of the last statement */
+    json_t *statement;     /* its request */
+    json_t *result;        /* its answer; NULL: that was too large to keep */
     size_t result_size;
     json_t *rms;  /* by name: "connection" (the program's own), "database" or "service" */
     int outcome;  /* TXC_PENDING until it has one */
-    answer_t end; /* then the answer to its commit */
+    answer_t end; /* once it has an outcome: the answer to its commit */
 } transaction_t;
 
 /* A request that waits for a permit. */
 typedef struct waiter {
     list_t link;
-    uint64_t owner;
+    uint64_t principal;
     pthread_cond_t turn;
 } waiter_t;
 
@@ -98,7 +115,7 @@ static struct {
     list_t waiters;  /* of waiter_t; there are `waiting` */
     unsigned open, waiting, max;
     enum { ADMITS_ALL, ADMITS_BEGUN, ADMITS_NONE } admits; /* changes when txgate stops */
-    unsigned rolling_back;                                 /* threads that do so */
+    unsigned rolling_back; /* the number of threads that roll a silent transaction back */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
 
 /* --- the table ---------------------------------------------------------------------------- */
@@ -128,17 +145,17 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
-/* One key leaves a quarter of the permits to the others. */
+/* Returns how many permits one key may have.  It leaves a quarter of them to the other keys. */
 static unsigned s_share (void)
 {
     return s.max - (s.max + 2) / 4;
 }
 
-static unsigned s_count_permits (uint64_t owner)
+static unsigned s_count_permits (uint64_t principal)
 {
     unsigned count = 0;
     LIST_EACH (&s.permits, link) {
-        if (CONTAINER (link, permit_t, link)->owner == owner)
+        if (CONTAINER (link, permit_t, link)->principal == principal)
             count++;
     }
     return count;
@@ -149,12 +166,15 @@ static waiter_t *s_next_waiter (void)
 {
     if (s.open >= s.max)
         return NULL;
-    const waiter_t *full = NULL;
+
+    /* If a key has its share, its next waiters need not be counted again. */
+    const waiter_t *previous = NULL;
     LIST_EACH (&s.waiters, link) {
         waiter_t *waiter = CONTAINER (link, waiter_t, link);
-        if ((!full || full->owner != waiter->owner) && s_count_permits (waiter->owner) < s_share())
+        bool has_same_key = previous && previous->principal == waiter->principal;
+        if (!has_same_key && s_count_permits (waiter->principal) < s_share())
             return waiter;
-        full = waiter;
+        previous = waiter;
     }
     return NULL;
 }
@@ -168,18 +188,22 @@ static void s_wake_next (void)
 
 static void s_set_taken (permit_t *permit, bool is_taken)
 {
-    s.open += (unsigned) is_taken - !list_is_empty (&permit->link);
-    list_remove (&permit->link);
-    if (is_taken)
+    if (!list_is_empty (&permit->link)) {
+        list_remove (&permit->link);
+        s.open--;
+    }
+
+    if (is_taken) {
         list_append (&s.permits, &permit->link);
-    else
+        s.open++;
+    } else
         s_wake_next();
 }
 
-static void s_set_counted (transaction_t *self, bool counted)
+static void s_set_has_permit (transaction_t *self, bool has_permit)
 {
     list_remove (&self->fresh);
-    s_set_taken (&self->permit, counted);
+    s_set_taken (&self->permit, has_permit);
 }
 
 static void s_free_unused_permits (void)
@@ -188,7 +212,7 @@ static void s_free_unused_permits (void)
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
         if (clock_ms() - oldest->permit.taken_ms < UNUSED_MS)
             break;
-        s_set_counted (oldest, false);
+        s_set_has_permit (oldest, false);
     }
 }
 
@@ -214,9 +238,11 @@ static answer_t s_await_turn (waiter_t *waiter, const permit_t *permit, const ca
     do {
         if (s.admits == ADMITS_NONE || (s.admits == ADMITS_BEGUN && is_new))
             return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "this txgate is stopping");
+
         s_free_unused_permits();
         if (s_next_waiter() == waiter)
             return (answer_t){0};
+
         if (s.waiting > WAITING_MAX && s.waiters.prev == &waiter->link)
             return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST,
                                 "too many transactions wait at this txgate");
@@ -225,6 +251,7 @@ static answer_t s_await_turn (waiter_t *waiter, const permit_t *permit, const ca
                                 "the transaction could not begin in half of its time-out: %u are open at "
                                 "this txgate, or %u of this key (--max-transactions)",
                                 s.max, s_share());
+
         s_wait (&waiter->turn, WATCH_MS);
     } while (!s_has_left (caller->socket));
     return api_problem (503, TXC_ECONN, RETRY_REQUEST, "the connection was closed while the request waited");
@@ -234,7 +261,7 @@ static answer_t s_await_turn (waiter_t *waiter, const permit_t *permit, const ca
  * the table's lock. */
 static answer_t s_take_permit (permit_t *permit, const caller_t *caller)
 {
-    waiter_t waiter = {.owner = permit->owner, .turn = PTHREAD_COND_INITIALIZER};
+    waiter_t waiter = {.principal = permit->principal, .turn = PTHREAD_COND_INITIALIZER};
     list_append (permit->taken_ms == 0 ? &s.waiters : s.waiters.next, &waiter.link);
     s.waiting++;
     answer_t problem = s_await_turn (&waiter, permit, caller);
@@ -259,22 +286,25 @@ static answer_t s_admit (transaction_t *self, const caller_t *caller)
     return problem;
 }
 
-/* Returns the transaction, held.  NULL: *problem says why, or has status 0 if this txgate does not know it.
- * cancel: interrupts the statement of the request that holds it. */
+/* Holds the transaction for this request, and returns it.  With `cancel`, first interrupts the statement of
+ * the request that holds it now.  NULL: *problem says why, or has status 0 if this txgate does not know the
+ * transaction. */
 static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_t *problem)
 {
     struct timespec until = {.tv_sec = time (NULL) + REPEATED_S};
     *problem = (answer_t){0};
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find (operation->gtrid);
-    if (self && self->permit.owner != operation->caller->principal.id) {
+    if (self && self->permit.principal != operation->caller->principal.id) {
         *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
+
     if (self)
         list_remove (&self->watched);
     if (self && self->held && cancel && self->tx)
         txc_tx_cancel (self->tx);
+
     if (self && self->held && !self->awaited) {
         self->awaited = true;
         while (self->held && pthread_cond_timedwait (&self->released, &s.lock, &until) == 0)
@@ -321,9 +351,9 @@ static void s_drop_tx (transaction_t *self)
     pthread_mutex_lock (&s.lock);
     txc_tx_t *tx = self->tx;
     self->tx = NULL;
-    s_set_counted (self, false);
+    s_set_has_permit (self, false);
     pthread_mutex_unlock (&s.lock);
-    self->own = (own_t){0};
+    self->binding = (binding_t){0};
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
     json_decref (self->statement);
@@ -371,10 +401,10 @@ answer_t answer_not_committed (int outcome, const txc_error_info_t *error)
 {
     txc_error_info_t plain = {.code = outcome, .text = txc_strerror (outcome)};
     const txc_error_info_t *why = error && error->code != TXC_OK ? error : &plain;
-    if (outcome == TXC_ROLLED_BACK)
-        return s_with_state (
-            api_error (409, why, !error || txc_error_is_retryable (why) ? RETRY_TRANSACTION : RETRY_NO),
-            outcome);
+    if (outcome == TXC_ROLLED_BACK) {
+        bool may_retry = !error || txc_error_is_retryable (why);
+        return s_with_state (api_error (409, why, may_retry ? RETRY_TRANSACTION : RETRY_NO), outcome);
+    }
     if (outcome == TXC_MIXED || outcome == TXC_HAZARD)
         return s_with_state (api_error (500, why, RETRY_NO), outcome);
     if (outcome == TXC_FORGOTTEN || outcome == TXC_EFOREIGN)
@@ -385,7 +415,7 @@ answer_t answer_not_committed (int outcome, const txc_error_info_t *error)
                          outcome);
 }
 
-static answer_t s_again (const transaction_t *self)
+static answer_t s_kept_answer (const transaction_t *self)
 {
     return (answer_t){self->end.status, json_deep_copy (self->end.body)};
 }
@@ -422,14 +452,14 @@ static answer_t s_keep_answer (transaction_t *self, int outcome, answer_t answer
     ASSERT (self->outcome == TXC_PENDING && outcome != TXC_PENDING);
     self->outcome = outcome;
     self->end = answer;
-    if (self->own.rounds > 0)
+    if (self->binding.rounds > 0)
         json_object_set_new (answer.body, "reusable", s_connections (self, false));
     s_drop_tx (self);
-    return s_again (self);
+    return s_kept_answer (self);
 }
 
-/* rc: the result of the library's rollback.  No commit was requested, and none will be.  So the transaction
- * is rolled back, even if that is not confirmed in time. */
+/* Ends the transaction after the library's rollback, which has returned rc.  No commit was requested, and
+ * none will be.  So the transaction is rolled back, even if that is not confirmed in time. */
 static answer_t s_keep_rollback (transaction_t *self, int rc, answer_t problem)
 {
     ASSERT (!self->committing);
@@ -440,7 +470,7 @@ static answer_t s_keep_rollback (transaction_t *self, int rc, answer_t problem)
     return s_keep_answer (self, rc, answer_not_committed (rc, &error));
 }
 
-/* The agents end the sessions of the program's connections. */
+/* Rolls back without the program.  The agents end the sessions of the program's connections. */
 static answer_t s_roll_back (transaction_t *self, answer_t problem)
 {
     return s_keep_rollback (self, txc_tx_rollback (self->tx), problem);
@@ -457,7 +487,7 @@ static int s_outcome (const operation_t *operation, uint32_t wait_ms)
     answer_t problem = {0};
     gateway_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
     int outcome = TXC_UNKNOWN;
-    if (client && own_is_two_phase (operation->done))
+    if (client && binding_is_two_phase (operation->done))
         outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
     else if (client)
         outcome = txc_client_outcome (client_library (client), operation->gtrid, wait_ms);
@@ -494,12 +524,13 @@ static void s_start_rollback (transaction_t *self)
     pthread_detach (thread);
     self->held = true;
     s.rolling_back++;
-    s_set_counted (self, false);
+    s_set_has_permit (self, false);
     report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
                     IDLE_MS / 1000);
 }
 
-/* idle_ms 0: txgate stops. */
+/* Rolls back or forgets the transactions that have had no request for idle_ms.  With 0, which is for the stop
+ * of txgate, it destroys all of them. */
 static void s_sweep (uint64_t idle_ms)
 {
     list_t idle;
@@ -642,7 +673,7 @@ unsigned transactions_waiting (void)
 answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_permit_t *permit)
 {
     permit->permit =
-        (permit_t){.owner = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
+        (permit_t){.principal = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
     permit->socket = caller->socket;
     list_init (&permit->permit.link);
     pthread_mutex_lock (&s.lock);
@@ -664,7 +695,8 @@ void transactions_leave (oneshot_permit_t *permit)
 
 /* --- begin ---------------------------------------------------------------------------------- */
 
-/* Returns the permit of a word in a list that ends with NULL; 0 for no word; -1 if it is not there. */
+/* Returns the index of a word in a list that ends with NULL, or -1 if it is not there.  No word (NULL) gives
+ * 0. */
 static int s_choose (const char *word, const char *const *words)
 {
     for (int i = 0; words[i]; i++)
@@ -713,7 +745,7 @@ static answer_t s_add (transaction_t *self, oneshot_permit_t *permit, const char
     pthread_mutex_lock (&s.lock);
     hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
     s_touch (self);
-    s_set_counted (self, true);
+    s_set_has_permit (self, true);
     self->permit.taken_ms = self->used_ms;
     s_set_taken (&permit->permit, false);
     list_remove (&permit->link);
@@ -723,7 +755,8 @@ static answer_t s_add (transaction_t *self, oneshot_permit_t *permit, const char
     return (answer_t){201, body};
 }
 
-/* snapshot: the databases of a snapshot; NULL for an ordinary transaction. */
+/* Begins a transaction.  `snapshot` lists the databases of a snapshot, and is NULL for an ordinary
+ * transaction. */
 static answer_t s_begin (const api_request_t *request, json_t *body, const json_t *snapshot, bool recorded)
 {
     const caller_t *caller = request->caller;
@@ -736,7 +769,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
         return answer;
 
     transaction_t *self = mem_alloc (sizeof *self);
-    *self = (transaction_t){.permit.owner = caller->principal.id,
+    *self = (transaction_t){.permit.principal = caller->principal.id,
                             .permit.begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
@@ -751,6 +784,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     list_init (&self->fresh);
     list_init (&self->watched);
     list_init (&self->permit.link);
+
     oneshot_permit_t permit = {.tx = tx};
     answer = transactions_enter (caller, options.timeout_ms, &permit);
     if (!answer.status && snapshot) {
@@ -791,7 +825,7 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
 {
     transaction_t *self = s_hold (operation, false, answer);
     if (self && !s_is_active (self))
-        *answer = s_release (self, self->committing ? s_commit_was_requested() : s_again (self));
+        *answer = s_release (self, self->committing ? s_commit_was_requested() : s_kept_answer (self));
     else if (self) {
         *answer = s_admit (self, operation->caller);
         if (answer->status)
@@ -805,20 +839,20 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
 
 static void s_add_connection (transaction_t *self)
 {
-    json_object_set_new (self->rms, self->own.rm, json_string ("connection"));
+    json_object_set_new (self->rms, self->binding.rm, json_string ("connection"));
 }
 
 /* The replies to the last steps of an enlist can come with the program's next request.  If they are missing,
  * that enlist fails, and the library allows only a rollback. */
 static void s_take_replies (transaction_t *self, const operation_t *operation)
 {
-    own_take_replies (&self->own, operation->done);
-    if (self->own.task == OWN_ENLIST && own_finish (&self->own, self->tx) == TXC_OK)
+    binding_take_replies (&self->binding, operation->done);
+    if (self->binding.task == BINDING_ENLIST && binding_finish (&self->binding, self->tx) == TXC_OK)
         s_add_connection (self);
 }
 
-/* If the program has open branches, the transaction stays active for a rollback in steps.
- * list: NULL if an enlist has failed. */
+/* Answers a statement or an enlist that has failed; for an enlist, list is NULL.  If the program has open
+ * branches, the transaction stays active, so that the program can roll them back in steps. */
 static answer_t s_work_failed (transaction_t *self, const statements_t *list)
 {
     txc_error_info_t error = txc_tx_error (self->tx);
@@ -831,7 +865,7 @@ static answer_t s_work_failed (transaction_t *self, const statements_t *list)
     return answer;
 }
 
-/* caller NULL: ends the watch. */
+/* Lets the sweeper watch whether this caller leaves.  NULL ends the watch. */
 static void s_watch (transaction_t *self, const caller_t *caller)
 {
     pthread_mutex_lock (&s.lock);
@@ -845,7 +879,8 @@ static void s_watch (transaction_t *self, const caller_t *caller)
 
 static answer_t s_execute (transaction_t *self, const statements_t *list, const operation_t *operation)
 {
-    s_watch (self, self->statements == 0 && self->own.rounds == 0 ? operation->caller : NULL);
+    bool is_first_work = self->statements == 0 && self->binding.rounds == 0;
+    s_watch (self, is_first_work ? operation->caller : NULL);
     int rc = txc_tx_exec_list (self->tx, list->n, list->all, list->results);
     s_watch (self, NULL);
     if (rc == TXC_ECANCELED && self->left_ms != 0)
@@ -874,6 +909,7 @@ static answer_t s_execute (transaction_t *self, const statements_t *list, const 
     return answer;
 }
 
+/* Runs the statement if it has the next number, and repeats the answer if it has the last one. */
 static answer_t s_execute_once (transaction_t *self, const operation_t *operation, const statements_t *list)
 {
     char *end;
@@ -919,20 +955,21 @@ static answer_t s_enlist (transaction_t *self, const operation_t *operation,
     if (s_is_kind (self, rm, "connection"))
         return (answer_t){200, json_object()};
 
-    if (self->own.task == OWN_ENLIST && strcmp (self->own.rm, rm) == 0)
-        own_take_replies (&self->own, operation->done);
+    if (self->binding.task == BINDING_ENLIST && strcmp (self->binding.rm, rm) == 0)
+        binding_take_replies (&self->binding, operation->done);
     else {
         s_take_replies (self, operation);
         if (txc_tx_enlist_start (self->tx, rm, connection) != TXC_OK)
             return s_work_failed (self, NULL);
-        self->own.task = OWN_ENLIST;
+        self->binding.task = BINDING_ENLIST;
         if (connection->read_only)
-            self->own.has_read_only = true;
-        copy_text (self->own.rm, sizeof self->own.rm, rm);
+            self->binding.has_read_only = true;
+        copy_text (self->binding.rm, sizeof self->binding.rm, rm);
     }
-    int rc = own_advance (&self->own, self->tx);
+
+    int rc = binding_advance (&self->binding, self->tx);
     if (rc != TXC_OK)
-        return rc == TXC_PENDING ? own_answer (&self->own) : s_work_failed (self, NULL);
+        return rc == TXC_PENDING ? binding_answer (&self->binding) : s_work_failed (self, NULL);
     s_add_connection (self);
     return (answer_t){200, json_object()};
 }
@@ -940,7 +977,7 @@ static answer_t s_enlist (transaction_t *self, const operation_t *operation,
 answer_t transaction_enlist (const operation_t *operation)
 {
     txc_connection_t connection;
-    answer_t answer = own_read_connection (operation->body, &connection);
+    answer_t answer = binding_read_connection (operation->body, &connection);
     if (!answer.status)
         answer = caller_check_rm (operation->caller, operation->name);
     transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
@@ -953,7 +990,7 @@ answer_t transaction_enlist (const operation_t *operation)
 static transaction_t *s_find_own (const operation_t *operation)
 {
     transaction_t *self = s_find (operation->gtrid);
-    return self && self->permit.owner == operation->caller->principal.id ? self : NULL;
+    return self && self->permit.principal == operation->caller->principal.id ? self : NULL;
 }
 
 void transaction_expect_statement (const operation_t *operation)
@@ -1013,10 +1050,10 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal)
 
     if (s_is_active (self)) {
         const char *why = json_string_value (json_object_get (refusal->body, "detail"));
-        json_decref (s_roll_back (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO,
-                                                     "an earlier request was refused with status %u: %s",
-                                                     refusal->status, why))
-                         .body);
+        answer_t later =
+            api_problem (409, TXC_ROLLED_BACK, RETRY_NO, "an earlier request was refused with status %u: %s",
+                         refusal->status, why);
+        json_decref (s_roll_back (self, later).body);
     }
 
     if (self->outcome != TXC_PENDING)
@@ -1054,15 +1091,15 @@ static const char *s_awaited_database (const transaction_t *self)
 
 static int s_continue_commit (transaction_t *self, bool waits)
 {
-    if (self->own.task != OWN_COMMIT) {
+    if (self->binding.task != BINDING_COMMIT) {
         if (!waits)
             txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
         int rc = txc_tx_commit_start (self->tx, PENDING_MS);
         if (rc != TXC_OK)
             return rc;
-        self->own.task = OWN_COMMIT;
+        self->binding.task = BINDING_COMMIT;
     }
-    return own_advance (&self->own, self->tx);
+    return binding_advance (&self->binding, self->tx);
 }
 
 /* Commits, and waits until the databases show the change.  Returns the outcome, TXC_UNKNOWN, or TXC_PENDING
@@ -1083,10 +1120,10 @@ static int s_await_commit (transaction_t *self, bool waits)
 static answer_t s_commit_steps (transaction_t *self)
 {
     pthread_mutex_lock (&s.lock);
-    if (self->own.steps->is_last)
-        s_set_counted (self, false);
+    if (self->binding.steps->is_last)
+        s_set_has_permit (self, false);
     pthread_mutex_unlock (&s.lock);
-    return own_answer (&self->own);
+    return binding_answer (&self->binding);
 }
 
 static answer_t s_commit (transaction_t *self, bool waits)
@@ -1097,7 +1134,7 @@ static answer_t s_commit (transaction_t *self, bool waits)
         return s_commit_steps (self);
     if (rc == TXC_OK)
         return s_keep_answer (self, TXC_OK, s_committed (self));
-    if (rc == TXC_ROLLED_BACK && self->own.is_abandoned) /* the sender of DELETE wants no other try */
+    if (rc == TXC_ROLLED_BACK && self->binding.is_abandoned) /* the sender of DELETE wants no other try */
         return s_keep_answer (self, rc, s_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
 
     const char *database = s_awaited_database (self);
@@ -1118,13 +1155,15 @@ static answer_t s_commit (transaction_t *self, bool waits)
     return answer;
 }
 
-/* statements: how many the program has counted; negative: it does not say. */
+/* Commits unless some work is missing.  `statements` is how many the program has counted, or negative if it
+ * does not say. */
 static answer_t s_commit_checked (transaction_t *self, json_int_t statements, bool waits)
 {
     if (self->committing)
         return s_commit (self, waits);
-    if (self->own.task == OWN_ROLLBACK)
+    if (self->binding.task == BINDING_ROLLBACK)
         return s_roll_back (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM));
+
     answer_t problem = s_check_expected (self);
     if (problem.status)
         return s_roll_back (self, problem);
@@ -1135,7 +1174,8 @@ static answer_t s_commit_checked (transaction_t *self, json_int_t statements, bo
     return s_commit (self, waits);
 }
 
-/* Of one that is no longer active.  A branch that was pending may have ended differently since. */
+/* Returns the outcome of a transaction that is no longer active.  A branch that was pending may have ended
+ * differently since. */
 static int s_outcome_now (const transaction_t *self, const operation_t *operation)
 {
     bool is_final =
@@ -1157,7 +1197,8 @@ answer_t transaction_commit (const operation_t *operation)
     transaction_t *self = s_hold (operation, false, &answer);
     if (self && self->outcome != TXC_PENDING) {
         int now = s_outcome_now (self, operation);
-        return s_release (self, now == self->outcome ? s_again (self) : answer_not_committed (now, NULL));
+        return s_release (self,
+                          now == self->outcome ? s_kept_answer (self) : answer_not_committed (now, NULL));
     }
     if (self && self->tx) {
         s_take_replies (self, operation);
@@ -1169,6 +1210,8 @@ answer_t transaction_commit (const operation_t *operation)
     else if (answer.status)
         return answer;
 
+    /* This txgate has no transaction of the library any more, or never had it.  Only the coordinator can
+     * tell. */
     int outcome = s_outcome (operation, COMMIT_MS);
     if (outcome != TXC_OK)
         return answer_not_committed (outcome, NULL);
@@ -1185,7 +1228,7 @@ answer_t transaction_roll_back (const operation_t *operation)
     if (self && s_is_active (self))
         s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM);
     else if (self)
-        self->own.is_abandoned = true;
+        self->binding.is_abandoned = true;
 
     int outcome = self ? self->outcome : s_outcome (operation, COMMIT_MS);
     answer_t answer = {.status = 204};
@@ -1196,8 +1239,8 @@ answer_t transaction_roll_back (const operation_t *operation)
     return self ? s_release (self, answer) : answer;
 }
 
-/* cause: the program's error, or all zero.  An error without a code of a server may come from the program
- * itself, so it counts only if a connection was lost. */
+/* True if another try may avoid the program's error `cause`, which is all zero if there was none.  An error
+ * without a code of a server may come from the program itself, so it counts only if a connection was lost. */
 static bool s_is_temporary (const txc_sql_reply_t *cause, bool has_lost_connection)
 {
     txc_error_info_t error = {
@@ -1207,8 +1250,9 @@ static bool s_is_temporary (const txc_sql_reply_t *cause, bool has_lost_connecti
 
 static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *cause)
 {
-    /* A refused write is otherwise a sign of a failover. */
-    if (self->own.has_read_only && strcmp (cause->sqlstate, "25006") == 0)
+    /* SQLSTATE 25006 is a write in a read-only transaction.  It is a sign of a failover, and so retryable,
+     * unless the program itself has declared a connection read-only. */
+    if (self->binding.has_read_only && strcmp (cause->sqlstate, "25006") == 0)
         return RETRY_NO;
     txc_error_info_t earlier = txc_tx_error (self->tx);
     if (earlier.code == TXC_ETIMEDOUT || earlier.code == TXC_EDOWN)
@@ -1221,14 +1265,14 @@ static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *
 /* Returns false if the program must run steps first. */
 static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cause)
 {
-    if (self->own.task != OWN_ROLLBACK) {
+    if (self->binding.task != BINDING_ROLLBACK) {
         if (cause->text[0] && !cause->lost) /* the console shows the errors of databases */
             txc_tx_set_rollback_only (self->tx, cause->text);
         txc_tx_rollback_start (self->tx);
-        self->own.task = OWN_ROLLBACK;
+        self->binding.task = BINDING_ROLLBACK;
     }
 
-    int rc = own_advance (&self->own, self->tx);
+    int rc = binding_advance (&self->binding, self->tx);
     if (rc == TXC_PENDING)
         return false;
 
@@ -1259,7 +1303,7 @@ static answer_t s_read_cause (json_t *body, txc_sql_reply_t *cause)
     json_error_t error;
     if (json_unpack_ex (body, &error, JSON_STRICT, "{s?o}", "cause", &json))
         return api_invalid (&error);
-    return json ? own_read_reply (json, cause) : (answer_t){0};
+    return json ? binding_read_reply (json, cause) : (answer_t){0};
 }
 
 answer_t transaction_roll_back_in_steps (const operation_t *operation)
@@ -1269,22 +1313,26 @@ answer_t transaction_roll_back_in_steps (const operation_t *operation)
     transaction_t *self = problem.status ? NULL : s_hold (operation, false, &problem);
     if (problem.status)
         return problem;
+
     if (!self) {
         int outcome = s_outcome (operation, COMMIT_MS);
         answer_t end = answer_not_committed (outcome, NULL);
-        if (outcome == TXC_ROLLED_BACK &&
-            !s_is_temporary (&cause, true)) /* the agents have ended the sessions */
+
+        /* The agents have ended the program's sessions, so its connections count as lost. */
+        if (outcome == TXC_ROLLED_BACK && !s_is_temporary (&cause, true))
             json_object_set_new (end.body, "retry", json_string ("no"));
         return s_rollback_answer (outcome, end);
     }
+
     if (s_is_active (self)) {
         s_take_replies (self, operation);
         if (!s_continue_rollback (self, &cause))
-            return s_release (self, own_answer (&self->own));
+            return s_release (self, binding_answer (&self->binding));
     }
+
     if (self->outcome == TXC_PENDING)
         return s_release (self, s_commit_was_requested());
-    return s_release (self, s_rollback_answer (self->outcome, s_again (self)));
+    return s_release (self, s_rollback_answer (self->outcome, s_kept_answer (self)));
 }
 
 static answer_t s_state (const char *name)
@@ -1302,8 +1350,9 @@ answer_t transaction_state (const operation_t *operation)
     /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
      * then show whether the program has committed a part by itself. */
     bool is_late = clock_ms() - self->permit.begun_ms >= self->permit.timeout_ms;
-    if (is_late && s_is_active (self) && self->own.rounds == 0)
+    if (is_late && s_is_active (self) && self->binding.rounds == 0)
         s_give_up (self, TXC_ETIMEDOUT, RETRY_NO, "the transaction's time-out has passed");
-    return s_release (
-        self, s_state (s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation))));
+
+    const char *state = s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation));
+    return s_release (self, s_state (state));
 }

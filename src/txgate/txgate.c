@@ -87,17 +87,20 @@ static const char *s_all_addresses (void)
     return "::";
 }
 
-/* "127.0.0.1:7480", "[::1]:7480", "*:7480".  False: it is not valid. */
+/* Parses "127.0.0.1:7480", "[::1]:7480" or "*:7480".  False: it is not valid. */
 static bool s_parse_address (const char *text, struct sockaddr_storage *address)
 {
     char host[64];
     const char *colon = strrchr (text, ':');
     size_t size = colon ? (size_t) (colon - text) : 0;
-    bool bracket = size > 2 && text[0] == '[' && colon[-1] == ']';
     if (size == 0 || size >= sizeof host)
         return false;
 
-    snprintf (host, sizeof host, "%.*s", (int) (size - 2 * bracket), text + bracket);
+    if (size > 2 && text[0] == '[' && colon[-1] == ']')
+        snprintf (host, sizeof host, "%.*s", (int) size - 2, text + 1);
+    else
+        snprintf (host, sizeof host, "%.*s", (int) size, text);
+
     struct addrinfo *found, hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
     if (getaddrinfo (strcmp (host, "*") == 0 ? s_all_addresses() : host, colon + 1, &hints, &found) != 0)
         return false;
@@ -117,9 +120,12 @@ static bool s_add_host (options_t *self, const char *name)
 
 static bool s_set_url (options_t *self, const char *url)
 {
-    const char *host = strncmp (url, "http://", 7) == 0    ? url + 7
-                       : strncmp (url, "https://", 8) == 0 ? url + 8
-                                                           : "";
+    const char *host = "";
+    if (strncmp (url, "http://", 7) == 0)
+        host = url + 7;
+    else if (strncmp (url, "https://", 8) == 0)
+        host = url + 8;
+
     if (!host[0] || strchr (host, '/') || strlen (url) >= URL_MAX)
         return s_refuse ("--url must be http://HOST[:PORT] or https://HOST[:PORT], without a path");
     self->server.url = url;
@@ -130,9 +136,11 @@ static bool s_set_max_transactions (options_t *self, const char *text)
 {
     char *end;
     long number = strtol (text, &end, 10);
+    if (*end || number < 1 || number > TRANSACTIONS_MAX)
+        return s_refuse ("--max-transactions must be 1 to 10000");
+
     self->api.max_transactions = (unsigned) number;
-    return (!*end && number >= 1 && number <= TRANSACTIONS_MAX) ||
-           s_refuse ("--max-transactions must be 1 to 10000");
+    return true;
 }
 
 static bool s_set_console (options_t *self, console_access_t access)
@@ -147,11 +155,14 @@ static bool s_take_option (options_t *self, int option, const char *value)
 {
     switch (option) {
     case 'l':
-        return (self->listen = value);
+        self->listen = value;
+        return true;
     case 'C':
-        return (self->coordinator = value);
+        self->coordinator = value;
+        return true;
     case 'k':
-        return (self->api.keyring = value);
+        self->api.keyring = value;
+        return true;
     case 'm':
         return s_set_max_transactions (self, value);
     case 'u':
@@ -165,9 +176,11 @@ static bool s_take_option (options_t *self, int option, const char *value)
     case 'y':
         return s_set_console (self, CONSOLE_KEY);
     case 'c':
-        return (self->tls_cert = value);
+        self->tls_cert = value;
+        return true;
     case 'K':
-        return (self->tls_key = value);
+        self->tls_key = value;
+        return true;
     case 'R':
         exit (reload_request ("txgate", value));
     case 'h':
@@ -202,21 +215,24 @@ static bool s_read_options (options_t *self, int argc, char **argv)
 
     if (optind < argc)
         return s_refuse ("it takes no arguments, only options; see --help");
-    if (!self->tls_cert != !self->tls_key)
+    if ((self->tls_cert == NULL) != (self->tls_key == NULL))
         return s_refuse ("--tls-cert and --tls-key must be given together");
-    return s_parse_address (self->listen, &self->server.address) ||
-           s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
+    if (!s_parse_address (self->listen, &self->server.address))
+        return s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
+    return true;
 }
 
-/* --- creation and destruction --- */
+/* --- start, reload and stop --- */
 
-/* How many connections it can have: two for each transaction, and spare ones. */
+/* Returns how many connections txgate can have, and raises the limit of open files.  It wants two connections
+ * for each transaction, and spare ones.  Connections may use only half of the descriptors. */
 static unsigned s_max_connections (unsigned max_transactions)
 {
     struct rlimit files;
     unsigned wanted = 2 * max_transactions + SPARE_CONNECTIONS;
     if (getrlimit (RLIMIT_NOFILE, &files) != 0)
         return wanted;
+
     files.rlim_cur = files.rlim_max;
     if (files.rlim_max / 2 >= wanted && setrlimit (RLIMIT_NOFILE, &files) == 0)
         return wanted;
@@ -263,6 +279,7 @@ static void s_report_files (const options_t *self)
     errinfo_t error;
     if (replica_links_parse (self->api.endpoints, endpoints, &n, &error) != TXC_OK)
         return;
+
     gethostname (host, sizeof host - 1);
     json_t *request = admin_request ("gate-report");
     fields_add (request, status_gateway_fields(), &report);
@@ -326,6 +343,7 @@ static int s_run (options_t *self)
     sigaddset (&signals, SIGINT);
     sigaddset (&signals, SIGHUP);
     pthread_sigmask (SIG_BLOCK, &signals, NULL); /* before there is a second thread */
+
     self->server.max_connections = s_max_connections (self->api.max_transactions);
     api_start (&self->api);
     server_t *server = server_start (&self->server);
@@ -339,8 +357,8 @@ static int s_run (options_t *self)
 
     report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
                  self->server.tls ? "s" : "", self->listen, self->api.endpoints);
-    if (!self->server.tls && !self->server.url && strncmp (self->listen, "127.", 4) != 0 &&
-        strncmp (self->listen, "[::1]", 5) != 0)
+    bool is_loopback = strncmp (self->listen, "127.", 4) == 0 || strncmp (self->listen, "[::1]", 5) == 0;
+    if (!self->server.tls && !self->server.url && !is_loopback)
         report_line (REPORT_WARNING, NULL,
                      "without --tls-cert, the network can read the keys in requests for transactions");
 
@@ -379,6 +397,7 @@ int main (int argc, char **argv)
         options.api.keyring = usual;
     options.api.asks_with_keyring = strcmp (options.api.keyring, usual) == 0;
     options.api.endpoints = options.server.endpoints = endpoints;
+
     report_init ("txgate");
     int status = s_run (&options);
     tls_unref (&options.server.tls);

@@ -51,6 +51,7 @@ bool values_param (const json_t *json, txc_param_t *param, char **owned)
     else
         *param = txc_param (TXC_TEXT, json_string_value (json));
 
+    /* An object with one member names the type, as in {"decimal": "5.10"}. */
     for (int type = 0; type <= TXC_TYPE_LAST && json_object_size (json) == 1; type++) {
         const char *text = json_string_value (json_object_get (json, s_types[type]));
         if (text) {
@@ -96,7 +97,8 @@ size_t values_size (const txc_result_t *result)
 json_t *values_result (const txc_result_t *result)
 {
     json_t *columns = json_array(), *rows = json_array();
-    int n_columns = txc_result_columns (result), failed = 0;
+    int n_columns = txc_result_columns (result);
+    int failed = 0; /* becomes -1 if jansson refuses a text that is not UTF-8 */
     txc_type_t *types = mem_calloc ((size_t) n_columns + 1, sizeof *types);
     for (int i = 0; i < n_columns; i++) {
         types[i] = txc_result_kind (result, i);

@@ -508,8 +508,8 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
  * counts it as a session of the definer.  Its own account can then neither see nor kill it.  So cancel and
  * cut_off also try the recovery account, which may have the privileges. */
 
-/* Returns false if this account may not cancel the statement, or may not log in: a client can change the
- * password of its account. */
+/* Tries to cancel the connection's statement.  Returns false if another account should try, because this one
+ * may not cancel it, or may not log in: a client can change the password of its account. */
 static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
@@ -572,6 +572,8 @@ static bool s_must_cut_off (const txc_rm_conn_t *conn, txc_rm_cut_t when)
     s_activity_t activity = s_query_activity (conn, conn->account);
     if (activity == S_NOT_WORKING && conn->account != TXC_RM_RECOVERY)
         activity = s_query_activity (conn, TXC_RM_RECOVERY);
+
+    /* If the server cannot be asked, TXC_RM_CUT_IF_LOST leaves the connection alone. */
     return activity == S_NOT_WORKING || (activity == S_NO_ANSWER && when == TXC_RM_CUT_UNLESS_WORKING);
 }
 

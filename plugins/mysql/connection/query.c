@@ -135,7 +135,7 @@ static bool s_is_lost (unsigned int number)
 }
 
 /* True for the plugin's statements that mark or end a branch. */
-static bool s_ends_branch (const char *sql)
+static bool s_is_branch_control (const char *sql)
 {
     static const char *const starts[] = {"XA ", "BEGIN NOT ATOMIC ", "CALL txcoord_"};
     for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
@@ -157,7 +157,7 @@ static const char *s_explain (unsigned int number, const char *text, const char 
     if (number == S_NEW_COLUMNS)
         return s_new_columns;
 
-    if (!s_ends_branch (context))
+    if (!s_is_branch_control (context))
         return text;
     if (number == MY_LOCK_WAIT_TIMEOUT)
         return "another session, probably a backup, locks the whole server (FLUSH TABLES WITH READ LOCK or "
@@ -173,7 +173,7 @@ static int s_context_size (const char *context)
     enum { CONTEXT_MAX = 40 };
     const char *xid = strstr (context, " X'");
     size_t size = xid ? (size_t) (xid - context) : strlen (context);
-    if (s_ends_branch (context) && strcspn (context, "(") < size)
+    if (s_is_branch_control (context) && strcspn (context, "(") < size)
         size = strcspn (context, "(");
     return size < CONTEXT_MAX ? (int) size : CONTEXT_MAX;
 }
@@ -238,12 +238,14 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
                    const char *context, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
+
+    /* Without a number of the server, the state of the session is not known, so it counts as lost. */
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
 
     /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can
      * succeed. */
-    if (s_ends_branch (context) && s_is_read_only (number, text))
+    if (s_is_branch_control (context) && s_is_read_only (number, text))
         sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
     s_find_constraint (conn, text, error);

@@ -2,6 +2,21 @@
 /*
  * markers.c - settles branches by their markers, and lists and sweeps markers.
  *
+ * A marker is a row of txcoord_branch.  Each writing branch inserts one, so the row
+ * exists exactly if the branch has committed.  Its column `state` is one of:
+ *
+ *   committed   The branch has committed after a prepare.
+ *   one-phase   The branch has committed without a prepare.
+ *   refused     The agent has taken the key first, so the branch can never commit.
+ *   lost        The log says that the branch has committed, but its marker was missing.
+ *   unsure      The same, if the log only says that it may have committed.
+ *
+ * The sweep compares the markers with the coordinator's log, and deletes those that
+ * agree.  The cursor, a row of txcoord_swept, says up to which slot of the log it has
+ * come.  A sweep first only deletes.  If a marker is missing, it is rolled back, and
+ * its second attempt inserts the missing rows first.  txc_rm_markers_t in txc_rm.h has
+ * the contract of each function.
+ *
  * InnoDB locks every row that a writing statement reads, and the gap where a row
  * is missing.  Open and prepared branches have their markers locked.  So every
  * statement here that writes must reach its rows by their whole keys, and only
@@ -143,6 +158,8 @@ static int s_read_cursor (txc_rm_conn_t *conn, uint64_t rm, const char *locking,
                       (int64_t) rm, locking);
 }
 
+/* For a name without a cursor: notes whether the database was swept under another name, or for another
+ * cluster. */
 static int s_find_other_cursor (txc_rm_conn_t *conn, txc_rm_cursor_t *cursor, txc_rm_error_t *error)
 {
     txc_rm_cursor_t other = {0};
@@ -174,6 +191,7 @@ static void s_marker_row (void *arg, char **values, const unsigned long *sizes)
 txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
                                  txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error)
 {
+    /* Of the commits in one phase, the agent needs to know only which sessions have any. */
     static const struct {
         txc_rm_marker_kind_t kind;
         const char *state, *columns;
@@ -210,19 +228,24 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
 /* --- sweeping ----------------------------------------------------------------------------- */
 
 /* A sweep treats the markers of one kind in two steps.  First it inserts the missing ones with the state
- * `missing`, so that every listed row exists.  Then it deletes those that meet the condition `deleted`.  If a
- * marker's absence is harmless, the first step inserts it in a state that the second step deletes. */
+ * state_if_missing, so that every listed row exists.  Then it deletes those that meet the condition
+ * delete_where.  If a marker's absence is harmless, the first step inserts it in a state that the second step
+ * deletes. */
 typedef struct s_treatment {
     txc_rm_marker_kind_t kind;
-    const char *missing; /* NULL: the first step is left out */
-    const char *present; /* the new state of a row that exists, as SQL */
-    const char *deleted;
+    const char *state_if_missing; /* NULL: the first step is left out */
+    const char *state_if_present; /* an SQL expression */
+    const char *delete_where;
 } s_treatment_t;
 
 static const s_treatment_t s_treatments[] = {
+    /* The log says "committed".  Without a committed marker, a row "lost" stays behind. */
     {TXC_RM_MARKER_COMMITTED, "lost", "IF(state = 'refused', 'lost', state)", "b.state = 'committed'"},
+    /* The branch may have committed.  Without a committed marker, a row "unsure" stays behind. */
     {TXC_RM_MARKER_UNSURE, "unsure", "IF(state = 'refused', 'unsure', state)", "b.state = 'committed'"},
+    /* The branch has ended against the decision, which is known already.  So a missing marker is no news. */
     {TXC_RM_MARKER_HEURISTIC, "committed", "state", "b.state = 'committed'"},
+    /* An operator has repaired the loss, so the row goes in any state. */
     {TXC_RM_MARKER_REPAIRED, "committed", "state", "TRUE"}};
 
 /* The first attempt of a sweep expects the marker of every commit.  That saves a third of its cost. */
@@ -245,8 +268,8 @@ static int s_insert_missing (txc_rm_conn_t *conn, const s_treatment_t *treatment
     buffer_t sql = {0};
     for (size_t i = 0; i < n; i++)
         my_append (&sql, "%s" S_ROW, i == 0 ? S_INSERT : ",", MY_KEY (&keys[i]), s_letter (&keys[i]),
-                   treatment->missing);
-    my_append (&sql, " ON DUPLICATE KEY UPDATE state = %s", treatment->present);
+                   treatment->state_if_missing);
+    my_append (&sql, " ON DUPLICATE KEY UPDATE state = %s", treatment->state_if_present);
     return my_run_built (conn, &sql, "the sweep", error);
 }
 
@@ -264,7 +287,7 @@ static int s_delete (txc_rm_conn_t *conn, const s_treatment_t *treatment, size_t
     my_append (&sql,
                ") k STRAIGHT_JOIN txcoord_branch b FORCE INDEX (PRIMARY)"
                " ON (b.rm, b.session, b.n, b.token) = (k.r, k.s, k.n, k.t) WHERE %s",
-               treatment->deleted);
+               treatment->delete_where);
     return my_run_built (conn, &sql, "the sweep", error);
 }
 
@@ -277,7 +300,7 @@ static int s_treat (txc_rm_conn_t *conn, const s_treatment_t *treatment, const b
     int rc = 0;
     for (size_t at = 0; at < count && rc == 0; at += S_KEYS_MAX) {
         size_t n = count - at < S_KEYS_MAX ? count - at : S_KEYS_MAX;
-        if (treatment->missing)
+        if (treatment->state_if_missing)
             rc = s_insert_missing (conn, treatment, n, all + at, error);
         if (rc == 0)
             rc = s_delete (conn, treatment, n, all + at, error);
@@ -315,6 +338,8 @@ static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error
         const txc_rm_marker_t *marker = &sweep->markers[i];
         if (marker->kind != TXC_RM_MARKER_ONE_PHASE)
             continue;
+
+        /* Here key.n is an upper bound: all earlier transactions of the session are meant. */
         my_append (&sql, " OR (session = %" PRId64 " AND CAST(n AS UNSIGNED) < %" PRIu64 ")",
                    (int64_t) marker->key.session, marker->key.n);
         any = true;
@@ -394,6 +419,8 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
         return my_fail (
             error, TXC_RM_RETRY, TXC_ERM,
             "the sweep has met a lock: a committed branch is still prepared, or a backup locks the tables");
+
+    /* The core does not report a RETRY of a sweep, so any other failure must be an ERROR. */
     txc_rm_status_t status = my_status (conn, rc, error);
     return status == TXC_RM_RETRY ? TXC_RM_ERROR : status;
 }

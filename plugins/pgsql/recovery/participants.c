@@ -14,7 +14,8 @@
 
 enum { S_BEGIN_COMMANDS = 3 };
 
-/* The planner's statistics of the table are always out of date. */
+/* Begins a transaction.  The table's rows live only briefly, so the planner's statistics are always out of
+ * date, and it would scan the whole table unless it is told not to. */
 static void s_send_begin (txc_rm_conn_t *conn)
 {
     pg_send_sql (conn, "BEGIN ISOLATION LEVEL READ COMMITTED", 0, NULL);
@@ -23,7 +24,8 @@ static void s_send_begin (txc_rm_conn_t *conn)
 }
 
 /* Commits if status is OK, and otherwise rolls back.  Returns status unless that fails.  A cancel ends the
- * wait for a synchronous standby with only a warning. */
+ * wait for a synchronous standby with only a warning, so after a warning the commit may exist only on the
+ * primary. */
 static txc_rm_status_t s_end (txc_rm_conn_t *conn, txc_rm_status_t status, txc_rm_error_t *error)
 {
     conn->warned = false;
@@ -49,6 +51,8 @@ enum {
     S_ROSTER
 };
 
+/* Reads the rows by writing them again.  A row can be visible before it is on disk and on the synchronous
+ * standby.  The commit of this UPDATE waits for both, so no failover can take back what was reported. */
 static const char s_rewrite[] =
     "UPDATE txcoord.participant SET elected = elected WHERE rm = $1"
     " RETURNING cluster, session, n, token, elected, attempt, readers, mode, attempted, outcome, roster";
@@ -66,6 +70,7 @@ static void s_report_row (const PGresult *rows, int i, txc_rm_participant_fn *fo
                                 .roster = PQgetvalue (rows, i, S_ROSTER),
                                 .roster_size = (size_t) PQgetlength (rows, i, S_ROSTER)};
 
+    /* No agent writes any other words, so a row with one is not a participant. */
     if (direction_parse (PQgetvalue (rows, i, S_ATTEMPTED), &row.state.attempted) &&
         direction_parse (PQgetvalue (rows, i, S_OUTCOME), &row.state.outcome))
         found (arg, &row);
@@ -200,7 +205,8 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
 
     PGresult *served = pg_read (conn);
 
-    /* The query cannot detect a lock that its own session holds. */
+    /* The changes may commit only while the agent still holds its advisory lock, or else another agent may
+     * already act on these rows.  PG_SQL_IS_SERVED tests that, but cannot see a lock of its own session. */
     bool has_lock = conn->holds_lock || pg_is_true (served, 0);
     s_take (served, has_lock ? NULL : "the agent has lost its lock", &status, error);
     pg_read_sync (conn);

@@ -41,7 +41,7 @@ typedef struct branch {
     uint32_t magic;
     uint8_t state;    /* state_t */
     uint8_t vote;     /* vote_t: READ_ONLY, or YES for a last resource that has committed; otherwise NONE */
-    bool pinned;      /* the branch has a connection */
+    bool pinned;      /* a connection is reserved for the branch; false before that, and after its loss */
     uint8_t snapshot; /* snapshot_step_t: the last step that was admitted; NONE: an ordinary branch */
     branch_id_t id;
     uint64_t number; /* work_t.branch */
@@ -241,14 +241,14 @@ static void s_take_low_water (open_t *self, const msg_t *exec)
 /* --- states -------------------------------------------------------------------------------------- */
 
 /* True if no request to prepare or to commit has been sent to the database, and nothing has failed. */
-static bool s_is_active (const branch_t *branch)
+static bool s_is_intact (const branch_t *branch)
 {
     return branch->state <= EXECUTING && !branch->error;
 }
 
 /* True if the branch waits for a permit or for its application, or runs a statement, which may be its last
  * one. */
-static bool s_is_working (const branch_t *branch)
+static bool s_is_taking_work (const branch_t *branch)
 {
     return branch->state <= ACTIVE || statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
 }
@@ -256,9 +256,9 @@ static bool s_is_working (const branch_t *branch)
 static void s_set_timer (open_t *self, branch_t *branch)
 {
     uint64_t due_ms = branch->reply_ms ? branch->reply_ms : NEVER_MS;
-    if (s_is_active (branch))
+    if (s_is_intact (branch))
         due_ms = earlier_ms (due_ms, branch->deadline_ms);
-    if (s_is_active (branch) || branch->state == READ_ONLY)
+    if (s_is_intact (branch) || branch->state == READ_ONLY)
         due_ms = earlier_ms (due_ms, branch->review_ms);
     heap_set (&self->timers, &branch->timer, due_ms);
 }
@@ -428,8 +428,8 @@ static void s_end (open_t *self, branch_t *branch, state_t to)
         s_forget (self, CONTAINER (self->ended.next, branch_t, link));
 }
 
-/* Passes the branch on to resolve.c.  lock is the one under which it was prepared, or 0 if the database's
- * answer was lost. */
+/* Passes the branch on to resolve.c.  lock is the number of the agent's lock in the database under which the
+ * branch was prepared, or 0 if the database's answer was lost. */
 static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
 {
     handover_t *handover = &context_note (self->context, NOTE_HANDOVER, &branch->id, NULL)->handover;
@@ -631,7 +631,8 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     return TXC_OK;
 }
 
-/* Returns since when the statement's transaction has had a branch elsewhere.  NEVER_MS: it has none. */
+/* Returns since when the statement's transaction has had a branch elsewhere.  NEVER_MS: it has none.  Such a
+ * transaction is a "holder", and gets a connection before the others (admission.h). */
 static uint64_t s_holder_since_ms (const open_t *self, const msg_t *exec)
 {
     uint64_t now_ms = self->context->now_ms;
@@ -803,7 +804,8 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
     s_take_low_water (self, exec);
     branch_t *branch = s_find (self, id);
 
-    /* The client would ignore a result for another incarnation.  The refusal tells it the right one. */
+    /* The client would ignore a result for another incarnation.  s_exec_first refuses such a request, and so
+     * tells the client the right incarnation. */
     bool is_misaddressed = exec->token == 0 && exec->exec.incarnation != self->context->config.incarnation;
     if (!branch || is_misaddressed) {
         s_exec_first (self, id, exec);
@@ -826,7 +828,7 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
         open_refuse (self, exec, TXC_ENOTA, "another branch of this transaction was begun or ended here");
     else if (branch->error)
         open_refuse (self, exec, TXC_EBRANCH, "the branch was rolled back");
-    else if (!s_is_active (branch))
+    else if (!s_is_intact (branch))
         open_refuse (self, exec, TXC_EPROTO, "the branch is being committed");
     else if (!statements_is_next (&branch->statements, exec))
         context_drop (self->context, exec,
@@ -1039,6 +1041,9 @@ static void s_commit_one_phase (open_t *self, branch_t *branch, const msg_t *req
 {
     errinfo_t error;
     s_defer (&branch->client_request, request);
+
+    /* The request is handled again later.  By then, a missing branch no longer proves that it never
+     * committed. */
     branch->client_request->branch_commit.first = false;
 
     if (s_refuses_commit (branch, request->branch_commit.count, &error))
@@ -1233,7 +1238,7 @@ bool open_deadlock (open_t *self, const branch_id_t *id, const msg_t *message)
     branch_t *branch = s_find (self, id);
     if (!branch)
         return false;
-    if (branch->count != message->deadlock.statement || !s_is_working (branch)) {
+    if (branch->count != message->deadlock.statement || !s_is_taking_work (branch)) {
         context_drop (context, message, "the branch has gone on since its wait was reported");
         return true;
     }
@@ -1256,7 +1261,7 @@ bool open_release (open_t *self, const branch_id_t *id, int code, const char *wh
     branch_t *branch = s_find (self, id);
     if (!branch || s_has_ended (branch))
         return false;
-    if (s_is_active (branch) || branch->state == READ_ONLY)
+    if (s_is_intact (branch) || branch->state == READ_ONLY)
         s_give_up_because (self, branch, code, why);
     return true;
 }
@@ -1264,7 +1269,7 @@ bool open_release (open_t *self, const branch_id_t *id, int code, const char *wh
 void open_revoke (open_t *self, const branch_id_t *id)
 {
     branch_t *branch = s_find (self, id);
-    if (branch && (s_is_working (branch) || branch->state == READ_ONLY))
+    if (branch && (s_is_taking_work (branch) || branch->state == READ_ONLY))
         s_give_up_because (self, branch, TXC_EPERM, "the key that began the branch was revoked");
 }
 
@@ -1272,7 +1277,7 @@ void open_close (open_t *self)
 {
     LIST_EACH (&self->open, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
-        if (branch->state != WAITING && s_is_working (branch))
+        if (branch->state != WAITING && s_is_taking_work (branch))
             s_give_up_because (self, branch, TXC_EBRANCH,
                                "the agent was stopped, and the transaction has outlasted its drain_timeout");
     }
@@ -1306,6 +1311,8 @@ static void s_inquire (open_t *self, branch_t *branch)
     inquiry->inquiry.timeout_ms = (uint32_t) (branch->deadline_ms - branch->began_ms);
     inquiry->inquiry.swept_slot = context->rms[branch->id.rm].swept_slot;
     inquiry->inquiry.read_only = has_voted;
+
+    /* An open branch has no row of three-phase commit yet, so the leader need not ask other participants. */
     inquiry->inquiry.only = !has_voted;
     inquiry->inquiry.young = epoch_compare (branch->epoch, context->epoch) == 0;
 }
@@ -1352,7 +1359,7 @@ void open_tick (open_t *self)
         branch_t *branch = CONTAINER (node, branch_t, timer);
         if (branch->reply_ms && branch->reply_ms <= now_ms)
             s_send_withheld_replies (self, branch);
-        else if (s_is_active (branch) && branch->deadline_ms <= now_ms)
+        else if (s_is_intact (branch) && branch->deadline_ms <= now_ms)
             s_give_up_because (self, branch, TXC_ETIMEDOUT,
                                branch->key ? "the transaction's time-out, or the limit of its key (timeout= "
                                              "in the keyring), passed before it was committed"
@@ -1381,7 +1388,7 @@ void open_closed (open_t *self, const closed_sessions_t *closed)
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (!closed_sessions_have (closed, &branch->id.gtrid))
             continue;
-        if (s_is_working (branch))
+        if (s_is_taking_work (branch))
             s_give_up_because (self, branch, TXC_ESESSION,
                                "the application's session was closed before it committed");
         else if (branch->state == READ_ONLY)
@@ -1412,7 +1419,7 @@ bool open_has (const open_t *self, const branch_id_t *id)
 bool open_is_active (const open_t *self, const branch_id_t *id)
 {
     const branch_t *branch = s_find (self, id);
-    return branch && s_is_active (branch);
+    return branch && s_is_intact (branch);
 }
 
 bool open_has_any (const open_t *self)
@@ -1432,7 +1439,8 @@ void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buf
         if (!branch->permit->is_holder || branch->since_ms > stalled_ms)
             continue;
         if (branch->permit->since_ms > self->context->paused_ms)
-            continue; /* The pause of a planned stop ends by itself if an occupant is stuck. */
+            continue; /* It waits for the pause of a planned stop, which ends by itself if a branch is stuck.
+                       */
         const permit_t *blocker = admission_blocker (self->context->admission[rm], branch->permit);
         if (blocker && blocker->granted_ms <= stalled_ms)
             buffer_add (pairs, &(wait_pair_t){branch->id, blocker->id}, sizeof (wait_pair_t));

@@ -88,8 +88,7 @@ typedef struct txc_rm_xid {
 /* Returns a value from the resource manager's section of the configuration, or NULL if it is not set. */
 typedef const char *(txc_rm_config_fn) (void *arg, const char *key);
 
-/* --- connection
- * ------------------------------------------------------------------------------------------ */
+/* --- connection -------------------------------------------------------------------------------- */
 
 typedef uint32_t txc_rm_account_t;
 enum {
@@ -238,8 +237,7 @@ typedef struct txc_rm_connection {
                                 void *arg, txc_rm_error_t *error);
 } txc_rm_connection_t;
 
-/* --- branch
- * ---------------------------------------------------------------------------------------------- */
+/* --- branch ------------------------------------------------------------------------------------ */
 
 typedef struct txc_rm_param {
     const char *value; /* size bytes, followed by a NUL byte; NULL: SQL's NULL */
@@ -336,8 +334,7 @@ typedef struct txc_rm_branch {
                                  txc_rm_error_t *error);
 } txc_rm_branch_t;
 
-/* --- recovery
- * -------------------------------------------------------------------------------------------- */
+/* --- recovery ---------------------------------------------------------------------------------- */
 
 /* A branch that the resource manager lists as prepared. */
 typedef struct txc_rm_found {
@@ -363,8 +360,7 @@ typedef struct txc_rm_recovery {
     txc_rm_status_t (*forget) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 } txc_rm_recovery_t;
 
-/* --- markers
- * --------------------------------------------------------------------------------------------- */
+/* --- markers ----------------------------------------------------------------------------------- */
 
 /* The state of a marker in the database, or the action of a sweep for this marker. */
 typedef enum txc_rm_marker_kind {
@@ -468,8 +464,7 @@ typedef struct txc_rm_markers {
                                            txc_rm_error_t *error);
 } txc_rm_markers_t;
 
-/* --- sessions
- * -------------------------------------------------------------------------------------------- */
+/* --- sessions ---------------------------------------------------------------------------------- */
 
 /* A session of an application that has an enlisted branch. */
 typedef struct txc_rm_session {
@@ -518,8 +513,7 @@ typedef struct txc_rm_sessions {
     bool marks_at_begin;
 } txc_rm_sessions_t;
 
-/* --- setup
- * ----------------------------------------------------------------------------------------------- */
+/* --- setup ------------------------------------------------------------------------------------- */
 
 typedef enum txc_rm_say {
     TXC_RM_SAY_SQL,  /* a statement of a dry run, as the database's own shell reads it */
@@ -566,8 +560,7 @@ typedef struct txc_rm_setup {
  * TXC_ENOTREADY (a branch is open or prepared) and TXC_ELOCKED (an agent serves the database). */
 typedef txc_rm_status_t (txc_rm_setup_fn) (const txc_rm_setup_t *request, txc_rm_error_t *error);
 
-/* --- the plugin
- * ------------------------------------------------------------------------------------------ */
+/* --- the plugin -------------------------------------------------------------------------------- */
 
 /* The agent's loop, which runs branches as coroutines.  While one of them is in these functions, the others
  * run on the same thread.  So the caller must hold no mutex, and keep nothing in thread-local variables.

@@ -57,7 +57,8 @@ static int s_rollback_outcome (const client_tx_t *tx, int code)
         return TXC_ROLLED_BACK;
     case TXC_OK: /* somebody else has asked for the commit */
         return TXC_UNKNOWN;
-    case TXC_FORGOTTEN:
+    case TXC_FORGOTTEN: /* This tells nothing, so the rollback goes on waiting, unless a decision was heard.
+                         */
         return tx->decision == TXC_PENDING ? TXC_PENDING : TXC_UNKNOWN;
     default:
         return code;
@@ -83,7 +84,8 @@ static bool s_is_final (int code)
     return s_is_decision (code) || code == TXC_MIXED || code == TXC_HAZARD || code == TXC_FORGOTTEN;
 }
 
-/* A callee waits for an OUTCOME only after it has reported a mixed outcome. */
+/* Passes an OUTCOME to the parts of this transaction: the handles with which this process has joined it as a
+ * called service.  A part waits for an OUTCOME only after it has reported a mixed outcome. */
 static void s_answer_parts (client_parts_t *self, const msg_t *message)
 {
     client_tx_t *next = tx_table_next_part (self->table, &message->gtrid, NULL);
@@ -204,8 +206,8 @@ static void s_one_phase_ended (client_parts_t *self, client_tx_t *tx, const msg_
 {
     int code = message->branch_ended.code;
 
-    /* The agent did not have the branch when the first request came.  But a repeated request may have
-     * overtaken that one, and committed the branch. */
+    /* That the agent does not know the branch proves a rollback only if the commit was requested once.
+     * Otherwise another copy of the request may have committed the branch. */
     if (code == TXC_ENOTA && client_tx_writer (tx)->asked_once)
         code = TXC_ROLLED_BACK;
 
@@ -225,7 +227,8 @@ static void s_canceled (client_tx_t *tx, client_branch_t *branch, const msg_t *m
         return;
     }
 
-    /* The branch may be prepared.  The vote makes the leader delay its answer until the branch has ended. */
+    /* The branch may be prepared.  It is reported as a yes vote, so that the leader rolls it back, and delays
+     * its answer until the branch has ended. */
     branch->phase = BRANCH_LEFT;
     branch->ref.token = message->token;
     branch->ref.vote = VOTE_YES;

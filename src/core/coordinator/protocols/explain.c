@@ -9,6 +9,13 @@
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"
 
+/* Returns the branch's bit in the sets of a three-phase quorum.  Bit 0 stands for the coordinator's group. */
+static uint64_t s_quorum_bit (const gtx_t *gtx, const gtx_branch_t *branch)
+{
+    ptrdiff_t index = branch - gtx->branches;
+    return UINT64_C (1) << (index + 1);
+}
+
 static const char *s_branch_state (const gtx_t *gtx, const gtx_branch_t *branch)
 {
     if (branch->heur)
@@ -26,8 +33,7 @@ static const char *s_branch_state (const gtx_t *gtx, const gtx_branch_t *branch)
         break;
     }
 
-    uint64_t bit = UINT64_C (2) << (branch - gtx->branches);
-    if (gtx->quorum.phase == QUORUM_ATTEMPTING && gtx->quorum.acked & bit)
+    if (gtx->quorum.phase == QUORUM_ATTEMPTING && (gtx->quorum.acked & s_quorum_bit (gtx, branch)))
         return gtx->quorum.kind == VOTE_YES ? "pre-committed" : "pre-aborted";
 
     switch (branch->vote) {
@@ -37,7 +43,7 @@ static const char *s_branch_state (const gtx_t *gtx, const gtx_branch_t *branch)
         return "read-only";
     case VOTE_NO:
         return "rolled back";
-    case VOTE_NO_NOT_FINAL:
+    case VOTE_NO_NOT_FINAL: /* The agent has not found the branch, which may still be prepared later. */
         return "absent";
     default:
         return "preparing";
@@ -52,9 +58,9 @@ static bool s_is_held (const gtx_t *gtx)
 static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, branch->ref.rm);
-    bool votes = gtx->state == GTX_PREPARING && branch->vote == VOTE_NONE;
-    bool acknowledges = (gtx->state == GTX_COMMITTING && branch->vote == VOTE_YES) ||
-                        (gtx->state == GTX_ABORTING && branch->vote != VOTE_NO);
+    bool awaits_vote = gtx->state == GTX_PREPARING && branch->vote == VOTE_NONE;
+    bool awaits_ack = (gtx->state == GTX_COMMITTING && branch->vote == VOTE_YES) ||
+                      (gtx->state == GTX_ABORTING && branch->vote != VOTE_NO);
 
     if (s_is_held (gtx))
         return "the end of a pause for a snapshot";
@@ -64,16 +70,21 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
         gtx->state == GTX_INTENT_LOGGING)
         return "the log";
 
-    if (votes && orders_is_last_resource (self, gtx, branch))
+    if (awaits_vote && orders_is_last_resource (self, gtx, branch))
         return "the votes of all others: it is the last resource";
 
     bool is_asked_last = gtx->state == GTX_LAST_ASKED && branch - gtx->branches == gtx->last;
-    votes = votes || is_asked_last;
-    uint64_t bit = UINT64_C (2) << (branch - gtx->branches); /* Bit 0 stands for the group. */
-    bool states = gtx->state == GTX_ELECTING && !(gtx->quorum.heard & bit);
+    if (is_asked_last)
+        awaits_vote = true;
+
+    /* In three-phase commit, the leader first collects the participants' states, and then attempts a
+     * decision. */
+    uint64_t bit = s_quorum_bit (gtx, branch);
+    bool awaits_state = gtx->state == GTX_ELECTING && !(gtx->quorum.heard & bit);
     bool is_attempting = gtx->state == GTX_PRECOMMITTING || gtx->state == GTX_TERMINATING;
-    bool attempts = is_attempting && !(gtx->quorum.acked & bit);
-    bool is_awaited = votes || acknowledges || states || attempts;
+    bool awaits_attempt = is_attempting && !(gtx->quorum.acked & bit);
+
+    bool is_awaited = awaits_vote || awaits_ack || awaits_state || awaits_attempt;
     if (branch->done || branch->heur || !is_awaited)
         return "";
 
@@ -85,17 +96,18 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
     if (rm_state == RM_STATE_REJECTED)
         return "an operator, because its database has rejected the coordinator's log (see txctl status)";
 
-    if (states)
+    if (awaits_state)
         return "its state, for the group to terminate it";
-    if (attempts)
+    if (awaits_attempt)
         return gtx->quorum.kind == VOTE_YES ? "its pre-commit" : "its pre-abort";
-    return votes ? "its vote" : "its acknowledgement";
+    return awaits_vote ? "its vote" : "its acknowledgement";
 }
 
-/* Fills in the name, the endpoint and the health of the agent that serves the branch. */
+/* Fills in the name, the endpoint and the health of the agent that serves this resource manager.  With
+ * rm NULL, they stay empty. */
 static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_view_t *view)
 {
-    const known_agent_t *agent = agents_of_rm (self->agents, rm);
+    const known_agent_t *agent = rm ? agents_of_rm (self->agents, rm) : NULL;
     view->agent = view->endpoint = view->last_error = "";
     if (!agent)
         return;
@@ -106,6 +118,8 @@ static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_v
     const rm_entry_t *offer = agents_offer (agent, rm);
     view->endpoint = offer->endpoint;
     view->last_error = offer->last_error;
+
+    /* The agent has reported the age of the error in its last heartbeat. */
     view->last_error_ms = offer->last_error_ms + self->context->now_ms - agent->heard_ms;
 }
 
@@ -139,7 +153,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const gtx_branch_t *branch = &gtx->branches[i];
         bool needs_agent = !gtx->waits_for_caches && !s_is_held (gtx);
-        s_view_agent (self, needs_agent ? branch->ref.rm : "", &view->branches[i]);
+        s_view_agent (self, needs_agent ? branch->ref.rm : NULL, &view->branches[i]);
         memcpy (view->branches[i].rm, branch->ref.rm, sizeof view->branches[i].rm);
         view->branches[i].token = branch->ref.token;
         view->branches[i].state = s_branch_state (gtx, branch);
@@ -147,6 +161,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
         view->branches[i].heur = branch->heur;
     }
 
+    /* The participants are the branches, and the coordinator's group as one more. */
     if (protocol_of (self, &gtx->gtrid)->participants_decide && gtx_is_open (gtx))
         view->majority = (gtx->n_branches + 1) / 2 + 1;
 }
