@@ -16,7 +16,7 @@ RolledBack, Mixed, Hazard, OutcomeUnknown.
 pip puts the library into the package. Without it, the system's libtxcoord.so.2 is used. TXCOORD_LIBRARY can name
 another file.
 """
-from .client import Client, is_retryable, run
+from .client import Client, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .drivers import MARIADB, POSTGRESQL, Driver, Reply
 from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoEntry, OutcomeError, OutcomeUnknown,
@@ -24,6 +24,7 @@ from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed
 from .kv import NO_ENTRY, Lock, Entry, Entries, Watch
 from .parameters import Json, Parameter
 from .result import Column, Result, Value
+from .retryable import is_retryable
 from .snapshot import Snapshot
 from .statement import Results, Statement
 from .transaction import Part, Transaction

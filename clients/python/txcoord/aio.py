@@ -26,10 +26,11 @@ from . import kv, transaction
 from . import snapshot as snapshots
 from .aio_enlist import driver_for
 from .codes import Code, LockState
-from .kv import Acquisition, Data, Entry, Entries, Wait
+from .kv import Acquisition, Data, Entry, Entries
 from .native import plain_error
 from .parameters import Parameter
 from .result import Result
+from .shared_handle import Wait
 from .statement import Results, Statements
 from .uninterrupted import Call, in_background
 
@@ -46,8 +47,8 @@ def _shield() -> Any:
     return contextlib.nullcontext() if anyio is None else anyio.CancelScope(shield=True)
 
 
-async def _call(function: Callable[..., Returned], *arguments: Any, cancel: Optional[Callable[[], None]] = None,
-                **more: Any) -> Returned:
+async def call_in_thread(function: Callable[..., Returned], *arguments: Any,
+                         cancel: Optional[Callable[[], None]] = None, **more: Any) -> Returned:
     """Calls a function that blocks, and waits for its end, also if the task is cancelled meanwhile.
 
     cancel ends it early then.
@@ -87,31 +88,26 @@ class Client:
                                           request_timeout=request_timeout)
         self._client: Optional[blocking.Client] = None
 
-    def _opened(self) -> blocking.Client:
-        if self._client is None:
-            raise plain_error(Code.EPROTO, "the client is not open: use it in `async with`, or await open() before")
-        return self._client
-
     async def open(self) -> None:
         """Connects.  A task that is cancelled meanwhile leaves no session open."""
         if self._client is not None:
             return
         opened: list[blocking.Client] = []
         try:
-            await _call(lambda: opened.append(self._connect()))
+            await call_in_thread(lambda: opened.append(self._connect()))
         except asyncio.CancelledError:
             if opened:
-                await _call(opened[0].close)
+                await call_in_thread(opened[0].close)
             raise
         if self._client is None:
             self._client = opened[0]
         else:  # another task was faster
-            await _call(opened[0].close)
+            await call_in_thread(opened[0].close)
 
     async def close(self) -> None:
         """Rolls back what is open and closes the session.  May be called again; a closed client stays closed."""
         if self._client is not None:
-            await _call(self._client.close)
+            await call_in_thread(self._client.close)
 
     async def __aenter__(self) -> "Client":
         await self.open()
@@ -123,12 +119,12 @@ class Client:
 
     def begin(self, **options: Any) -> "Transaction":
         """Begins a transaction, for `async with`.  options: of txcoord.Client.begin."""
-        return Transaction(self._opened().begin(**options))
+        return Transaction(opened_client(self).begin(**options))
 
     def snapshot(self, *rms: str, **options: Any) -> contextlib.AbstractAsyncContextManager["Transaction"]:
         """Begins a transaction that only reads, for `async with`.  options: of txcoord.Client.snapshot.  connections
         are those that Transaction.enlist takes, and during may be a coroutine function."""
-        return _snapshot(self._opened(), rms, options)
+        return _snapshot(opened_client(self), rms, options)
 
     async def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
                       **options: Any) -> Results:
@@ -139,24 +135,24 @@ class Client:
 
     async def join(self, ticket: Optional[str], **options: Any) -> "Part":
         """Joins the transaction of a caller.  options: of txcoord.Client.join."""
-        return Part(await _call(self._opened().join, ticket, **options))
+        return Part(await call_in_thread(opened_client(self).join, ticket, **options))
 
     async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction; as txcoord.Client.outcome."""
-        return await _call(self._opened().outcome, gtrid, timeout=timeout)
+        return await call_in_thread(opened_client(self).outcome, gtrid, timeout=timeout)
 
     async def get_entry(self, name: str, *, cached: bool = False) -> Entry:
         """Reads an entry, or raises NoEntry."""
-        wait = Wait(self._opened())
-        return await _call(self._opened()._get_entry, wait, name, cached, cancel=wait.cancel)
+        wait = Wait(opened_client(self).shared_handle)
+        return await call_in_thread(kv.get_entry, wait, name, cached, cancel=wait.cancel)
 
     async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
         """Creates or replaces an entry, and returns its version."""
-        return await _call(self._opened().put_entry, name, data, expected=expected, ephemeral=ephemeral)
+        return await call_in_thread(opened_client(self).put_entry, name, data, expected=expected, ephemeral=ephemeral)
 
     async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes an entry."""
-        await _call(self._opened().delete_entry, name, expected=expected)
+        await call_in_thread(opened_client(self).delete_entry, name, expected=expected)
 
     async def list_entries(self, prefix: str) -> Entries:
         """Reads all entries whose names begin with the prefix, at one moment, sorted by name."""
@@ -164,7 +160,7 @@ class Client:
 
     def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> "Watch":
         """Returns the changes of entries with the prefix, for `async for`."""
-        return Watch(self, self._opened().watch(prefix, after=after, timeout=timeout))
+        return Watch(self, opened_client(self).watch(prefix, after=after, timeout=timeout))
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> "_LockRequest":
         """`async with` or `await` acquires the lock, and gives a Lock.
@@ -190,8 +186,8 @@ class Watch:
         return self
 
     async def __anext__(self) -> Entries:
-        wait = Wait(self._client._opened())
-        return self._watch._advance(await _call(self._watch._read, wait, cancel=wait.cancel))
+        wait = Wait(opened_client(self._client).shared_handle)
+        return kv.move_on(self._watch, await call_in_thread(kv.read_changes, self._watch, wait, cancel=wait.cancel))
 
 
 class Lock:
@@ -207,15 +203,15 @@ class Lock:
 
     def __del__(self) -> None:
         """A forgotten lock is released in a thread, so that the event loop does not wait."""
-        if self._lock._handles:
-            in_background(self._lock._drop)
+        if not kv.is_freed(self._lock):
+            in_background(functools.partial(kv.release_quietly, self._lock))
 
     async def __aenter__(self) -> "Lock":
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        await _call(self._lock.__exit__, kind, value, traceback)
+        await call_in_thread(self._lock.__exit__, kind, value, traceback)
 
     @property
     def state(self) -> LockState:
@@ -224,12 +220,12 @@ class Lock:
 
     async def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
         """Waits until the state differs from seen or is LOST, and returns it."""
-        wait = Wait(self._client._opened(), self._lock)
-        return await _call(self._lock._await, wait, seen, timeout, cancel=wait.cancel)
+        wait = Wait(opened_client(self._client).shared_handle, self._lock)
+        return await call_in_thread(kv.await_change, self._lock, wait, seen, timeout, cancel=wait.cancel)
 
     async def release(self) -> None:
         """Releases the lock; raises LockLost if it was lost before."""
-        await _call(self._lock.release)
+        await call_in_thread(self._lock.release)
 
 
 class _LockRequest:
@@ -243,12 +239,12 @@ class _LockRequest:
         if self._used:
             raise plain_error(Code.EPROTO, "call Client.lock again for each acquisition")
         self._used = True
-        client = self._client._opened()
-        lock, wait = kv.Lock(client, self._name), Wait(client)
+        client = opened_client(self._client)
+        lock, wait = kv.Lock(client.shared_handle, self._name), Wait(client.shared_handle)
         try:
-            await _call(lock._acquire, wait, self._shared, self._timeout, cancel=wait.cancel)
+            await call_in_thread(kv.acquire_with, lock, wait, self._shared, self._timeout, cancel=wait.cancel)
         except asyncio.CancelledError:
-            await _call(lock._drop)  # it may have been granted at the same moment
+            await call_in_thread(kv.release_quietly, lock)  # it may have been granted at the same moment
             raise
         return Lock(self._client, lock)
 
@@ -268,7 +264,7 @@ class Transaction:
     """A txcoord.Transaction, whose methods say more; Client.begin makes one."""
 
     def __init__(self, blocked: transaction.Transaction) -> None:
-        self._transaction = blocked
+        self.blocking_transaction = blocked
 
     def __repr__(self) -> str:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
@@ -276,79 +272,79 @@ class Transaction:
     def __del__(self) -> None:
         """A forgotten transaction is rolled back in a thread, because its enlisted connections need the event loop for
         that."""
-        if hasattr(self, "_transaction") and self._transaction._handle.value:
-            in_background(self._transaction.close)
+        if hasattr(self, "blocking_transaction") and not transaction.is_closed(self.blocking_transaction):
+            in_background(self.blocking_transaction.close)
 
     @property
     def gtrid(self) -> str:
         """As txcoord.Transaction.gtrid."""
-        return self._transaction.gtrid
+        return self.blocking_transaction.gtrid
 
     @property
     def outcome(self) -> Optional[Code]:
         """As txcoord.Transaction.outcome: also when a task was cancelled while it committed."""
-        return self._transaction.outcome
+        return self.blocking_transaction.outcome
 
     @property
     def rms(self) -> tuple[str, ...]:
         """As txcoord.Snapshot.rms; empty unless this is a snapshot."""
-        return self._transaction.rms if isinstance(self._transaction, snapshots.Snapshot) else ()
+        return self.blocking_transaction.rms if isinstance(self.blocking_transaction, snapshots.Snapshot) else ()
 
     async def __aenter__(self) -> "Transaction":
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        await _call(self._transaction.__exit__, kind, value, traceback)
+        await call_in_thread(self.blocking_transaction.__exit__, kind, value, traceback)
 
     async def close(self) -> None:
         """Rolls back what is still open.  May be called again."""
-        await _call(self._transaction.close)
+        await call_in_thread(self.blocking_transaction.close)
 
     async def _do(self, function: Callable[..., Returned], *arguments: Any, **more: Any) -> Returned:
         """A call before the end: a task that is cancelled interrupts it."""
-        return await _call(function, *arguments, cancel=self._transaction.cancel, **more)
+        return await call_in_thread(function, *arguments, cancel=self.blocking_transaction.cancel, **more)
 
     async def _take_snapshot(self) -> None:
-        """Does the same as Snapshot._take, if this is a snapshot."""
-        snapshot = self._transaction
+        """Does the same as Snapshot.take_snapshot, if this is a snapshot."""
+        snapshot = self.blocking_transaction
         if not isinstance(snapshot, snapshots.Snapshot):
             return
-        for rm, connection in snapshot._request.connections.items():
+        for rm, connection in snapshot.request.connections.items():
             await self.enlist(rm, connection)
-        while await self._do(snapshot._advance) and snapshot._request.during:
-            called = snapshot._request.during()
+        while await self._do(snapshot.advance) and snapshot.request.during:
+            called = snapshot.request.during()
             if inspect.isawaitable(called):
                 await called
 
     async def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
         """Runs a statement in the branch at a resource manager."""
-        return await self._do(self._transaction.execute, rm, sql, params, last=last)
+        return await self._do(self.blocking_transaction.execute, rm, sql, params, last=last)
 
     async def execute_list(self, statements: Statements) -> Results:
         """Runs a list of statements, and returns a Result for each.  Another thread reads the statements."""
-        return await self._do(self._transaction.execute_list, statements)
+        return await self._do(self.blocking_transaction.execute_list, statements)
 
     async def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
         """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
         Another thread reads rows."""
-        return await self._do(self._transaction.executemany, rm, sql, rows)
+        return await self._do(self.blocking_transaction.executemany, rm, sql, rows)
 
     async def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service, and returns its result."""
-        return await self._do(self._transaction.call, rm, name, body)
+        return await self._do(self.blocking_transaction.call, rm, name, body)
 
     async def savepoint(self, rm: str, name: str) -> None:
         """Sets a savepoint at a resource manager."""
-        await self._do(self._transaction.savepoint, rm, name)
+        await self._do(self.blocking_transaction.savepoint, rm, name)
 
     async def rollback_to(self, rm: str, name: str) -> None:
         """Undoes what was done since the savepoint."""
-        await self._do(self._transaction.rollback_to, rm, name)
+        await self._do(self.blocking_transaction.rollback_to, rm, name)
 
     async def release(self, rm: str, name: str) -> None:
         """Forgets a savepoint."""
-        await self._do(self._transaction.release, rm, name)
+        await self._do(self.blocking_transaction.release, rm, name)
 
     async def enlist(self, rm: str, connection: Any) -> None:
         """Makes a connection of asyncpg, psycopg or aiomysql, or of SQLAlchemy on top, the branch at a resource
@@ -356,63 +352,63 @@ class Transaction:
         try:
             driver = await driver_for(connection)
         except Exception as error:
-            await self._do(self._transaction._refuse, error)
+            await self._do(transaction.note_failure, self.blocking_transaction, error)
             raise
-        await self._do(self._transaction.enlist, rm, driver)
+        await self._do(self.blocking_transaction.enlist, rm, driver)
 
     async def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
-        await self._do(self._transaction.fail, rm)
+        await self._do(self.blocking_transaction.fail, rm)
 
     async def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
         """The transaction commits only if the lock is still held."""
-        await self._do(self._transaction.guard, lock, sequencer)
+        await self._do(self.blocking_transaction.guard, lock, sequencer)
 
     async def check_entry(self, name: str, expected: int) -> None:
         """The transaction commits only if the entry has this version, or NO_ENTRY."""
-        await self._do(self._transaction.check_entry, name, expected)
+        await self._do(self.blocking_transaction.check_entry, name, expected)
 
     async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None,
                         ephemeral: bool = False) -> None:
         """Creates or replaces an entry, if and when the transaction commits."""
-        await self._do(self._transaction.put_entry, name, data, expected=expected, ephemeral=ephemeral)
+        await self._do(self.blocking_transaction.put_entry, name, data, expected=expected, ephemeral=ephemeral)
 
     async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes an entry, if and when the transaction commits."""
-        await self._do(self._transaction.delete_entry, name, expected=expected)
+        await self._do(self.blocking_transaction.delete_entry, name, expected=expected)
 
     async def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits; raises what txcoord.Transaction.commit does."""
-        await _call(self._transaction.commit, wait=wait)
+        await call_in_thread(self.blocking_transaction.commit, wait=wait)
 
     async def oneshot(self, statements: Statements) -> Results:
         """Runs the statements and commits, as txcoord.Transaction.oneshot does.
 
         Another thread reads the statements.
         """
-        return await self._do(self._transaction.oneshot, statements)
+        return await self._do(self.blocking_transaction.oneshot, statements)
 
     async def rollback(self) -> None:
         """Rolls back."""
-        await _call(self._transaction.rollback)
+        await call_in_thread(self.blocking_transaction.rollback)
 
     async def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
         """Makes sure that the transaction never commits."""
-        await self._do(self._transaction.set_rollback_only, reason)
+        await self._do(self.blocking_transaction.set_rollback_only, reason)
 
     async def export(self) -> str:
         """Returns the ticket for one call."""
-        return await self._do(self._transaction.export)
+        return await self._do(self.blocking_transaction.export)
 
     async def reattach(self, receipt: Optional[str]) -> None:
         """Adds the work of a call."""
-        await _call(self._transaction.reattach, receipt)
+        await call_in_thread(self.blocking_transaction.reattach, receipt)
 
 
 class Part(Transaction):
     """A txcoord.Part; Client.join makes one."""
 
-    _transaction: transaction.Part
+    blocking_transaction: transaction.Part
 
     async def __aenter__(self) -> "Part":
         return self
@@ -420,16 +416,16 @@ class Part(Transaction):
     @property
     def receipt(self) -> Optional[str]:
         """As txcoord.Part.receipt."""
-        return self._transaction.receipt
+        return self.blocking_transaction.receipt
 
     async def detach(self) -> str:
         """Prepares the work, and returns the receipt."""
-        return await _call(self._transaction.detach)
+        return await call_in_thread(self.blocking_transaction.detach)
 
 
 @contextlib.asynccontextmanager
 async def _snapshot(client: blocking.Client, rms: Sequence[str], options: dict[str, Any]) -> AsyncIterator[Transaction]:
-    async with Transaction(client._new_snapshot(rms, **options)) as tx:
+    async with Transaction(blocking.new_snapshot(client, rms, **options)) as tx:
         await tx._take_snapshot()
         yield tx
 
@@ -440,10 +436,20 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
     go away again from the start, as txcoord.run does it."""
     retries = blocking.Retries(tries, options)
     while True:
-        tx = Transaction(client._opened()._begin_try(snapshot, retries.options))
-        with retries.attempt(tx._transaction):
+        tx = Transaction(blocking.begin_try(opened_client(client), snapshot, retries.options))
+        with retries.attempt(tx.blocking_transaction):
             async with tx:
                 await tx._take_snapshot()
                 returned = await function(tx)
             return returned
         await asyncio.sleep(retries.pause)
+
+
+# --- for the other modules of this package
+
+
+def opened_client(client: Client) -> blocking.Client:
+    """Returns the blocking client that does the work of this one."""
+    if client._client is None:
+        raise plain_error(Code.EPROTO, "the client is not open: use it in `async with`, or await open() before")
+    return client._client

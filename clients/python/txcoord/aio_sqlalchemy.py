@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncSession
 from . import aio
 from .client import Retries
 from .kv import Acquisition
-from .sqlalchemy import GlobalSession, _SessionBlock
+from .sqlalchemy import GlobalSession, SessionBlock
 
 __all__ = ["AsyncGlobalSession"]
 
@@ -28,10 +28,10 @@ class AsyncGlobalSession(AsyncSession):
     async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
         """As GlobalSession.run, with a coroutine function."""
         session = cast(GlobalSession, self.sync_session)
-        retries = Retries(tries, session._options | options)
+        retries = Retries(tries, session.default_options | options)
         while True:
-            tx = await aio._call(lambda: session._connected().begin(**retries.options))
-            block = session._must_commit(_SessionBlock(tx, session, retries.options))
+            tx = await aio.call_in_thread(lambda: session.connected_client().begin(**retries.options))
+            block = session.must_commit(SessionBlock(tx, session, retries.options))
             with retries.attempt(tx):
                 async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
                     await self.run_sync(lambda _: block.__enter__())

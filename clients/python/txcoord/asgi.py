@@ -41,7 +41,7 @@ class JoinMiddleware:
             if not self._covers(scope):  # The work would commit alone, while the caller rolls back.
                 raise Error(Code.EINVAL, "this path joins no transaction: add it to the paths of JoinMiddleware, or "
                             "call it without a ticket")
-            part = await aio._call(self._join, scope["method"], ticket)
+            part = await aio.call_in_thread(self._join, scope["method"], ticket)
         except Error as error:
             messages = _response(error)
         else:
@@ -70,7 +70,7 @@ class JoinMiddleware:
         try:
             with serving(call):
                 await self._app(scope, receive, keep)
-            return await aio._call(_finish, call, messages) if messages else []
+            return await aio.call_in_thread(_finish, call, messages) if messages else []
         finally:
             await part.close()
 

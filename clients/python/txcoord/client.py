@@ -9,19 +9,20 @@ import random
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from ctypes import POINTER, byref, c_uint64, c_void_p
+from ctypes import byref, c_uint64
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
-from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
-from .kv import Data, Lock, Entry, Entries, Wait, Watch, check, expected_version, put_arguments, read_entry
-from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, EntryInfo, TxOptions, client_new, count, encode,
-                     lib, make_error, milliseconds, plain_error, tx_begin, tx_join)
+from .kv import Data, Lock, Entry, Entries, Watch, acquire_with, expected_version, get_entry, put_arguments
+from .native import (ClientOptions, DEFAULT_WAIT, TxOptions, count, encode, lib, make_error,
+                     milliseconds, plain_error, tx_begin, tx_join)
+from .retryable import is_retryable
+from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
-from .transaction import MARK, Part, Transaction
-from .uninterrupted import PerProcess, finalize, sleep, uninterrupted
+from .transaction import Part, Transaction, may_be_committed
+from .uninterrupted import sleep, uninterrupted
 
 Returned = TypeVar("Returned")
 Made = TypeVar("Made", bound=Transaction)
@@ -46,17 +47,7 @@ class Client:
                                 count(max_transactions, "max_transactions"),
                                 encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
                                 milliseconds(request_timeout, "request_timeout"))
-        self._transactions: dict[int, weakref.ref[Transaction]] = {}
-        self._calls: PerProcess[set[Wait]] = PerProcess(set)
-        self._closed = False
-        self._open_session(encode(endpoints, "endpoints"), options)
-
-    @uninterrupted
-    def _open_session(self, endpoints: bytes, options: ClientOptions) -> None:
-        self._handle = c_void_p(client_new(endpoints, byref(options)))
-        if not self._handle.value:
-            raise make_error(lib.txc_last_error())
-        self._handles = [self._handle]  # the thread that takes the handle from here frees it
+        self.shared_handle = SharedHandle(encode(endpoints, "endpoints"), options)
 
     def __enter__(self) -> "Client":
         return self
@@ -66,77 +57,34 @@ class Client:
                  traceback: Optional[TracebackType]) -> None:
         self.close()
 
-    def __del__(self) -> None:
-        if getattr(self, "_handles", None):
-            self._closed = True
-            finalize(self._free_if_unused)
-
     @uninterrupted
     def close(self) -> None:
         """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for
         statements, locks and watches.  May be called again."""
-        self._closed = True
-        for wait in self._waits.copy():
+        self.shared_handle.is_closed = True
+        for wait in self.shared_handle.waits.copy():
             wait.cancel()
-        transactions = [transaction for one in self._transactions.copy().values() if (transaction := one()) is not None]
+        references = self.shared_handle.transactions.copy().values()
+        transactions = [transaction for one in references if (transaction := one()) is not None]
         for transaction in transactions:  # all of them first: one may wait for a row that another one has locked
             transaction.cancel()
         for transaction in transactions:
             transaction.close()
-        self._free_if_unused()
-
-    # --- uses of the handle
-    #
-    # A call first registers itself, and then checks that the client is open.  close does it in the opposite order.  So
-    # the handle is never freed during a call.  No lock is needed, which matters because the garbage collector calls
-    # _leave at any moment.
-
-    @property
-    def _waits(self) -> set[Wait]:
-        """The calls of this process that use the handle."""
-        return self._calls.get()
-
-    def _check_open(self) -> None:
-        if self._closed:
-            raise plain_error(Code.EPROTO, "the client is closed")
-
-    @contextlib.contextmanager
-    def _use(self, wait: Optional[Wait] = None) -> Iterator[c_void_p]:
-        """Gives the handle to one call.  wait: the call, if close can end it early."""
-        wait = wait or Wait(self)
-        self._waits.add(wait)
-        try:
-            self._check_open()
-            yield self._handle
-        finally:
-            self._waits.discard(wait)
-            self._free_if_unused()
-
-    def _free_if_unused(self) -> None:
-        if not self._closed or self._waits or self._transactions:
-            return
-        try:
-            handle = self._handles.pop()
-        except IndexError:
-            return
-        lib.txc_client_destroy(byref(handle))
-
-    def _leave(self, transaction: Transaction) -> None:
-        """Notes that a transaction of this client is closed.  May be called again."""
-        self._transactions.pop(id(transaction), None)
-        self._free_if_unused()
+        self.shared_handle.free_if_unused()
 
     def _new_transaction(self, function: Callable[..., Any], argument: object,
-                         make: Callable[[Client, int], Made]) -> Made:
-        with self._use() as client:
+                         make: Callable[[SharedHandle, int], Made]) -> Made:
+        with self.shared_handle.use() as client:
             handle = function(client, argument)
             if not handle:
                 raise make_error(lib.txc_last_error())
-            transaction = make(self, handle)
-            self._transactions[id(transaction)] = weakref.ref(transaction)
-            if self._closed:  # another thread has closed the client meanwhile, and may have missed this transaction
+            transaction = make(self.shared_handle, handle)
+            self.shared_handle.transactions[id(transaction)] = weakref.ref(transaction)
+
+            # Another thread may have closed the client meanwhile, and may have missed this transaction.
+            if self.shared_handle.is_closed:
                 transaction.close()
-                self._check_open()
+                self.shared_handle.check_open()
         return transaction
 
     # --- transactions
@@ -176,35 +124,14 @@ class Client:
         try [30].  pause: the longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent and
         parallel: as for begin.
         """
-        snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait,
-                                      pause=pause, name=name, traceparent=traceparent, parallel=parallel)
+        snapshot = new_snapshot(self, rms, connections=connections, during=during, timeout=timeout, wait=wait,
+                                pause=pause, name=name, traceparent=traceparent, parallel=parallel)
         try:
-            snapshot._take()
+            snapshot.take_snapshot()
         except BaseException as error:
             snapshot.__exit__(type(error), error, None)
             raise
         return snapshot
-
-    @uninterrupted
-    def _new_snapshot(self, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
-                      during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
-                      wait: Optional[float] = None, parallel: bool = False,
-                      pause: Optional[float] = None, name: Optional[str] = None,
-                      traceparent: Optional[str] = None) -> Snapshot:
-        """Returns a Snapshot whose _take must be called before the program gets it."""
-        options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None
-                            else encode(name, "name"), parallel=bool(parallel),
-                            traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
-        request = Request(rms, connections or {}, during, wait, pause)
-        return self._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
-
-    def _begin_try(self, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:
-        """Begins the transaction for one try of run."""
-        if isinstance(snapshot, bool):
-            return self._new_snapshot((), **options) if snapshot else self.begin(**options)
-        if isinstance(snapshot, str) or not snapshot:
-            raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
-        return self._new_snapshot(snapshot, **options)
 
     def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
                 **options: Any) -> Results:
@@ -237,7 +164,7 @@ class Client:
         """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot
         be told yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
         text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout") or DEFAULT_WAIT
-        with self._use() as handle:
+        with self.shared_handle.use() as handle:
             code = lib.txc_client_outcome(handle, text, wait)
         if code < 0:
             said = f"{gtrid!r} is not a transaction's id: pass the gtrid of a Transaction" if code == Code.EINVAL \
@@ -251,22 +178,13 @@ class Client:
 
     @uninterrupted
     def _call(self, function: Callable[..., int], *arguments: object) -> None:
-        with self._use() as handle:
+        with self.shared_handle.use() as handle:
             check(function(handle, *arguments))
 
     def get_entry(self, name: str, *, cached: bool = False) -> Entry:
         """Reads an entry, or raises NoEntry.  cached: the library keeps the answer until the entry changes.  The
         answer is never stale, but a change of the entry then waits for this client, for one lease at most."""
-        return self._get_entry(Wait(self), name, cached)
-
-    @staticmethod
-    def _get_entry(wait: Wait, name: str, cached: bool) -> Entry:
-        entry = POINTER(EntryInfo)()
-        try:
-            wait.run(lib.txc_entry_get, encode(name, "name"), CACHED if cached else 0, byref(entry))
-            return read_entry(entry.contents)
-        finally:
-            lib.txc_entry_destroy(byref(entry))
+        return get_entry(Wait(self.shared_handle), name, cached)
 
     def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
         """Creates or replaces an entry, and returns its version.  A str is stored as UTF-8.  expected: the version that
@@ -291,13 +209,13 @@ class Client:
         """Returns an endless iterator over the changes of entries with the prefix.  after: the position of an earlier
         read; with 0 it first gives all entries.  timeout: after so many seconds without a change it gives an empty
         list."""
-        return Watch(self, prefix, after, timeout)
+        return Watch(self.shared_handle, prefix, after, timeout)
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> Lock:
         """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared:
         other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
-        lock = Lock(self, name)
-        lock._acquire(Wait(self), shared, timeout)
+        lock = Lock(self.shared_handle, name)
+        acquire_with(lock, Wait(self.shared_handle), shared, timeout)
         return lock
 
 
@@ -341,28 +259,6 @@ def call_now(function: Callable[..., Returned], /, *arguments: Any, **more: Any)
     return returned
 
 
-def is_retryable(error: BaseException) -> bool:
-    """Whether the transaction whose block the error has left, run again from its start, may succeed.  The error is one
-    of this package, or of the driver of an enlisted connection, or raised from such a one: by SQLAlchemy, Django, the
-    application.  Never true where the transaction may have been committed."""
-    state, native, said = "", 0, ""
-    for one in with_causes(error):
-        if hasattr(one, MARK):
-            return bool(getattr(one, MARK))
-        if isinstance(one, Error):
-            return one.retryable
-        # SQLAlchemy sets connection_invalidated if it has found the connection lost.
-        if has_no_server(one) or getattr(one, "connection_invalidated", False):
-            return True
-        state = state or getattr(one, "sqlstate", None) or getattr(one, "pgcode", None) or ""
-        if is_driver_error(one):  # others' numbers are not a server's
-            native = native or server_number(one)
-        if is_driver_error(one) or state:  # asyncpg's have no class Error
-            said = str(one)
-    info = ErrorInfo(Code.ERM, native, str(state).encode(), b"", said.encode(errors="replace"))
-    return bool(lib.txc_error_is_retryable(byref(info)))
-
-
 class Retries:
     """The tries of one call of run, which share one time-out."""
 
@@ -384,7 +280,7 @@ class Retries:
         try:
             yield
         except Exception as error:
-            if transaction._may_be_committed() or not is_retryable(error):
+            if may_be_committed(transaction) or not is_retryable(error):
                 raise
             self.pause = random.uniform(0, 0.01 * 2**min(self._failures, 6))
             self._failures += 1
@@ -406,11 +302,37 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
     """
     retries = Retries(tries, options)
     while True:
-        transaction = client._begin_try(snapshot, retries.options)
+        transaction = begin_try(client, snapshot, retries.options)
         with retries.attempt(transaction):
             with transaction:
                 if isinstance(transaction, Snapshot):
-                    transaction._take()
+                    transaction.take_snapshot()
                 returned = call_now(function, transaction)
             return returned
         sleep(retries.pause)
+
+
+# --- for the other modules of this package
+
+
+@uninterrupted
+def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
+                 during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
+                 wait: Optional[float] = None, parallel: bool = False,
+                 pause: Optional[float] = None, name: Optional[str] = None,
+                 traceparent: Optional[str] = None) -> Snapshot:
+    """Returns a Snapshot whose take_snapshot must be called before the program gets it."""
+    options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None
+                        else encode(name, "name"), parallel=bool(parallel),
+                        traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
+    request = Request(rms, connections or {}, during, wait, pause)
+    return client._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
+
+
+def begin_try(client: Client, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:
+    """Begins the transaction for one try of run."""
+    if isinstance(snapshot, bool):
+        return new_snapshot(client, (), **options) if snapshot else client.begin(**options)
+    if isinstance(snapshot, str) or not snapshot:
+        raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
+    return new_snapshot(client, snapshot, **options)

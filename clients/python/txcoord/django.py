@@ -23,7 +23,7 @@ from django.utils.module_loading import import_string  # type: ignore
 from . import errors
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
 from .propagation import RECEIPT_HEADER, TICKET_HEADER, is_failure, join_request, status_of
-from .client import Client, call_now, close_shared_client, refuse_deferred, shared_client
+from .client import Client, call_now, close_shared_client, new_snapshot, refuse_deferred, shared_client
 from .client import run as run_transaction
 from .kv import Acquisition
 from .refusals import intercept, require_private
@@ -156,8 +156,8 @@ def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str
     if outer is not None and isinstance(outer.tx, Snapshot):
         yield outer.tx.gtrid
         return
-    with client._new_snapshot((), **options) as tx, _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
-        tx._take()
+    with new_snapshot(client, (), **options) as tx, _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
+        tx.take_snapshot()
         yield tx.gtrid
 
 
@@ -227,7 +227,7 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
         for connection in used:
             _close_if_broken(connection)
         raise
-    if any(one.is_discarded for one in block.tx._enlisted):
+    if any(one.is_discarded for one in block.tx.enlisted):
         for connection in used:
             _close_if_broken(connection)
     for connection in used:

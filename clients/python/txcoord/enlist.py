@@ -15,6 +15,7 @@ from .drivers import Reply, adapter_for, is_driver, refuse_closed
 from .errors import Error
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
+from .retryable import is_retryable
 from .uninterrupted import in_callers_hub
 
 PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, "
@@ -91,12 +92,12 @@ class RefusesEnd:
         self._connection = connection
 
     def _refuse(self, method: str) -> None:
-        error = self._enlisted.refused(self.ENDS[method])
+        error = self.enlisted.refused(self.ENDS[method])
         self._connection.invalidate()
         raise error
 
     def begin(self) -> None:
-        self._enlisted = _in_use[id(unwrap(self._connection))]
+        self.enlisted = _in_use[id(unwrap(self._connection))]
         self._interception = intercept(self._connection, self.ENDS, self._refuse)
 
     def end(self) -> None:
@@ -240,7 +241,6 @@ class Enlisted:
     def refused(self, method: str) -> Error:
         """Notes that the application has called a method that would end the branch, and returns the error for this
         call."""
-        from .client import is_retryable  # which imports this module
         reason = self.REFUSAL.format(method)
         self.refusal = self.refusal or reason
         # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try.

@@ -34,7 +34,9 @@ class _Services:
             return None
         if "txcoord" in request.extensions:
             given = request.extensions["txcoord"]
-            return given._transaction if isinstance(given, aio.Transaction) else cast(Optional[Transaction], given)
+            if isinstance(given, aio.Transaction):
+                return given.blocking_transaction
+            return cast(Optional[Transaction], given)
         if blocks := open_blocks():
             return blocks[-1].tx
         call = served_call()
@@ -102,11 +104,11 @@ class AsyncTransport(httpx.AsyncBaseTransport):
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         tx = self._services.transaction_for(request)
-        response = await self._inner.handle_async_request(_with_ticket(request, await aio._call(tx.export) if tx
-                                                                       else None))
+        ticket = await aio.call_in_thread(tx.export) if tx else None
+        response = await self._inner.handle_async_request(_with_ticket(request, ticket))
         try:
             if tx:
-                await aio._call(_take_receipt, tx, response)
+                await aio.call_in_thread(_take_receipt, tx, response)
         except BaseException:
             await response.aclose()
             raise

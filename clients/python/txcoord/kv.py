@@ -7,19 +7,17 @@ import ctypes
 import dataclasses
 import functools
 import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from ctypes import POINTER, byref, c_void_p
 from types import TracebackType
-from typing import TYPE_CHECKING, Optional, Protocol, Union
+from typing import Optional, Protocol, Union
 
 from .codes import Code, LockState
 from .errors import Error, Forgotten
-from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, EntryInfo, EntriesInfo, encode, lib, make_error,
-                     milliseconds, text, this_thread)
-from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
-
-if TYPE_CHECKING:
-    from .client import Client
+from .native import (ANY_VERSION, CACHED, EPHEMERAL, FOREVER, SHARED, EntryInfo, EntriesInfo, encode, lib,
+                     milliseconds, text)
+from .shared_handle import SharedHandle, Wait, check
+from .uninterrupted import PerProcess, RLock, brief, finalize, uninterrupted
 
 NO_ENTRY = 0  # as the expected version: the entry must not exist
 Data = Union[str, bytes, bytearray, memoryview]
@@ -81,53 +79,14 @@ def _wait_ms(timeout: Optional[float]) -> int:
     return FOREVER if timeout is None else 0 if timeout == 0 else milliseconds(timeout, "timeout")
 
 
-def check(code: int) -> None:
-    """Raises the error of the library's last call in this thread."""
-    if code != Code.OK:
-        raise make_error(lib.txc_last_error())
-
-
-class Wait:
-    """One call of a client that may wait without limit.  An interrupt ends it, and so does cancel.
-
-    Lock.release first marks its lock, then cancels the lock's calls, and then frees the handle.  A call first registers
-    itself, and then reads the mark.  So no call uses a handle that was freed.
-    """
-
-    def __init__(self, client: "Client", lock: Optional["Lock"] = None) -> None:
-        self.lock = lock  # which the call uses
-        self._client = client
-        self._canceled = False
-        self._running = RLock()  # held from before the call registers itself until it has ended
-        self._thread = 0  # which is in the library's function
-        self._thread_stays = RLock()  # held by cancel, which must not interrupt the next call of that thread
-
-    @interruptible
-    def run(self, function: Callable[..., int], *arguments: object) -> None:
-        """Calls function with the client's handle and the arguments, and raises its error."""
-        with self._running, self._client._use(self) as handle:
-            self._thread = this_thread()
-            try:
-                code = Code.ECANCELED if self._canceled else function(handle, *arguments)
-            finally:
-                with self._thread_stays:
-                    self._thread = 0
-            if code != Code.OK:
-                self._client._check_open()
-            if code == Code.ECANCELED:
-                raise Error(Code.ECANCELED, "the call was interrupted")
-            check(code)
-
-    def cancel(self) -> None:
-        """Returns when the library's function has returned, or will not be called."""
-        self._canceled = True
-        while True:
-            with self._thread_stays:
-                if self._thread:
-                    lib.txc_client_interrupt(self._client._handle, self._thread)
-            if self._running.acquire(timeout=0.01):  # otherwise again: the call may not have begun to wait
-                self._running.release()
-                return
+def get_entry(wait: Wait, name: str, cached: bool) -> Entry:
+    """Does the work of Client.get_entry, in a call that another thread can cancel."""
+    entry = POINTER(EntryInfo)()
+    try:
+        wait.run(lib.txc_entry_get, encode(name, "name"), CACHED if cached else 0, byref(entry))
+        return read_entry(entry.contents)
+    finally:
+        lib.txc_entry_destroy(byref(entry))
 
 
 class Watch:
@@ -138,8 +97,8 @@ class Watch:
     all entries.
     """
 
-    def __init__(self, client: "Client", prefix: str, after: int, timeout: Optional[float]) -> None:
-        self._client = client
+    def __init__(self, shared: SharedHandle, prefix: str, after: int, timeout: Optional[float]) -> None:
+        self._shared = shared
         self._prefix, self._wait_ms = encode(prefix, "prefix"), _wait_ms(timeout)
         self.position = number(after, "after")  # the changes up to here were given
 
@@ -147,31 +106,7 @@ class Watch:
         return self
 
     def __next__(self) -> Entries:
-        return self._advance(self._read(Wait(self._client)))
-
-    def _read(self, wait: Wait) -> Optional[Entries]:
-        """Does not change the position, because an interrupted caller does not get the answer.
-
-        None: it is forgotten.
-        """
-        entries = POINTER(EntriesInfo)()
-        try:
-            wait.run(lib.txc_entry_watch, self._prefix, self.position, self._wait_ms, byref(entries))
-            return Entries(map(read_entry, entries.contents.items[:entries.contents.count]), entries.contents.position)
-        except Error as error:
-            if error.code != Code.FORGOTTEN:
-                raise
-            return None
-        finally:
-            lib.txc_entries_destroy(byref(entries))
-
-    def _advance(self, entries: Optional[Entries]) -> Entries:
-        if entries is None:
-            self.position = 0
-            raise Forgotten(Code.FORGOTTEN,
-                            f"{text(self._prefix)}: deletions may have been missed: read all entries again")
-        self.position = entries.position
-        return entries
+        return move_on(self, read_changes(self, Wait(self._shared)))
 
 
 class Acquisition(Protocol):
@@ -188,23 +123,14 @@ class Lock:
     unless another exception leaves the block.  A lock that is collected as garbage is released.  Any thread can use it.
     """
 
-    def __init__(self, client: "Client", name: str) -> None:
-        self._client = client
+    def __init__(self, shared: SharedHandle, name: str) -> None:
+        self._shared = shared
         self._handle = c_void_p()
         self._handles = [self._handle]  # the one thread that takes it from here frees it
         self._released = False
         self._marking = PerProcess(RLock)  # held while state uses the handle, and while _released is set
         self.name = name
         self.sequencer = 0  # every later acquisition has a higher one
-
-    def _acquire(self, wait: Wait, shared: bool, timeout: Optional[float]) -> None:
-        name, wait_ms = encode(self.name, "name"), _wait_ms(timeout)
-        try:
-            wait.run(lib.txc_lock_acquire, name, SHARED if shared else 0, wait_ms, byref(self._handle))
-            self.sequencer = lib.txc_lock_sequencer(self._handle)
-        except BaseException:
-            self._drop()  # it may have been granted at the moment of an interrupt
-            raise
 
     def __repr__(self) -> str:
         return f"<txcoord.Lock {self.name} {self.sequencer}>"
@@ -218,7 +144,7 @@ class Lock:
         if kind is None:
             self.release()
         else:
-            self._drop()
+            release_quietly(self)
 
     def __del__(self) -> None:
         if getattr(self, "_handle", None):
@@ -232,27 +158,12 @@ class Lock:
         LOST also after release, after Client.close, and in a forked child.
         """
         with self._marking.get():
-            return LockState.LOST if self._released or self._client._closed \
+            return LockState.LOST if self._released or self._shared.is_closed \
                 else LockState(lib.txc_lock_state(self._handle))
 
     def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
         """Waits until the state differs from seen or is LOST, for timeout seconds at most.  Returns the state."""
-        return self._await(Wait(self._client, self), seen, timeout)
-
-    def _await(self, wait: Wait, seen: LockState, timeout: Optional[float]) -> LockState:
-        seen, wait_ms = LockState(seen), _wait_ms(timeout)
-
-        def call(_client: c_void_p) -> int:
-            if not self._released:
-                lib.txc_lock_await(self._handle, seen, wait_ms)
-            return Code.OK
-
-        try:
-            wait.run(call)
-        except Error:
-            if not self._client._closed and not self._released:  # both cancel the wait, and the state is LOST then
-                raise
-        return self.state
+        return await_change(self, Wait(self._shared, self), seen, timeout)
 
     @uninterrupted
     def release(self) -> None:
@@ -260,7 +171,7 @@ class Lock:
         be called again.  In a forked child it does nothing to the parent's lock."""
         with self._marking.get():
             self._released = True
-        for wait in self._client._waits.copy():
+        for wait in self._shared.waits.copy():
             if wait.lock is self:
                 wait.cancel()
         try:
@@ -269,8 +180,72 @@ class Lock:
             return
         check(lib.txc_lock_release(byref(handle)))
 
-    @uninterrupted
-    def _drop(self) -> None:
-        """Releases the lock, and raises no error of the library."""
-        with contextlib.suppress(Error):
-            self.release()
+
+# --- for the other modules of this package
+
+
+def read_changes(watch: Watch, wait: Wait) -> Optional[Entries]:
+    """Does not change the position, because an interrupted caller does not get the answer.
+
+    None: it is forgotten.
+    """
+    entries = POINTER(EntriesInfo)()
+    try:
+        wait.run(lib.txc_entry_watch, watch._prefix, watch.position, watch._wait_ms, byref(entries))
+        return Entries(map(read_entry, entries.contents.items[:entries.contents.count]), entries.contents.position)
+    except Error as error:
+        if error.code != Code.FORGOTTEN:
+            raise
+        return None
+    finally:
+        lib.txc_entries_destroy(byref(entries))
+
+
+def move_on(watch: Watch, entries: Optional[Entries]) -> Entries:
+    """Moves the position behind the entries that read_changes has returned, and returns them."""
+    if entries is None:
+        watch.position = 0
+        raise Forgotten(Code.FORGOTTEN,
+                        f"{text(watch._prefix)}: deletions may have been missed: read all entries again")
+    watch.position = entries.position
+    return entries
+
+
+def acquire_with(lock: Lock, wait: Wait, shared: bool, timeout: Optional[float]) -> None:
+    """Does the work of Client.lock, in a call that another thread can cancel."""
+    name, wait_ms = encode(lock.name, "name"), _wait_ms(timeout)
+    try:
+        wait.run(lib.txc_lock_acquire, name, SHARED if shared else 0, wait_ms, byref(lock._handle))
+        lock.sequencer = lib.txc_lock_sequencer(lock._handle)
+    except BaseException:
+        release_quietly(lock)  # it may have been granted at the moment of an interrupt
+        raise
+
+
+def await_change(lock: Lock, wait: Wait, seen: LockState, timeout: Optional[float]) -> LockState:
+    """Does the work of Lock.wait, in a call that another thread can cancel."""
+    seen, wait_ms = LockState(seen), _wait_ms(timeout)
+
+    def call(_client: c_void_p) -> int:
+        if not lock._released:
+            lib.txc_lock_await(lock._handle, seen, wait_ms)
+        return Code.OK
+
+    try:
+        wait.run(call)
+    except Error:
+        if not lock._shared.is_closed and not lock._released:  # both cancel the wait, and the state is LOST then
+            raise
+    return lock.state
+
+
+@uninterrupted
+def release_quietly(lock: Lock) -> None:
+    """Releases the lock, and raises no error of the library."""
+    with contextlib.suppress(Error):
+        lock.release()
+
+
+def is_freed(lock: Lock) -> bool:
+    """True once the handle of the lock is freed."""
+    return not lock._handles

@@ -39,10 +39,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal, Optional, Union
 
-from .client import Client, is_retryable, run
+from .client import Client, run
 from .codes import Code, Isolation, Mode
 from .errors import Error, Hazard, Mixed, OutcomeUnknown
 from .result import Result
+from .retryable import is_retryable
 from .transaction import Transaction
 
 __all__ = ["Abort", "Later", "Progress", "Record", "Saga", "Step"]
@@ -306,7 +307,7 @@ class Saga:
         if record.damage:
             return _damaged(record)
         if record.gtrid:  # The step may have taken effect, so nothing can be undone before its outcome is known.
-            return _torn(record, record.gtrid) if record.failures >= self._tries else None
+            return mixed_error(record, record.gtrid) if record.failures >= self._tries else None
         if record.state == "running" and record.reason:
             return _advanced(record)
         if _is_past_deadline(record):
@@ -346,7 +347,7 @@ class Saga:
         if tx.outcome in (None, Code.ROLLED_BACK):
             self._note_failure(client, record, error)
         elif tx.outcome in (Code.MIXED, Code.HAZARD):
-            self._change(client, record, lambda row: _torn(row, tx.gtrid))
+            self._change(client, record, lambda row: mixed_error(row, tx.gtrid))
         else:
             text = f"{record.step}: the step itself has called commit on {tx.gtrid}, so it is not recorded: " \
                 "remove this call"
@@ -393,7 +394,7 @@ class Saga:
         if outcome in (Code.OK, Code.FORGOTTEN):  # The coordinator forgets only transactions that have ended.
             self._change(client, record, _advanced)
         elif outcome in (Code.MIXED, Code.HAZARD, Code.ROLLED_BACK):
-            self._change(client, record, lambda row: _torn(row, record.gtrid))
+            self._change(client, record, lambda row: mixed_error(row, record.gtrid))
 
     def _note_failure(self, client: Client, record: Record, error: Exception) -> None:
         if isinstance(error, Later):
@@ -505,7 +506,7 @@ def _stuck(record: Record, error: str) -> Record:
     return replace(record, state="stuck", was=record.state, error=error)
 
 
-def _torn(record: Record, gtrid: str) -> Record:
+def mixed_error(record: Record, gtrid: str) -> Record:
     return _stuck(record, f"{record.step}: {gtrid} may not be committed everywhere: see txctl show")
 
 

@@ -16,6 +16,7 @@ from .enlist import Enlisted
 from .errors import Error, RolledBack
 from .native import (ErrorInfo, Server, SnapshotOptions, encode, lib, make_error, milliseconds, plain_error, text,
                      tx_snapshot)
+from .shared_handle import SharedHandle
 from .transaction import Transaction
 from .uninterrupted import in_callers_hub, interruptible, uninterrupted
 
@@ -121,12 +122,12 @@ class Reader(Enlisted):
 class Snapshot(Transaction):
     """A transaction that only reads; Client.snapshot makes one.  Both commit and rollback end it."""
 
-    def __init__(self, client: Any, handle: int, request: Request) -> None:
-        self._request = request
+    def __init__(self, shared: SharedHandle, handle: int, request: Request) -> None:
+        self.request = request
         self._readers: list[Reader] = []
         self._has_started = False  # the library was asked for the snapshot
         self.rms: tuple[str, ...] = ()  # the resource managers that it covers
-        super().__init__(client, handle)
+        super().__init__(shared, handle)
 
     def __repr__(self) -> str:
         return f"<txcoord.Snapshot {self.gtrid}>"
@@ -145,23 +146,23 @@ class Snapshot(Transaction):
                                   "connections", self.gtrid)
             reader = Reader(rm, connection, self.gtrid)
             self._readers.append(reader)
-            self._enlisted.append(reader)
+            self.enlisted.append(reader)
             reader.open()
 
-    def _take(self) -> None:
+    def take_snapshot(self) -> None:
         """Returns when the snapshot is whole.
 
         After an exception the caller must end the transaction, because commits may pause.
         """
-        for rm, connection in self._request.connections.items():
+        for rm, connection in self.request.connections.items():
             self.enlist(rm, connection)
-        while self._advance() and self._request.during:
-            self._request.during()
+        while self.advance() and self.request.during:
+            self.request.during()
 
     @interruptible
-    def _advance(self) -> bool:
+    def advance(self) -> bool:
         """Returns True if the function `during` must run now, and False when the snapshot is whole."""
-        request = self._request
+        request = self.request
         names = [encode(name, "the name of a resource manager")
                  for name in (*request.rms, *(reader.rm for reader in self._readers))]
         rms = b",".join(dict.fromkeys(names)) if names else None

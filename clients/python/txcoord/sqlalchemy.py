@@ -23,15 +23,16 @@ from . import aio
 from .aio_enlist import driver_below
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, Place, open_blocks, outside_of_blocks, strength
 from .propagation import ServedCall, served_call
-from .client import Client, call_now, shared_client
+from .client import Client, call_now, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
 from .enlist import refuse_changes_of_isolation
 from .errors import Error, error_class
 from .kv import Acquisition
 from .refusals import Replacement, intercept, require_private
+from .retryable import MARK
 from .snapshot import Snapshot
-from .transaction import MARK, Part, Transaction
+from .transaction import Part, Transaction, may_be_committed, note_failure, roll_back_quietly
 
 __all__ = ["GlobalSession"]
 
@@ -67,8 +68,8 @@ class GlobalSession(Session):
             raise InvalidRequestError("a GlobalSession ends its transactions itself: remove twophase and autocommit")
         self._engines = {getattr(engine, "sync_engine", engine): rm for engine, rm in engines.items()}
         self._is_async = any(engine.dialect.is_async for engine in self._engines)
-        self._client, self._options = client, dict(options or {})
-        self._block: Optional[_SessionBlock] = None  # of the present transaction, once that needs txcoord
+        self._client, self.default_options = client, dict(options or {})
+        self._block: Optional[SessionBlock] = None  # of the present transaction, once that needs txcoord
         # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
         Replacement(self, {"get_bind": functools.partial(self._get_enlisted_bind, self.get_bind)})
 
@@ -91,7 +92,7 @@ class GlobalSession(Session):
         try:
             super().commit()
         except Exception as error:
-            if self._block is not None and self._block.tx._may_be_committed():  # as in a listener of "after_commit"
+            if self._block is not None and may_be_committed(self._block.tx):  # as in a listener of "after_commit"
                 self._block.tx.mark(error)
             raise
 
@@ -99,11 +100,11 @@ class GlobalSession(Session):
         """Calls function with this session in a block of begin, and returns its result.  After an error that may go
         away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back."""
         def once(tx: Transaction) -> Returned:
-            with self._must_commit(_SessionBlock(tx, self, options)):
+            with self.must_commit(SessionBlock(tx, self, options)):
                 return call_now(function, self)
 
-        options = self._options | options
-        return run_transaction(self._connected(), once, tries=tries, **options)
+        options = self.default_options | options
+        return run_transaction(self.connected_client(), once, tries=tries, **options)
 
     @contextlib.contextmanager
     def snapshot(self, **options: Any) -> Iterator[str]:
@@ -113,8 +114,8 @@ class GlobalSession(Session):
         options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start, because they are
         older than the snapshot.  Inside of the block, the session's commit, rollback and close are refused.
         """
-        with self._connected()._new_snapshot((), **options) as tx, \
-                self._must_commit(_SnapshotBlock(tx, self, SNAPSHOT_OPTIONS)):
+        with new_snapshot(self.connected_client(), (), **options) as tx, \
+                self.must_commit(_SnapshotBlock(tx, self, SNAPSHOT_OPTIONS)):
             yield tx.gtrid
 
     def gtrid(self) -> str:
@@ -131,7 +132,7 @@ class GlobalSession(Session):
         self._wait_for(self._present_block().tx.guard, lock)
 
     @contextlib.contextmanager
-    def _must_commit(self, block: _SessionBlock) -> Iterator[None]:
+    def must_commit(self, block: SessionBlock) -> Iterator[None]:
         """A block of begin for a transaction that the caller has begun."""
         if self.in_transaction():
             raise InvalidRequestError("the session is already in a transaction: commit or roll it back first")
@@ -144,9 +145,9 @@ class GlobalSession(Session):
             yield
         block.raise_unless_committed()
 
-    def _connected(self) -> Client:
+    def connected_client(self) -> Client:
         if isinstance(self._client, aio.Client):
-            return self._client._opened()
+            return aio.opened_client(self._client)
         client = self._client or os.environ.get("TXCOORD")
         if not client:
             raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD")
@@ -154,20 +155,20 @@ class GlobalSession(Session):
 
     def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
         """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""
-        return cast(Returned, await_only(aio._call(call, *arguments))) if self._is_async else call(*arguments)
+        return cast(Returned, await_only(aio.call_in_thread(call, *arguments))) if self._is_async else call(*arguments)
 
-    def _present_block(self) -> _SessionBlock:
+    def _present_block(self) -> SessionBlock:
         if self._block is None:
             if call := served_call():
-                self._block = _SessionBlock(self._take_part(call), self, call.options)
+                self._block = SessionBlock(self._take_part(call), self, call.options)
             else:
-                tx = self._wait_for(lambda: self._connected().begin(**self._options))
-                self._block = _SessionBlock(tx, self, self._options)
+                tx = self._wait_for(lambda: self.connected_client().begin(**self.default_options))
+                self._block = SessionBlock(tx, self, self.default_options)
             self._block.add_engines()
         return self._block
 
     def _take_part(self, call: ServedCall) -> Part:
-        if strength(self._options.get("isolation")) > strength(call.options.get("isolation")):
+        if strength(self.default_options.get("isolation")) > strength(call.options.get("isolation")):
             raise call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
         return call.take()
 
@@ -219,7 +220,7 @@ class _Named:
         return self._place
 
 
-class _SessionBlock(Block):
+class SessionBlock(Block):
     """One transaction of a GlobalSession.  It ends when the session ends the first of its connections."""
 
     def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
@@ -237,7 +238,7 @@ class _SessionBlock(Block):
             raise self.failure
         if self.tx.outcome != Code.OK:
             outcome = self.tx.outcome or Code.ROLLED_BACK
-            reason = self.tx._reason or \
+            reason = self.tx.rollback_reason or \
                 ("the session was rolled back or closed inside of the block, by the program or after a "
                  "failed flush")
             raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
@@ -278,7 +279,7 @@ class _SessionBlock(Block):
 
     def _begin_branch(self, rm: str, connection: Any) -> None:
         if self._session._is_async:
-            await_only(aio._call(self.tx.enlist, rm, driver_below(connection), cancel=self.tx.cancel))
+            await_only(aio.call_in_thread(self.tx.enlist, rm, driver_below(connection), cancel=self.tx.cancel))
         else:
             super()._begin_branch(rm, connection)
 
@@ -289,7 +290,7 @@ class _SessionBlock(Block):
             if named in self._waiting:
                 raise _already_in_transaction(named.rm)
         except BaseException as error:  # the program may ignore it, and go on without this database
-            self.tx._refuse(error)
+            note_failure(self.tx, error)
             raise
         finally:
             _on_begin.reset(token)
@@ -404,10 +405,10 @@ class _SessionBlock(Block):
         if self.failure is not None:
             self._session.expire_all()  # The program may have closed the transaction without a rollback.
         error = sys.exc_info()[1]
-        if error is not None and error is not self._handled and self.tx._may_be_committed():
+        if error is not None and error is not self._handled and may_be_committed(self.tx):
             self.tx.mark(error)
-        if self.tx._torn is not None and (error is None or isinstance(error, Exception)):
-            raise self.tx._torn from error  # Otherwise the program would believe that nothing is committed.
+        if self.tx.mixed_error is not None and (error is None or isinstance(error, Exception)):
+            raise self.tx.mixed_error from error  # Otherwise the program would believe that nothing is committed.
 
     def _end_connection(self, connection: Any, name: str, method: Callable[..., None], **options: Any) -> None:
         """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.
@@ -427,7 +428,7 @@ class _SessionBlock(Block):
 
     def _is_discarded(self, connection: Any) -> bool:
         rms = {branch.rm for branch in self.branches if branch.link.pool is connection.engine.pool}
-        return any(one.is_discarded and one.rm in rms for one in self.tx._enlisted)
+        return any(one.is_discarded and one.rm in rms for one in self.tx.enlisted)
 
     def _end(self, method: str) -> None:
         """A connection of the session is about to commit or to roll back."""
@@ -446,7 +447,7 @@ class _SessionBlock(Block):
             self._wait_for(self.tx.close)  # before the connection returns to its pool
 
     def _roll_back(self, error: Optional[BaseException]) -> None:
-        self._wait_for(self.tx._roll_back, error)
+        self._wait_for(roll_back_quietly, self.tx, error)
         if error is not None and not hasattr(error, MARK):
             self.tx.mark(error)
             self.tx.explain(error)
@@ -460,7 +461,7 @@ class _SessionBlock(Block):
             raise
 
 
-class _SnapshotBlock(_SessionBlock):
+class _SnapshotBlock(SessionBlock):
     """Gives the session connections that already have the snapshot."""
 
     tx: Snapshot
@@ -477,7 +478,7 @@ class _SnapshotBlock(_SessionBlock):
             if connection.in_transaction() or connection.engine.pool in self._connections:
                 raise _already_in_transaction(rm)
             self._enlist_connection(connection, rm)
-        self.tx._take()
+        self.tx.take_snapshot()
         self._session.expire_all()
         for connection in connections:
             self._session._plain_connection(connection)

@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from ctypes import byref, c_void_p
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
+from typing import Any, Optional, TypeVar, Union, cast
 
 from .codes import Code
 from .enlist import Enlisted, run_steps
@@ -18,13 +18,11 @@ from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Ste
                      milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_list, tx_oneshot)
 from .parameters import Json, Parameter, parameters
 from .result import Result, read_result
+from .retryable import MARK
+from .shared_handle import SharedHandle
 from .statement import Results, Statements, convert_statements, read_results
 from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, uninterrupted
 
-if TYPE_CHECKING:
-    from .client import Client
-
-MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 # These limits of one round trip of executemany are far below the agent's default statement_size.
 _LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10
@@ -42,7 +40,7 @@ def _adds_work(method: Method) -> Method:
         except Error:  # the library has noted its own errors
             raise
         except Exception as error:
-            self._refuse(error)
+            note_failure(self, error)
             raise
 
     return cast(Method, call)
@@ -71,16 +69,16 @@ class Transaction:
     leaves it.  Without one: commit or rollback, then close.  Calls of several threads run one after the other.
     """
 
-    def __init__(self, client: "Client", handle: int) -> None:
-        self._client = client
+    def __init__(self, shared: SharedHandle, handle: int) -> None:
+        self._shared = shared
         self._handle = c_void_p(handle)
         self._pid = os.getpid()
         self._locks = PerProcess(RLock)
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
-        self._enlisted: list[Enlisted] = []
+        self.enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
-        self._reason = ""  # why only a rollback was left, when it was rolled back
-        self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
+        self.rollback_reason = ""  # why only a rollback was left, when it was rolled back
+        self.mixed_error: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
         self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
 
@@ -105,13 +103,13 @@ class Transaction:
                 self.commit()
             elif not self._over:
                 self._roll_back(value)
-                if value is not None and self._may_be_committed():
+                if value is not None and may_be_committed(self):
                     self.mark(value)
                 if value is not None:
                     self.explain(value)
             # The program's own error would let it believe that nothing is committed.  An interrupt must still end it.
-            if self._torn is not None and self._torn is not value and isinstance(value, Exception):
-                raise self._torn from value
+            if self.mixed_error is not None and self.mixed_error is not value and isinstance(value, Exception):
+                raise self.mixed_error from value
         finally:
             self.close()
 
@@ -127,14 +125,14 @@ class Transaction:
             cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
         with self._lock:
             if self._handle.value:
-                if cause and self._enlisted:
+                if cause and self.enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
                 code = self._operate(lib.txc_tx_rollback_start)
                 self._note_rollback(code)
                 if code in (Code.MIXED, Code.HAZARD):
-                    self._torn = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
+                    self.mixed_error = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
                 info: ErrorInfo = lib.txc_tx_error(self._handle)
-                self._reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
+                self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
     def _note_rollback(self, code: int) -> None:
         """Notes the result of txc_tx_rollback.
@@ -144,15 +142,12 @@ class Transaction:
         if code >= 0:
             self.outcome, self._over = Code(code) if code != Code.OK else Code.ROLLED_BACK, True
 
-    def _may_be_committed(self) -> bool:
-        return self.outcome not in (None, Code.ROLLED_BACK)
-
     def mark(self, error: BaseException) -> None:
         """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the
         transaction may be committed.  A driver's error is retryable if an enlisted connection was lost."""
-        if self._may_be_committed():
+        if may_be_committed(self):
             setattr(error, MARK, False)
-        elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self._enlisted):
+        elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self.enlisted):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
@@ -160,15 +155,15 @@ class Transaction:
         transaction's time-out, for example, the driver says only that the server has closed the connection."""
         # An error of asyncpg is known only by its sqlstate.
         is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))
-        if self._reason and is_driver_s and hasattr(error, "add_note"):
-            error.add_note(f"txcoord: {self._reason}")
+        if self.rollback_reason and is_driver_s and hasattr(error, "add_note"):
+            error.add_note(f"txcoord: {self.rollback_reason}")
 
     def __del__(self) -> None:
         if hasattr(self, "gtrid") and self._handle.value:
             finalize_in_background(self._free, self._delay_use)
 
     def _delay_use(self, wait: Callable[[str], None]) -> None:
-        for one in self._enlisted:
+        for one in self.enlisted:
             one.delay_use(wait)
 
     @uninterrupted
@@ -178,14 +173,14 @@ class Transaction:
 
     def _free(self) -> None:
         with self._lock:
-            if self._handle.value and any(one.is_held for one in self._enlisted):
+            if self._handle.value and any(one.is_held for one in self.enlisted):
                 self._operate(lib.txc_tx_rollback_start)
-                self._release(self._enlisted)
+                self._release(self.enlisted)
             with self._alive.get():
                 handle, self._handle = self._handle, c_void_p()
             if handle.value:
                 lib.txc_tx_destroy(byref(handle))
-        self._client._leave(self)
+        self._shared.leave(self)
 
     # --- calls
 
@@ -206,7 +201,7 @@ class Transaction:
         code = self._ask(start, *arguments)
         if code != Code.OK:
             return code
-        held = {one.rm.encode(): one for one in self._enlisted if one.is_held}
+        held = {one.rm.encode(): one for one in self.enlisted if one.is_held}
         first = c_void_p()
         while (code := lib.txc_tx_step_wait(self._handle, byref(first))) == Code.PENDING:
             steps = [Step.from_address(first.value or 0)]
@@ -214,7 +209,7 @@ class Transaction:
                 steps.append(Step.from_address(steps[-1].next))
             run_steps([(held[step.rm], step) for step in steps])
         if held and lib.txc_tx_has_ended(self._handle):
-            self._release(self._enlisted)
+            self._release(self.enlisted)
         return code
 
     def _release(self, connections: Iterable[Enlisted]) -> None:
@@ -229,8 +224,8 @@ class Transaction:
         error.statement = first + index if first is not None and index >= 0 else None
         # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT
         # before.
-        closed = any(one.driver.is_closed() for one in self._enlisted)
-        error.retryable = error.retryable and not self._may_be_committed() and not closed
+        closed = any(one.driver.is_closed() for one in self.enlisted)
+        error.retryable = error.retryable and not may_be_committed(self) and not closed
         failure = self._take_failure()
         if failure is None or isinstance(failure, Exception):
             error.__cause__ = failure
@@ -242,8 +237,8 @@ class Transaction:
 
     def _take_failure(self) -> Optional[BaseException]:
         """What a driver of an enlisted connection has raised during a step."""
-        failures = [one.failure for one in self._enlisted if one.failure]
-        for one in self._enlisted:
+        failures = [one.failure for one in self.enlisted if one.failure]
+        for one in self.enlisted:
             one.failure = None
         return failures[0] if failures else None
 
@@ -296,7 +291,7 @@ class Transaction:
                 affected += self._count_changes(statements, n_sent)
                 n_sent += len(statements)
         except BaseException as error:
-            self._refuse(error)
+            note_failure(self, error)
             raise
         return affected
 
@@ -358,14 +353,14 @@ class Transaction:
                 enlisted, name = Enlisted(rm, connection), encode(rm, "rm")
                 if self._over or not self._handle.value:  # the connection is not touched
                     raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
-                if any(one.is_held and one.rm == rm for one in self._enlisted):
+                if any(one.is_held and one.rm == rm for one in self.enlisted):
                     raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: "
                                       "run the statements on it", self.gtrid)
                 described = enlisted.begin()
             except Exception as error:
-                self._refuse(error)
+                note_failure(self, error)
                 raise
-            self._enlisted.append(enlisted)
+            self.enlisted.append(enlisted)
             if self._operate(tx_enlist_start, name, byref(described)) != Code.OK:
                 self._release([enlisted])
                 raise self._error()
@@ -426,7 +421,7 @@ class Transaction:
         wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
         """
         with self._lock:
-            for one in self._enlisted:
+            for one in self.enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
             code = self._run_commit(milliseconds(wait, "wait") or DEFAULT_WAIT)
@@ -473,10 +468,6 @@ class Transaction:
         with self._lock:
             self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
 
-    def _refuse(self, error: BaseException) -> None:
-        with contextlib.suppress(Error):  # the transaction has already ended
-            self.set_rollback_only(f"an earlier call has raised {type(error).__name__}: {error}")
-
     @brief
     def cancel(self) -> None:
         """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing
@@ -517,8 +508,8 @@ class Part(Transaction):
     closed.
     """
 
-    def __init__(self, client: "Client", handle: int, read_only: bool) -> None:
-        super().__init__(client, handle)
+    def __init__(self, shared: SharedHandle, handle: int, read_only: bool) -> None:
+        super().__init__(shared, handle)
         self._read_only = read_only
         self.receipt: Optional[str] = None
 
@@ -544,3 +535,26 @@ class Part(Transaction):
             lib.txc_tx_detach(self._handle, byref(receipt))
             self.receipt = take_string(receipt) if receipt else None
         return code
+
+
+# --- for the other modules of this package
+
+
+def may_be_committed(tx: Transaction) -> bool:
+    return tx.outcome not in (None, Code.ROLLED_BACK)
+
+
+def note_failure(tx: Transaction, error: BaseException) -> None:
+    """Leaves only a rollback, because a call has raised this error before it reached the library."""
+    with contextlib.suppress(Error):  # the transaction has already ended
+        tx.set_rollback_only(f"an earlier call has raised {type(error).__name__}: {error}")
+
+
+def roll_back_quietly(tx: Transaction, error: Optional[BaseException]) -> None:
+    """Rolls back because of this error, and raises no error of its own."""
+    tx._roll_back(error)
+
+
+def is_closed(tx: Transaction) -> bool:
+    """True once the handle of the transaction is freed."""
+    return not tx._handle.value

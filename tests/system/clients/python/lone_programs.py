@@ -188,7 +188,7 @@ def a_fork_that_python_does_not_see_may_follow_a_call_at_once(endpoint):
 @program
 def a_child_does_not_wait_for_the_call_during_which_it_was_forked(endpoint):
     def fork(*_):
-        if len(client._waits) == 0:
+        if len(client.shared_handle.waits) == 0:
             signal.setitimer(signal.ITIMER_REAL, 0.01)
         elif child := os.fork():
             wait_for(child)
@@ -211,7 +211,7 @@ def a_child_s_close_frees_its_locks_although_the_parent_was_in_a_call(endpoint):
     client = txcoord.Client(endpoint)
     signal_coordinator(signal.SIGSTOP)
     put = ThreadPoolExecutor(1).submit(client.put_entry, "/parent", "1")
-    poll(lambda: client._waits, PATIENCE, "the thread is in its call")
+    poll(lambda: client.shared_handle.waits, PATIENCE, "the thread is in its call")
     child = os.fork()
     signal_coordinator(signal.SIGCONT)
     if child == 0:
@@ -259,7 +259,8 @@ def overtaken(call, name, action):
 def a_release_ends_a_wait_for_the_lock_s_state_that_has_just_begun(endpoint):
     def release():
         releases.append(ThreadPoolExecutor(1).submit(lock.release))
-        poll(lambda: any(wait._canceled for wait in client._waits.copy()), PATIENCE, "the release cancels the wait")
+        waits = client.shared_handle.waits
+        poll(lambda: any(wait._canceled for wait in waits.copy()), PATIENCE, "the release cancels the wait")
 
     with txcoord.Client(endpoint) as client:
         lock, releases = client.lock("/released"), []

@@ -39,7 +39,7 @@ def until_queued(client, name):
 
 
 def until_waiting(client, calls=1):
-    poll(lambda: len(client._waits) == calls, PATIENCE, "the calls have begun")
+    poll(lambda: len(client.shared_handle.waits) == calls, PATIENCE, "the calls have begun")
 
 
 def move(tx, account):
@@ -288,7 +288,7 @@ def behind(function, action):
 def test_ctrl_c_at_the_last_moment_loses_nothing(client):
     def interrupt():
         ctrl_c(lambda: None)
-        poll(lambda: all(wait._canceled for wait in client._waits), PATIENCE, "the call is canceled")
+        poll(lambda: all(wait._canceled for wait in client.shared_handle.waits), PATIENCE, "the call is canceled")
 
     with behind("txc_lock_acquire", interrupt):
         with pytest.raises(KeyboardInterrupt) as caught:
