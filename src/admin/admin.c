@@ -253,7 +253,8 @@ static target_t *s_choose_next (asking_t *self, target_t *target)
 
     /* If that daemon has refused, too, an election is probably running. */
     uint64_t until_ms = s_sooner (self->until_ms, s_now_ms() + PAUSE_MS);
-    while (next->refused && s_exchange (self, until_ms)) {}
+    while (next->refused && s_exchange (self, until_ms))
+        continue;
     return next;
 }
 
@@ -451,7 +452,8 @@ admin_reply_t *admin_ask_all (field_texts_t endpoints, json_t *request, fields_t
 
     size_t n_due = 0;
     for (size_t i = 0; i < endpoints.n; i++)
-        n_due += s_ask_once (asking, endpoints.items[i]);
+        if (s_ask_once (asking, endpoints.items[i]))
+            n_due++;
     while (n_due > 0 && s_wait (asking, asking->until_ms))
         n_due--;
 

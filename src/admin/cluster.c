@@ -194,7 +194,7 @@ static void s_add_unserved (search_t *self, const status_known_agent_t *agent,
     cluster_unserved_list_add (&self->found->unserved, entry, self->region);
 }
 
-/* answer is NULL if the agent has not answered. */
+/* Adds what one agent has listed.  answer is NULL if the agent has not answered. */
 static void s_add_answer (search_t *self, const status_known_agent_t *agent, const answer_branches_t *answer)
 {
     if (!answer) {

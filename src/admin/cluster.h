@@ -56,6 +56,8 @@ bool cluster_may_lack_key (const char *endpoint);
 
 /* --- branches ------------------------------------------------------------------------------------ */
 
+/* Each of these macros is the table of one struct, such as cluster_branch_t, and of its JSON
+ * (status/fields.h). */
 #define CLUSTER_BRANCH(X)                                                                                    \
     X (BASE, branch, answer_branch)                                                                          \
     X (TEXT, agent, )                                                                                        \
@@ -63,6 +65,8 @@ bool cluster_may_lack_key (const char *endpoint);
     X (TEXT_IF_ANY, command, ) /* that ends the branch's transaction by hand */
 FIELDS_DECLARE (cluster_branch, CLUSTER_BRANCH);
 
+/* A stray is a prepared branch that no agent of this cluster will end: it belongs to another cluster, or to a
+ * name that nobody serves. */
 #define CLUSTER_STRAY(X)                                                                                     \
     X (BASE, stray, answer_stray)                                                                            \
     X (TEXT, agent, )                                                                                        \
@@ -179,7 +183,7 @@ FIELDS_DECLARE (cluster_found, CLUSTER_FOUND);
     X (BASE, leader, answer_decision)                                                                        \
     X (LIST, branches, cluster_found)                                                                        \
     X (FLAG, is_questioned, )        /* a database questions the log because of this transaction */          \
-    X (CHOICE, ending, gtx_decision) /* keeps the branches together. DECIDED_NOTHING: none is known to */    \
+    X (CHOICE, ending, gtx_decision) /* keeps the branches together; DECIDED_NOTHING: none is known */       \
     X (TEXT, why, )
 FIELDS_DECLARE (cluster_ending, CLUSTER_ENDING);
 

@@ -67,8 +67,8 @@ const char **cluster_name_clients (const cluster_t *self, field_texts_t gtrids, 
 
 static int s_by_gtrid (const void *a, const void *b)
 {
-    const answer_branch_t *x = &((const cluster_branch_t *) a)->branch,
-                          *y = &((const cluster_branch_t *) b)->branch;
+    const answer_branch_t *x = &((const cluster_branch_t *) a)->branch;
+    const answer_branch_t *y = &((const cluster_branch_t *) b)->branch;
     int order = strcmp (x->gtrid, y->gtrid);
     return order != 0 ? order : strcmp (x->rm, y->rm);
 }
@@ -95,7 +95,8 @@ static void s_add_branch (cluster_open_transaction_t *transaction, const cluster
     cluster_branch_list_add (&transaction->branches, *entry, region);
 }
 
-static cluster_open_transaction_list_t s_group (cluster_branch_list_t branches, region_t *region)
+static cluster_open_transaction_list_t s_group_by_transaction (cluster_branch_list_t branches,
+                                                               region_t *region)
 {
     cluster_open_transaction_list_t open = {0};
     if (branches.n == 0)
@@ -121,7 +122,7 @@ cluster_open_t *cluster_list_open (const cluster_t *self, errinfo_t *error)
         return NULL;
 
     cluster_open_t *report = region_alloc (self->region, 1, sizeof *report);
-    report->open = s_group (found->branches, self->region);
+    report->open = s_group_by_transaction (found->branches, self->region);
     report->silent = found->silent;
 
     field_texts_t gtrids = {0};

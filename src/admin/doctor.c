@@ -125,7 +125,7 @@ static void s_accept_warnings (doctor_t *self)
 }
 
 /* True if the list has a result of this check for the subject.  Every subject is a part of "cluster". */
-static bool s_has (const doctor_t *self, const char *subject, const char *check)
+static bool s_has_result (const doctor_t *self, const char *subject, const char *check)
 {
     for (size_t i = 0; i < self->checks.list.n; i++) {
         const health_finding_t *finding = &self->checks.list.items[i];
@@ -140,7 +140,7 @@ static bool s_has (const doctor_t *self, const char *subject, const char *check)
 static void s_pass (doctor_t *self, const char *subject, const char *check, const char *text)
 {
     const finding_kind_t passed = {.check = check, .result = RESULT_OK, .consequence = "", .remedy = ""};
-    if (!s_has (self, subject, check))
+    if (!s_has_result (self, subject, check))
         health_add (&self->checks, &passed, subject, "%s", text);
 }
 
@@ -150,8 +150,8 @@ static void s_pass (doctor_t *self, const char *subject, const char *check, cons
 static void s_check_clock (doctor_t *self, const survey_daemon_t *daemon, uint64_t time_ms)
 {
     char by[DURATION_SIZE];
-    bool is_ahead = time_ms > daemon->answered_ms + CLOCK_MS,
-         is_behind = time_ms + CLOCK_MS < daemon->asked_ms;
+    bool is_ahead = time_ms > daemon->answered_ms + CLOCK_MS;
+    bool is_behind = time_ms + CLOCK_MS < daemon->asked_ms;
     if (is_ahead || is_behind)
         health_add (
             &self->checks, &s_clock_differs, daemon->subject, "its clock is %s %s the clock of %s",
@@ -205,7 +205,7 @@ static void s_check_agent (doctor_t *self, const survey_daemon_t *daemon)
     if (daemon->reply == REPLY_REFUSAL)
         health_add (&self->checks, &s_agent_refuses, daemon->subject, "%s cannot ask it: %s", program,
                     daemon->error);
-    if (daemon->reply == REPLY_NONE && !s_has (self, daemon->subject, "reachability"))
+    if (daemon->reply == REPLY_NONE && !s_has_result (self, daemon->subject, "reachability"))
         health_add (&self->checks, &s_agent_silent, daemon->subject, "it does not answer %s at %s%s", program,
                     daemon->endpoint, cluster_key_hint (daemon->endpoint));
     if (daemon->reply != REPLY_VALID)
@@ -357,7 +357,7 @@ static void s_check_prepared (doctor_t *self)
         cluster_list_branches (&options->cluster, CLUSTER_IN_DOUBT, NULL, options->older_ms, &error);
     if (!found)
         health_add (&self->checks, &s_not_listed, "cluster", "%s", error.text);
-    if (!found || s_has (self, "cluster", "stuck"))
+    if (!found || s_has_result (self, "cluster", "stuck"))
         return;
 
     if (found->branches.n > 0)
@@ -373,7 +373,7 @@ static void s_note_unused_accepts (doctor_t *self)
     for (const char *list = self->options->accept; list && *list;) {
         size_t size = strcspn (list, ",");
         const char *name = region_printf (self->checks.region, "%.*s", (int) size, list);
-        if (*name && !s_has (self, "cluster", name))
+        if (*name && !s_has_result (self, "cluster", name))
             health_add (&self->checks, &s_unused_accept, "txctl",
                         "--accept has no effect: this run has no check named %s", name);
         list += size + (list[size] == ',');

@@ -34,9 +34,11 @@ static const char *s_file (void)
 /* The endpoint of `txcoord dev` is only suggested, because its file may have come with a foreign checkout. */
 static char *s_default (errinfo_t *error)
 {
-    bool is_missing = access (&TOOL_DEFAULT_ENDPOINT[strlen ("ipc://")], F_OK) != 0 && errno == ENOENT;
+    const char *socket_path = &TOOL_DEFAULT_ENDPOINT[strlen ("ipc://")];
+    bool is_missing = access (socket_path, F_OK) != 0 && errno == ENOENT;
     if (!is_missing || access (".txcoord/endpoint", F_OK) != 0)
         return mem_strdup (TOOL_DEFAULT_ENDPOINT);
+
     error_set (error, TXC_ECONN,
                "there is no coordinator at " TOOL_DEFAULT_ENDPOINT
                ". To reach txcoord dev, first run: export TXCOORD=$(cat .txcoord/endpoint)");
@@ -47,6 +49,7 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
 {
     if (option && *option)
         return mem_strdup (option);
+
     const char *variable = getenv ("TXCOORD");
     bool has_variable = variable && *variable;
     if (has_variable && !s_is_file_named())

@@ -74,7 +74,7 @@ static const finding_kind_t s_malformed = {
     .remedy = "use the same version of txcoord for the daemons and the tools",
 };
 
-static void s_judge_form (health_findings_t *findings, survey_daemons_t daemons)
+static void s_judge_malformed (health_findings_t *findings, survey_daemons_t daemons)
 {
     for (size_t i = 0; i < daemons.n; i++)
         if (daemons.items[i].reply == REPLY_MALFORMED)
@@ -206,9 +206,10 @@ static const finding_kind_t s_undecided = {
     .remedy = "a majority of the replicas must run, reach each other, and have disks that work",
 };
 
-/* The leader gets a grant from each member several times a second. */
-static void s_judge_grants (health_findings_t *findings, const survey_t *survey,
-                            const survey_daemon_t *daemon)
+/* Reports a follower that the leader has not heard for long.  Each one renews the leader's lease several
+ * times a second. */
+static void s_judge_silence (health_findings_t *findings, const survey_t *survey,
+                             const survey_daemon_t *daemon)
 {
     char duration[DURATION_SIZE];
     const status_replica_t *leader = survey->coordinator;
@@ -236,7 +237,7 @@ static void s_judge_log (health_findings_t *findings, const survey_t *survey, co
         health_add (findings, &s_replica_behind, daemon->subject, "it has been behind the leader for %s",
                     duration_format (status->lag_ms, duration));
     else if (follows)
-        s_judge_grants (findings, survey, daemon);
+        s_judge_silence (findings, survey, daemon);
 
     if (status->leading && status->lag_ms >= LATE_MS)
         health_add (findings, &s_undecided, "cluster",
@@ -494,8 +495,9 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
         health_add (findings, &s_not_served, entry->rm, "%s", rm->state);
 }
 
-/* A marker whose session the log has never opened proves an older copy.  Any other one may come from a commit
- * by hand. */
+/* Reports a database that has a commit which the log lacks.  If the log has never opened that commit's
+ * session, the log must be an older copy.  Otherwise somebody may have committed the branch by hand, and
+ * txctl resolve helps. */
 static void s_judge_questioned (health_findings_t *findings, const status_rm_t *rm)
 {
     health_add (findings, &s_log_questioned, rm->rm, "%s",
@@ -731,9 +733,9 @@ static void s_judge (health_findings_t *findings, const survey_t *survey, bool w
 {
     const status_replica_t *coordinator = survey->coordinator;
 
-    s_judge_form (findings, (survey_daemons_t){&survey->first, 1});
-    s_judge_form (findings, survey->replicas);
-    s_judge_form (findings, survey->agents);
+    s_judge_malformed (findings, (survey_daemons_t){&survey->first, 1});
+    s_judge_malformed (findings, survey->replicas);
+    s_judge_malformed (findings, survey->agents);
     s_judge_reloads (findings, survey);
     if (survey->first.agent)
         health_judge_agent (findings, &survey->first);
@@ -741,14 +743,17 @@ static void s_judge (health_findings_t *findings, const survey_t *survey, bool w
         s_judge_group (findings, survey);
         s_judge_damage (findings, coordinator->damage);
     }
+
     if (coordinator && !coordinator->leading && !survey_is_leaderless (survey))
         return; /* A follower knows too little of the databases. */
+
     for (size_t i = 0; i < survey->rms.n; i++) {
         s_judge_served (findings, survey, &survey->rms.items[i]);
         if (with_checks)
             s_judge_checks (findings, &survey->rms.items[i]);
         s_judge_rm (findings, survey, &survey->rms.items[i]);
     }
+
     if (coordinator) {
         s_judge_agents (findings, coordinator);
         s_judge_progress (findings, coordinator);

@@ -135,6 +135,7 @@ static void s_list_rms (survey_t *self)
 {
     if (self->first.reply != REPLY_VALID)
         return;
+
     const status_agent_t *agent = self->first.agent;
     size_t n = agent ? agent->rms.n : self->coordinator->rms.n;
     survey_rm_t *rms = region_alloc (self->region, n, sizeof *rms);
@@ -371,8 +372,8 @@ static void s_await_probes (survey_t *self, survey_daemon_t *daemons, size_t n, 
 {
     bool (*is_awaited) (const survey_daemon_t *) = cluster->look_ms ? s_is_probing : s_needs_its_probe;
     const cluster_t limit = {.look_ms = cluster->look_ms ? cluster->look_ms : FRESH_PROBE_MS};
-    for (uint64_t since_ms = clock_ms();
-         s_is_any (daemons, n, is_awaited) && cluster_wait (&limit, since_ms);) {
+    uint64_t since_ms = clock_ms();
+    while (s_is_any (daemons, n, is_awaited) && cluster_wait (&limit, since_ms)) {
         s_ask (self, daemons, n, is_awaited, STATUS_OF_AGENT, timeout_ms);
 
         /* On a slow link each request starts a new probe, so a wait for the newest one would never end. */
@@ -404,6 +405,7 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
     for (size_t i = 0; i < rms.n; i++)
         if (*rms.items[i].endpoint && !rms.items[i].silent_ms)
             s_add_agent (self, daemons, &n, rms.items[i].agent, rms.items[i].endpoint);
+
     s_ask (self, daemons, n, NULL, STATUS_OF_AGENT, timeout_ms);
     self->agents = (survey_daemons_t){daemons, n};
     s_await_probes (self, daemons, n, cluster, timeout_ms);
@@ -429,6 +431,7 @@ uint64_t survey_leader (const survey_t *self)
     return best->leader ? best->leader->replica : 0;
 }
 
+/* True if this replica follows a leader that runs, but has given this program no valid status. */
 static bool s_names_hidden_leader (const survey_t *self, const status_replica_t *status)
 {
     for (size_t i = 0; status && status->leader && i < self->replicas.n; i++) {
@@ -496,7 +499,11 @@ const char *survey_key_problem (const survey_t *self, const cluster_t *cluster, 
         return error->text;
     if (self) {
         const char *problem = s_key_problem_of (self, self->replicas);
-        return problem || self->replicas.n > 1 ? problem : s_key_problem_of (self, self->agents);
+        if (problem || self->replicas.n > 1)
+            return problem;
+
+        /* A single replica may be reached through a Unix socket, so only the agents can show the problem. */
+        return s_key_problem_of (self, self->agents);
     }
     if (code == TXC_ECONN && cluster_may_lack_key (cluster->endpoints))
         return "TXCOORD_KEY is not set, and the coordinator is silent: it needs a key, or it does not run";

@@ -20,7 +20,8 @@ typedef enum ctl_status {
     CTL_REFUSED = 2, /* the daemon refused, or there is no such transaction */
     CTL_FOUND = 3,   /* status, ready, doctor, in-doubt, lost: there is a problem */
     CTL_UNSEEN = 4,  /* status, doctor: no problem is known, but a part of the cluster cannot be seen */
-    /* lock run, which otherwise has the status of its command */
+
+    /* txctl lock run has these statuses of its own, and otherwise that of its command. */
     CTL_NOT_FREE = 124,
     CTL_LOCK_LOST = 125,
     CTL_CANNOT_RUN = 126,
@@ -147,6 +148,7 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
 /* Sets up the database of these options, and asks for the administrator's password if the server wants
  * one. */
 ctl_status_t ctl_setup_database (setup_options_t *setup);
+
 /* Points to the rules for an administrator's other tools, which no check can see. */
 void ctl_setup_note_jobs (void);
 

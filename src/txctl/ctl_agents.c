@@ -46,7 +46,7 @@ void ctl_print_command (FILE *out, const char *format, ...)
     fputc ('\n', out);
 }
 
-/* --- telling ------------------------------------------------------------------ */
+/* --- branches and agents --- */
 
 /* A command is too long for a column, so the commands follow the table.  The branches of a transaction have
  * the same command, so `printed` has the gtrids whose command was printed, as the keys of an object. */
@@ -86,7 +86,7 @@ static void s_print_foreign (cluster_stray_list_t foreign)
     json_decref (printed);
 }
 
-static void s_print_own (cluster_branch_list_t branches)
+static void s_print_branch_table (cluster_branch_list_t branches)
 {
     if (branches.n == 0)
         return;
@@ -111,7 +111,7 @@ static void s_print_own (cluster_branch_list_t branches)
 
 void ctl_print_branches (const cluster_branches_t *found)
 {
-    s_print_own (found->branches);
+    s_print_branch_table (found->branches);
     ctl_print_agents (found);
 }
 

@@ -71,6 +71,7 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
                 revision);
         return CTL_OK;
     }
+
     if (*problems && layout->revision == revision)
         printf ("Revision %" PRIu64 " (digest %016" PRIx64 ") is not verified:\n%s", revision,
                 layout->keyring, problems);
@@ -80,6 +81,7 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
     else if (is_open)
         printf ("Revision %" PRIu64 " is installed everywhere. The description needs a further one.\n",
                 revision);
+
     if (store->has_tasks)
         puts ("First do what the lines with \"To do\" say.");
     steps_print (&store->description, layout, store->files.directory);

@@ -3,7 +3,10 @@
  * ctl_backup.c - restore-point and dump: backups of all databases at one snapshot
  * (doc/operations/backups.md).
  *
- * Both commands describe the snapshot as a point, in JSON, which src/txagent/restored.c reads.
+ * Both commands describe the snapshot as a "point", in JSON, which src/txagent/restored.c reads.
+ *
+ * A database is "swept" up to a slot of the coordinator's log when its agent has compared its markers with
+ * the log that far.  The slot is stored in the database, and so tells the age of a restored copy.
  */
 #include "config.h"
 
@@ -98,7 +101,7 @@ static void s_end (s_backup_t *self)
     json_decref (self->point);
 }
 
-static ctl_status_t s_told (const s_backup_t *self, int rc)
+static ctl_status_t s_report_error (const s_backup_t *self, int rc)
 {
     if (rc == TXC_OK)
         return CTL_OK;
@@ -183,9 +186,10 @@ static bool s_await_sweep (const s_backup_t *self, const char *rm, uint64_t unti
     }
 }
 
-/* txagent --restored-to knows a database that was not restored by its sweep beyond the point.  So the point
- * is given out only after this sweep.  The end of the session moves the log on, also in an idle cluster. */
-static void s_leave_point_behind (s_backup_t *self)
+/* Waits until all databases are swept beyond the point, which is given out only afterwards.  By that sweep,
+ * txagent --restored-to recognizes a database that was not restored.  The end of the session moves the log
+ * on, also in an idle cluster. */
+static void s_await_sweeps (s_backup_t *self)
 {
     txc_tx_destroy (&self->tx);
     txc_client_destroy (&self->client);
@@ -247,14 +251,14 @@ ctl_status_t ctl_restore_point (const ctl_options_t *options, int n, char **word
     s_backup_t self = {.options = options, .snapshot.pause_ms = PAUSE_MS};
     ctl_status_t status = s_begin (&self, "txctl restore-point");
     if (status == CTL_OK)
-        status = s_told (&self, txc_tx_snapshot (self.tx, options->rm, &self.snapshot));
+        status = s_report_error (&self, txc_tx_snapshot (self.tx, options->rm, &self.snapshot));
     if (status == CTL_OK)
         status = s_describe (&self, words[0]);
     if (status == CTL_OK && !s_has_positions (&self))
         status = CTL_REFUSED;
     if (status == CTL_OK) {
         s_warn_of_keyless_tables (&self);
-        s_leave_point_behind (&self);
+        s_await_sweeps (&self);
         ctl_print_json (self.point);
         fputs ("txctl: txcoord does not store this point: keep it with the backups of the databases\n",
                stderr);
@@ -302,9 +306,15 @@ static bool s_covers (const s_backup_t *self)
             return ctl_refuse ("%s has no URL: add %s=URL, or list only the other databases with --rm", rm,
                                rm);
 
-    return n == self->n_dumpers ||
-           ctl_refuse (
-               "a NAME=URL is no database of this cluster, or is not listed in --rm: see txctl status");
+    if (n != self->n_dumpers)
+        return ctl_refuse (
+            "a NAME=URL is no database of this cluster, or is not listed in --rm: see txctl status");
+    return true;
+}
+
+static bool s_is_mariadb (const dumper_t *dumper)
+{
+    return dumper_view (dumper).database != NULL; /* only a dumper for MariaDB or MySQL knows this name */
 }
 
 /* --- dump: the snapshot ------------------------------------------------------------------------------- */
@@ -314,8 +324,9 @@ static bool s_covers (const s_backup_t *self)
 static bool s_start_mariadbs (s_backup_t *self)
 {
     for (size_t i = 0; i < self->n_dumpers; i++)
-        if (dumper_view (self->dumpers[i]).database && !dumper_start (self->dumpers[i], NULL))
+        if (s_is_mariadb (self->dumpers[i]) && !dumper_start (self->dumpers[i], NULL))
             return false;
+
     uint64_t until_ms = clock_ms() + self->snapshot.wait_ms;
     for (size_t i = 0; i < self->n_dumpers;) {
         dumper_view_t view = dumper_view (self->dumpers[i]);
@@ -339,18 +350,20 @@ static ctl_status_t s_take_snapshot (s_backup_t *self)
         if (!s_start_mariadbs (self))
             return CTL_REFUSED;
     }
-    return s_told (self, rc);
+    return s_report_error (self, rc);
 }
 
-/* A replica lags behind the snapshot.  Only the server that the agent uses has the agent's lock. */
+/* Checks that the dump's URL leads to the server that the agent uses, because a replica lags behind the
+ * snapshot. Only that server has the agent's lock, which the last statement of the snapshot's SQL tests. */
 static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
 {
     dumper_view_t view = dumper_view (dumper);
     const char *const *sql = txc_tx_snapshot_sql (self->tx, view.rm, TXC_MARIADB);
     if (!sql)
-        return s_told (self, txc_tx_error (self->tx).code);
+        return s_report_error (self, txc_tx_error (self->tx).code);
     while (sql[1])
         sql++;
+
     bool has_lock;
     if (!dumper_ask (dumper, *sql, &has_lock))
         return CTL_REFUSED;
@@ -374,8 +387,8 @@ static ctl_status_t s_start_postgresql (s_backup_t *self, dumper_t *dumper)
 {
     txc_result_t *name = NULL;
     ctl_status_t status =
-        s_told (self, txc_tx_exec (self->tx, dumper_view (dumper).rm,
-                                   "SELECT pg_catalog.pg_export_snapshot()", 0, NULL, &name));
+        s_report_error (self, txc_tx_exec (self->tx, dumper_view (dumper).rm,
+                                           "SELECT pg_catalog.pg_export_snapshot()", 0, NULL, &name));
     if (status == CTL_OK && !dumper_start (dumper, txc_result_value (name, 0, 0, NULL)))
         status = CTL_REFUSED;
     txc_result_destroy (&name);
@@ -421,7 +434,7 @@ static ctl_status_t s_check_tables (s_backup_t *self, const dumper_t *dumper)
 
     const char *rm = dumper_view (dumper).rm;
     txc_result_t *changed = NULL;
-    ctl_status_t status = s_told (self, txc_tx_exec (self->tx, rm, sql, 0, NULL, &changed));
+    ctl_status_t status = s_report_error (self, txc_tx_exec (self->tx, rm, sql, 0, NULL, &changed));
     if (status == CTL_OK && txc_result_rows (changed) > 0) {
         ctl_refuse ("%s: the table %s was truncated, rewritten or renamed while the dump began: dump again",
                     rm, txc_result_value (changed, 0, 0, NULL));
@@ -442,6 +455,7 @@ static bool s_write_point (const s_backup_t *self, const char *directory)
         json_object_del (database, "log");
         json_object_del (database, "position");
     }
+
     text_t text;
     json_dumpf (self->point, text_open (&text), JSON_INDENT (2));
     fputc ('\n', text.out);
@@ -467,12 +481,11 @@ static ctl_status_t s_dump (s_backup_t *self, const char *directory)
 
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
         dumper_t *dumper = self->dumpers[i];
-        status = dumper_view (dumper).database ? s_check_mariadb (self, dumper)
-                                               : s_start_postgresql (self, dumper);
+        status = s_is_mariadb (dumper) ? s_check_mariadb (self, dumper) : s_start_postgresql (self, dumper);
     }
 
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
-        if (!dumper_view (self->dumpers[i]).database)
+        if (!s_is_mariadb (self->dumpers[i]))
             status = s_check_tables (self, self->dumpers[i]);
     while (status == CTL_OK && s_show_progress (self))
         if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
@@ -480,7 +493,7 @@ static ctl_status_t s_dump (s_backup_t *self, const char *directory)
 
     if (status != CTL_OK)
         return status;
-    s_leave_point_behind (self);
+    s_await_sweeps (self);
     return s_write_point (self, directory) ? CTL_OK : CTL_USAGE;
 }
 

@@ -284,5 +284,5 @@ bool ctl_command_has (const ctl_command_t *command, const ctl_option_t *option)
             return true;
         list += size + (list[size] == ',');
     }
-    return !option->commands;
+    return option->commands == NULL; /* an option without a list belongs to all commands */
 }

@@ -27,8 +27,9 @@ typedef struct ctl_command {
     const char *arguments;
     ctl_topic_t topic; /* the table is sorted by it */
     bool is_local;     /* the command asks no daemon, and so needs no endpoint and no key */
-    /* words: all that follow the first word of the name. */
-    /* NULL for the command help, which itself reads this table. */
+
+    /* words are all that follow the first word of the name.  NULL for the command help, which reads this
+     * table. */
     ctl_status_t (*run) (const ctl_options_t *options, int n, char **words);
     const char *progress; /* the text that a terminal shows during a slow command, or NULL */
     const char *summary;  /* one line for the list of commands */

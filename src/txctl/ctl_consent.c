@@ -188,6 +188,7 @@ ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
         ctl_refuse ("%s is not a number of txctl damage", words[0]);
         return CTL_USAGE;
     }
+
     if (!ctl_confirm (options,
                       "The damage up to this number will no longer be shown. Nothing is repaired by that."))
         return CTL_USAGE;

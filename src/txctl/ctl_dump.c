@@ -24,7 +24,7 @@ static void s_print_json (const log_dump_entry_t *entry, json_t *line)
     putchar ('\n');
 }
 
-/* "lsn 12  slot 12  epoch 1.1  COMMIT  gtrid=...": the members in the order in which they were put in. */
+/* Prints a line such as "lsn 12  slot 12  epoch 1.1  COMMIT  gtrid=...", with the members in their order. */
 static void s_print_text (const log_dump_entry_t *entry, const json_t *line)
 {
     const char *key;

@@ -11,7 +11,7 @@
 
 /* --- output ------------------------------------------------------------------------- */
 
-/* "data" if it is UTF-8 without NUL bytes, otherwise "hex". */
+/* Adds the entry's data as the member "data" if it is UTF-8 without NUL bytes, and otherwise as "hex". */
 static void s_set_data (json_t *object, const txc_entry_t *entry)
 {
     json_t *text = strlen (entry->data) == entry->size ? json_string (entry->data) : NULL;
@@ -65,6 +65,7 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
         perror ("txctl: standard input");
         return CTL_USAGE;
     }
+
     if (size > TXC_ENTRY_MAX) {
         fprintf (stderr, "txctl: an entry can have at most %d bytes\n", TXC_ENTRY_MAX);
         return CTL_USAGE;
@@ -135,16 +136,20 @@ static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *co
 ctl_status_t ctl_entry (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
-    s_command_fn *command = strcmp (words[0], "get") == 0      ? s_get
-                            : strcmp (words[0], "put") == 0    ? s_put
-                            : strcmp (words[0], "delete") == 0 ? s_delete
-                                                               : s_list;
+
+    s_command_fn *command = s_list;
+    if (strcmp (words[0], "get") == 0)
+        command = s_get;
+    else if (strcmp (words[0], "put") == 0)
+        command = s_put;
+    else if (strcmp (words[0], "delete") == 0)
+        command = s_delete;
     return s_in_session (options, command, words + 1);
 }
 
 /* --- watch -------------------------------------------------------------------------- */
 
-/* entry NULL: the event is about all entries. */
+/* Prints one line of a watch.  entry is NULL if the event is about all entries. */
 static void s_print_event (const ctl_options_t *options, const char *event, const txc_entry_t *entry)
 {
     json_t *line = entry ? s_json (entry) : json_object();

@@ -18,14 +18,16 @@ static int s_number (const char *word)
     char *end;
     unsigned long number = strtoul (word, &end, 10);
     bool has_only_digits = *word >= '0' && *word <= '9' && *end == '\0';
+
     if (has_only_digits && number >= 1 && number <= REPLICA_MAX)
         return (int) number;
+
     fprintf (stderr, "txctl: a replica is a number from 1 to %d, not \"%s\"; see \"txctl member list\"\n",
              REPLICA_MAX, word);
     return 0;
 }
 
-/* replica 0: none is named.  endpoint may be NULL. */
+/* Asks the leader for a change of the group.  A replica of 0 and an endpoint of NULL are left out. */
 static ctl_status_t s_change (const ctl_options_t *options, const char *command, int replica,
                               const char *endpoint)
 {
@@ -100,6 +102,7 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
 {
     if (strcmp (words[0], "list") == 0)
         return s_list (options);
+
     int replica = s_number (words[1]);
     if (!replica)
         return CTL_USAGE;
@@ -110,6 +113,7 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
               replica);
     if (strcmp (words[0], "remove") == 0 && !ctl_confirm (options, question))
         return CTL_USAGE;
+
     snprintf (command, sizeof command, "member-%s", words[0]);
     return s_change (options, command, replica, n == 3 ? words[2] : NULL);
 }

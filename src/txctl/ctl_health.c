@@ -11,7 +11,8 @@
 #include "status/any_text.h"
 #include "txctl/ctl.h"
 
-enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 }; /* with the verdict and four lines of summary: ten lines */
+/* The summary fits into ten lines: the verdict, four lines of figures, and PROBLEM_LINES. */
+enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 };
 
 /* --- problems ---------------------------------------------------------------------- */
 
@@ -135,10 +136,16 @@ static void s_print_databases (const survey_t *survey)
     else
         fputs ("not known: only the leader knows them", stdout);
 
-    for (size_t i = 0; i < n; i++)
-        if (rms[i].condition == CONDITION_UP && shown++ < NAMES_SHOWN)
+    for (size_t i = 0; i < n; i++) {
+        if (rms[i].condition != CONDITION_UP)
+            continue;
+        shown++;
+        if (shown <= NAMES_SHOWN)
             printf ("%s%s", shown == 1 ? ": " : ", ", rms[i].entry.rm);
+    }
+
     puts (shown > NAMES_SHOWN ? ", ..." : "");
+
     if (warnings == 0)
         return;
     s_print_label ("warnings", TOOL_YELLOW);
@@ -156,6 +163,7 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
     if (n > 0)
         printf (": %zu problem%s", n, n == 1 ? "" : "s");
     puts (tool_colour (stdout, TOOL_PLAIN));
+
     if (first->agent)
         s_print_agent (first->agent);
     if (first->replica) {
@@ -165,11 +173,13 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
     }
     if (first->reply == REPLY_VALID)
         s_print_databases (survey);
+
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);
         ctl_print_advice (stdout, s_problem (&findings->list.items[i], findings->region));
         putchar ('\n');
     }
+
     if (shown < n)
         printf ("%-14s%zu more problems: see txctl status --verbose\n", "", n - shown);
 }

@@ -64,7 +64,9 @@ static void s_print_option (const ctl_option_t *option)
     for (const char *line = option->help; *line; width = 0) {
         int size = (int) strcspn (line, "\n");
         printf ("%*s%.*s\n", width < HELP_COLUMN ? HELP_COLUMN - width : 1, "", size, line);
-        line += size + (line[size] == '\n');
+        line += size;
+        if (*line == '\n')
+            line++;
     }
 }
 
@@ -154,23 +156,34 @@ static void s_explain_verb (int n, char *const *words)
     s_print_commands (words[0], stderr);
 }
 
+/* Compares a word with the first and the second word of a command's name. */
+static usage_guess_t s_compare (const char *word, const ctl_command_t *command, char subject[SYNOPSIS_SIZE])
+{
+    usage_guess_t guess = {.word = word};
+    snprintf (subject, SYNOPSIS_SIZE, "%.*s", (int) strcspn (command->name, " "), command->name);
+    usage_consider (&guess, subject);
+    if (*s_verb (command))
+        usage_consider (&guess, s_verb (command));
+    return guess;
+}
+
 /* Returns the command with a first or second word that is nearest to words[0], or NULL.  Of several commands
- * with this first word, the one that words[1] names is preferred. */
+ * that are equally near, the one that words[1] names is preferred. */
 static const ctl_command_t *s_nearest (int n, char *const *words)
 {
     const ctl_command_t *nearest = NULL;
-    usage_guess_t guess = {.word = words[0]};
+    usage_guess_t best = {0};
+
     for (const ctl_command_t *command = ctl_commands; command->name; command++) {
         char subject[SYNOPSIS_SIZE];
-        snprintf (subject, sizeof subject, "%.*s", (int) strcspn (command->name, " "), command->name);
-        usage_guess_t own = {.word = words[0]};
-        usage_consider (&own, subject);
-        if (*s_verb (command))
-            usage_consider (&own, s_verb (command));
+        usage_guess_t guess = s_compare (words[0], command, subject);
+        if (!guess.best)
+            continue;
+
         bool is_named = n > 1 && strcmp (s_verb (command), words[1]) == 0;
-        if (own.best && (!nearest || own.distance < guess.distance + is_named)) {
+        if (!nearest || guess.distance < best.distance || (guess.distance == best.distance && is_named)) {
             nearest = command;
-            guess.distance = own.distance;
+            best.distance = guess.distance;
         }
     }
     return nearest;
@@ -224,36 +237,47 @@ static void s_offer_commands (const char *typed, const char *subject)
     }
 }
 
-/* Offers the literal words of the command's argument with this index. */
+/* Offers the literal words of the command's argument with this index.  In a synopsis, blanks part the
+ * arguments, and literal words are in lower case: "GTRID [commit|rollback]". */
 static void s_offer_literals (const char *typed, const ctl_command_t *command, int index)
 {
     const char *at = command->arguments;
-    while (at && index-- > 0)
-        at = strchr (at + (*at != '\0'), ' ');
-    if (!at)
-        return;
+    for (int skipped = 0; skipped < index; skipped++) {
+        at = strchr (at, ' ');
+        if (!at)
+            return;
+        at++;
+    }
 
-    for (at += strspn (at, " ["); islower ((unsigned char) *at); at += *at == '|') {
+    at += strspn (at, " [");
+    while (islower ((unsigned char) *at)) {
         size_t size = strcspn (at, "|] ");
         s_offer (typed, "", at, size);
         at += size;
+        if (*at == '|')
+            at++;
     }
 }
 
 void ctl_complete (int n, char **arguments)
 {
     const char *typed = arguments[n - 1];
-    char **words = arguments; /* the words take the places of the arguments that were read */
+
+    /* The finished arguments that are no options move to the front of the array. */
+    char **words = arguments;
     int n_words = 0;
     for (int i = 0; i < n - 1; i++) {
         if (arguments[i][0] != '-')
             words[n_words++] = arguments[i];
         else if (s_takes_next (arguments[i]) && ++i == n - 1)
-            return;
+            return; /* the user is typing the value of an option */
     }
+
     bool wants_help = n_words > 0 && strcmp (words[0], "help") == 0;
-    words += wants_help;
-    n_words -= wants_help;
+    if (wants_help) {
+        words++;
+        n_words--;
+    }
 
     const ctl_command_t *command = ctl_command_find (n_words, words);
     if (*typed == '-') {

@@ -14,10 +14,12 @@ enum { HOSTS_MAX = 64, DAEMONS = PRINCIPAL_HOST + 1 };
 
 typedef struct host {
     const char *name, *address;
-    const char
-        *ports[DAEMONS]; /* by principal_kind_t; NULL: the daemon does not run there; "": the default */
+    /* The port of each kind of daemon, by principal_kind_t.  NULL means that this daemon does not run on the
+     * host, and "" that it has the default port. */
+    const char *ports[DAEMONS];
 } host_t;
 
+/* The description while it is being written. */
 typedef struct draft {
     const ctl_options_t *options;
     region_t region;
@@ -34,11 +36,15 @@ static const char *s_split (const char *word, const char **address, region_t *re
     const char *colon = strrchr (word, ':');
     bool has_port = colon && (colon == strchr (word, ':') || colon[-1] == ']');
     int size = (int) (has_port ? (size_t) (colon - word) : strlen (word));
-    int brackets = size > 2 && word[0] == '[' && word[size - 1] == ']';
-    *address = region_printf (region, "%.*s", size - 2 * brackets, word + brackets);
+
+    if (size > 2 && word[0] == '[' && word[size - 1] == ']')
+        *address = region_printf (region, "%.*s", size - 2, word + 1);
+    else
+        *address = region_printf (region, "%.*s", size, word);
     return has_port ? colon + 1 : "";
 }
 
+/* Finds or adds the host with this address.  Returns NULL if there are too many hosts. */
 static host_t *s_host (draft_t *self, const char *address)
 {
     for (unsigned i = 0; i < self->n_hosts; i++)
@@ -53,7 +59,8 @@ static host_t *s_host (draft_t *self, const char *address)
     return host;
 }
 
-/* Prints the key with the names of the hosts of this list. */
+/* Prints the line "KEY = HOST, HOST..." for a list from the command line, and notes that these hosts run a
+ * daemon of this kind. */
 static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char *list, principal_kind_t kind)
 {
     const char *before = " = ", *address;
@@ -63,12 +70,14 @@ static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char
         host_t *host = s_host (self, address);
         if (!host)
             return ctl_refuse ("init takes at most %d hosts", HOSTS_MAX);
+
         const char *earlier = host->ports[kind] ? host->ports[kind] : "";
         if (*port && *earlier && strcmp (port, earlier) != 0)
             return ctl_refuse ("%s has two ports for one daemon: a machine runs one of each kind", address);
         host->ports[kind] = *port ? port : earlier;
         fprintf (out, "%s%s", before, host->name);
     }
+
     fputs ("\n", out);
     return true;
 }
@@ -112,13 +121,15 @@ static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
 
 /* --- databases ----------------------------------------------------------------------------------- */
 
-/* No error shows the URL, because it can contain a password. */
+/* Prints the section for one argument NAME[@HOST,...]=URL.  No error shows the URL, because it can contain a
+ * password. */
 static bool s_print_database (draft_t *self, FILE *out, const char *word)
 {
     int name_size = (int) strcspn (word, "@="), head_size = (int) strcspn (word, "=/");
     if (word[head_size] != '=' || !strstr (word + head_size, "://"))
         return ctl_refuse (
             "write each database as NAME=URL, or as NAME@HOST,...=URL with the hosts of its agents");
+
     const char *name = region_printf (&self->region, "%.*s", name_size, word);
     if (!name_is_valid (name))
         return ctl_refuse ("the name of a database must have 1 to 31 characters of a-z, 0-9, '_' and '-'");
@@ -131,6 +142,7 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
     fputs ("        password = 1\n", out);
+
     if (word[name_size] != '@')
         return true;
     const char *hosts =
@@ -186,6 +198,7 @@ static bool s_write (const char *directory, const char *text)
     description_t description = {0};
     bool is_valid = !files.failed && description_read (&description, files.path);
     description_fini (&description);
+
     if (!is_valid)
         unlink (files.path);
     if (!is_valid && !has_existed)
@@ -205,6 +218,7 @@ ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
     bool is_valid = s_print_description (&self, text_open (&text), n - 1, words + 1);
     const char *description = text_keep (&text, &self.region);
     is_valid = is_valid && s_write (words[0], description);
+
     region_clear (&self.region);
     if (!is_valid)
         return CTL_USAGE;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* txctl key: makes keys, and their lines for the keyring. */
+/* ctl_key.c - txctl key: makes a key, and prints its line for the keyring. */
 #include "config.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "net/keyring.h"
 #include "txctl/ctl.h"
 
-/* The line for the keyring, with a key that is nobody's.  The caller frees it. */
+/* Returns the line for the keyring, with zeros in place of the public key.  The caller frees it. */
 static char *s_line (const ctl_options_t *options, const char *role, const char *name)
 {
     const char *const attributes[][2] = {{"rm", options->rm},
@@ -35,6 +35,7 @@ static ctl_status_t s_create (const char *path, const char *whose, const char *l
 {
     key_pair_t pair;
     errinfo_t error;
+
     const char *wrong = keyring_check (line);
     if (wrong) {
         fprintf (stderr, "txctl: %s\n", wrong);
@@ -60,6 +61,7 @@ ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
     char *line = s_line (options, words[1], words[2]);
     ctl_status_t status = s_create (n > 3 ? words[3] : file, whose, line);
     free (line);
+
     role_t role = role_of_name (words[1]);
     if (status == CTL_OK && !options->at && (role == ROLE_REPLICA || role == ROLE_AGENT))
         fputs ("txctl: the line has no at=, so nobody can connect to this daemon over TCP: add at=ENDPOINT "

@@ -95,6 +95,7 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
                       "The lock will pass on, although committed transactions of its former holder have not "
                       "ended in all databases. The next holder can read old rows there, and act on them."))
         return CTL_USAGE;
+
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", who);
     const answer_change_t *change = admin_ask (options->endpoints, request, answer_change_fields(),

@@ -70,6 +70,7 @@ static pid_t s_parent_of (pid_t pid)
     line[fread (line, 1, sizeof line - 1, file)] = '\0';
     fclose (file);
     const char *name_end = strrchr (line, ')'); /* the name can have any characters */
+
     return name_end && sscanf (name_end, ") %*c %d", &parent) == 1 ? parent : 0;
 }
 
@@ -178,13 +179,16 @@ static bool s_supervise (s_origin_t *origin, s_job_t *job, txc_lock_t *lock)
         if (number)
             s_tell_to_end (job, number);
         ended = s_collect (job);
+
         if (held && txc_lock_state (lock) != TXC_LOCK_HELD) {
             held = false;
             s_tell_to_end (job, SIGTERM);
         }
+
         bool has_leftovers = !job->pid && !ended;
         if (has_leftovers && !job->kill_ms)
             s_tell_to_end (job, SIGTERM);
+
         if (job->kill_ms && clock_ms() >= job->kill_ms)
             s_signal_descendants (SIGKILL);
     }
@@ -202,9 +206,11 @@ static ctl_status_t s_run (const ctl_options_t *options, s_origin_t *origin, txc
 {
     if (txc_lock_await (lock, TXC_LOCK_UNCERTAIN, options->timeout_ms) != TXC_LOCK_HELD)
         return s_lost (name, "the command was not started");
+
     s_job_t job = {.pid = s_start (origin, name, txc_lock_sequencer (lock), command)};
     if (job.pid < 0)
         return CTL_CANNOT_RUN;
+
     if (s_supervise (origin, &job, lock))
         return s_exit_status (job.status);
     return s_lost (name, "the command was terminated, unless it had ended");
@@ -225,8 +231,14 @@ static void *s_acquire (void *arg)
     s_request_t *self = arg;
     int rc = txc_lock_acquire (self->client, self->name, self->options->shared ? TXC_SHARED : 0,
                                self->options->wait_ms, &self->lock);
-    self->status = rc == TXC_OK ? CTL_OK : ctl_library_told (rc);
-    self->status = rc == TXC_ELOCKED ? CTL_NOT_FREE : self->status;
+    if (rc == TXC_OK)
+        self->status = CTL_OK;
+    else
+        self->status = ctl_library_told (rc);
+    if (rc == TXC_ELOCKED)
+        self->status = CTL_NOT_FREE;
+
+    /* The signal wakes the keeper's main thread, which waits in sigtimedwait. */
     self->done = true;
     kill (getpid(), SIGCHLD);
     return NULL;
@@ -244,7 +256,8 @@ static ctl_status_t s_await (s_request_t *request, s_origin_t *origin)
 
     while (!request->done) {
         int number = s_await_order (origin);
-        ended_by = number ? number : ended_by;
+        if (number)
+            ended_by = number;
         if (ended_by)
             txc_client_interrupt (request->client, thread);
     }
@@ -272,6 +285,7 @@ static void s_allow_signals_soon (const s_origin_t *origin)
         pthread_detach (thread);
 }
 
+/* The life of the keeper: it waits for the lock, runs the command, and releases the lock. */
 static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, const char *name,
                             char **command)
 {
@@ -281,6 +295,7 @@ static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, co
     setpgid (0, 0);
     prctl (PR_SET_NAME, "lock-keeper");
     prctl (PR_SET_CHILD_SUBREAPER, 1);
+
     tool_progress_start ("waiting for the lock");
     s_request_t request = {.options = options, .client = ctl_client (options), .name = name};
     if (!request.client)
@@ -290,6 +305,7 @@ static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, co
     tool_progress_stop();
     if (status == CTL_OK)
         status = s_run (options, origin, request.lock, name, command);
+
     s_allow_signals_soon (origin);
     txc_lock_release (&request.lock); /* if this fails, the lock ends with the session */
     txc_client_destroy (&request.client);
