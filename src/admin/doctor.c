@@ -332,7 +332,7 @@ static field_pairs_t s_check_databases (doctor_t *self)
     /* Only the agents that have given their status are asked. */
     field_texts_t endpoints = {0}, names = {0};
     for (size_t i = 0; i < n; i++)
-        if (rms[i].own) {
+        if (rms[i].agent_view) {
             field_texts_add (&endpoints, rms[i].entry.endpoint, region);
             field_texts_add (&names, rms[i].entry.rm, region);
         }
@@ -341,7 +341,7 @@ static field_pairs_t s_check_databases (doctor_t *self)
     field_pair_t *failovers = region_alloc (region, n, sizeof *failovers);
     for (size_t i = 0; i < n; i++) {
         admin_reply_t reply = {.kind = REPLY_NONE};
-        if (rms[i].own)
+        if (rms[i].agent_view)
             reply = *next_reply++;
         failovers[i] = (field_pair_t){rms[i].entry.rm, s_check_database (self, &rms[i].entry, &reply)};
     }

@@ -407,7 +407,7 @@ static const finding_kind_t s_unknown_progress = {
     .remedy = "ask again. If this lasts, check the database's load and its disk",
 };
 
-static void s_add_full (health_findings_t *findings, const status_database_t *own)
+static void s_add_full (health_findings_t *findings, const status_database_t *agent_view)
 {
     finding_kind_t kind = {
         .check = "progress",
@@ -415,11 +415,12 @@ static void s_add_full (health_findings_t *findings, const status_database_t *ow
         .consequence =
             "new transactions wait, and without any connection the agent cannot end prepared branches",
         .remedy = "close connections of other programs, or raise the limit that the error names"};
-    if (strcmp (own->plugin, "pgsql") == 0)
+    if (strcmp (agent_view->plugin, "pgsql") == 0)
         kind.remedy = "close connections of other programs. To end all sessions that wait for locks, run in "
                       "this database as a superuser: SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
                       "WHERE wait_event_type = 'Lock' AND datname = current_database()";
-    health_add (findings, &kind, own->rm, "its server has no free connection: %s", own->progress_text);
+    health_add (findings, &kind, agent_view->rm, "its server has no free connection: %s",
+                agent_view->progress_text);
 }
 
 /* Judges a database of which no error is known. */
@@ -428,16 +429,17 @@ static void s_judge_evidence (health_findings_t *findings, const survey_t *surve
     char duration[DURATION_SIZE];
     if (!rm->agent && survey->replicas.n == 0 && survey->coordinator->members.n == 1)
         health_add (findings, &s_others_unasked, rm->entry.rm, "its agent was not asked");
-    if (!rm->own)
+    if (!rm->agent_view)
         return; /* Another finding says why the agent's answer is missing. */
 
     uint64_t silent_ms = rm->agent->agent->leader_silent_ms;
     if (silent_ms >= LATE_MS)
         health_add (findings, &s_without_agent, rm->entry.rm, "its agent has not heard a leader for %s",
                     duration_format (silent_ms, duration));
-    else if (rm->own->progress != PROGRESS_OK)
-        health_add (findings, rm->own->progress == PROGRESS_UNKNOWN ? &s_unknown_progress : &s_no_progress,
-                    rm->entry.rm, "%s", rm->own->progress_text);
+    else if (rm->agent_view->progress != PROGRESS_OK)
+        health_add (findings,
+                    rm->agent_view->progress == PROGRESS_UNKNOWN ? &s_unknown_progress : &s_no_progress,
+                    rm->entry.rm, "%s", rm->agent_view->progress_text);
 }
 
 /* Only the leader knows all resource managers. */
@@ -475,8 +477,8 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
 
     if (entry->retired && !entry->up)
         health_add (findings, &s_retired, entry->rm, "it is being removed, and no agent serves it");
-    else if (rm->own && rm->own->progress == PROGRESS_FULL)
-        s_add_full (findings, rm->own);
+    else if (rm->agent_view && rm->agent_view->progress == PROGRESS_FULL)
+        s_add_full (findings, rm->agent_view);
     else if (rm->condition == CONDITION_UP)
         s_judge_evidence (findings, survey, rm);
     else if (rm->condition == CONDITION_AGENT_SILENT)
@@ -512,7 +514,7 @@ static void s_judge_questioned (health_findings_t *findings, const status_rm_t *
 
 static const char *s_restored_point (const survey_rm_t *rm)
 {
-    return rm->own && rm->own->restore ? rm->own->restore->point : "";
+    return rm->agent_view && rm->agent_view->restore ? rm->agent_view->restore->point : "";
 }
 
 static void s_add_restore (health_findings_t *findings, const survey_t *survey, const survey_rm_t *rm)
@@ -529,10 +531,10 @@ static void s_add_restore (health_findings_t *findings, const survey_t *survey, 
 
 static void s_judge_lost (health_findings_t *findings, const survey_rm_t *rm)
 {
-    if (rm->own && rm->own->n_lost + rm->own->n_unsure > 0)
+    if (rm->agent_view && rm->agent_view->n_lost + rm->agent_view->n_unsure > 0)
         health_add (findings, &s_lost, rm->entry.rm,
                     "it lacks or may lack %" PRIu64 " committed transactions",
-                    rm->own->n_lost + rm->own->n_unsure);
+                    rm->agent_view->n_lost + rm->agent_view->n_unsure);
     if (rm->entry.gap)
         health_add (findings, &s_lost, rm->entry.rm,
                     "it was restored from a copy that is older than the log's history");
@@ -540,13 +542,13 @@ static void s_judge_lost (health_findings_t *findings, const survey_rm_t *rm)
 
 static void s_judge_unlogged (health_findings_t *findings, const survey_rm_t *rm)
 {
-    bool has_unlogged = rm->own && rm->own->n_unlogged > 0;
+    bool has_unlogged = rm->agent_view && rm->agent_view->n_unlogged > 0;
     if (rm->entry.rm_state == RM_STATE_QUESTIONED)
         s_judge_questioned (findings, &rm->entry);
     else if (has_unlogged && rm->entry.rm_state != RM_STATE_REJECTED)
         health_add (findings, &s_lost, rm->entry.rm,
                     "it has committed %" PRIu64 " transactions for which the log has no outcome",
-                    rm->own->n_unlogged);
+                    rm->agent_view->n_unlogged);
 }
 
 static void s_add_forged (health_findings_t *findings, const char *name, const status_forged_t *forged)
@@ -560,19 +562,19 @@ static void s_add_forged (health_findings_t *findings, const char *name, const s
 }
 
 static void s_judge_prepared (health_findings_t *findings, const survey_t *survey,
-                              const status_database_t *own)
+                              const status_database_t *agent_view)
 {
-    if (own->forged)
-        s_add_forged (findings, own->rm, own->forged);
-    if (own->n_stuck > 0)
-        health_add (findings, &s_stuck_branches, own->rm,
-                    "%" PRIu64 " of its branches do not end, such as that of %s", own->n_stuck,
-                    own->oldest_stuck);
+    if (agent_view->forged)
+        s_add_forged (findings, agent_view->rm, agent_view->forged);
+    if (agent_view->n_stuck > 0)
+        health_add (findings, &s_stuck_branches, agent_view->rm,
+                    "%" PRIu64 " of its branches do not end, such as that of %s", agent_view->n_stuck,
+                    agent_view->oldest_stuck);
 
-    for (size_t i = 0; s_has_all_rms (survey) && i < own->other_names.n; i++) {
-        field_pair_t other = own->other_names.items[i];
+    for (size_t i = 0; s_has_all_rms (survey) && i < agent_view->other_names.n; i++) {
+        field_pair_t other = agent_view->other_names.items[i];
         if (!survey_find_rm (survey, other.key))
-            health_add (findings, &s_stuck_branches, own->rm,
+            health_add (findings, &s_stuck_branches, agent_view->rm,
                         "it has prepared branches under the name %s, which nobody serves, such as that of %s",
                         other.key, other.value);
     }
@@ -595,9 +597,10 @@ static void s_judge_rm (health_findings_t *findings, const survey_t *survey, con
         s_judge_lost (findings, rm);
 
     s_judge_unlogged (findings, rm);
-    if (rm->own)
-        s_judge_prepared (findings, survey, rm->own);
-    uint64_t foreign = rm->own ? rm->own->foreign : rm->entry.foreign; /* The agent's count is newer. */
+    if (rm->agent_view)
+        s_judge_prepared (findings, survey, rm->agent_view);
+    uint64_t foreign =
+        rm->agent_view ? rm->agent_view->foreign : rm->entry.foreign; /* The agent's count is newer. */
     if (foreign > 0)
         health_add (findings, &s_foreign, rm->entry.rm,
                     "it has %" PRIu64 " prepared branches of another cluster", foreign);
@@ -610,12 +613,12 @@ static void s_judge_checks (health_findings_t *findings, const survey_rm_t *rm)
 {
     if (!rm->agent || rm->agent->reply == REPLY_MALFORMED)
         return;
-    if (!rm->own && rm->condition == CONDITION_UP)
+    if (!rm->agent_view && rm->condition == CONDITION_UP)
         health_add (findings, &s_not_asked, rm->entry.rm, "its agent cannot be asked at %s",
                     rm->entry.endpoint);
 
-    for (size_t i = 0; rm->own && i < rm->own->warnings.n; i++) {
-        const status_finding_t *check = &rm->own->warnings.items[i];
+    for (size_t i = 0; rm->agent_view && i < rm->agent_view->warnings.n; i++) {
+        const status_finding_t *check = &rm->agent_view->warnings.items[i];
         const finding_kind_t kind = {.check = check->check,
                                      .result = check->result,
                                      .consequence = check->consequence,

@@ -91,32 +91,33 @@ static survey_rm_t s_rm_of_coordinator (const survey_t *self, const status_rm_t 
     const status_agent_t *status = rm.agent ? rm.agent->agent : NULL;
     for (size_t i = 0; status && i < status->rms.n; i++)
         if (strcmp (status->rms.items[i].rm, entry->rm) == 0)
-            rm.own = &status->rms.items[i];
+            rm.agent_view = &status->rms.items[i];
     return rm;
 }
 
-static survey_rm_t s_rm_of_agent (const survey_t *self, const status_database_t *own)
+static survey_rm_t s_rm_of_agent (const survey_t *self, const status_database_t *agent_view)
 {
     /* The error of a connection may be old, so it counts only while the database is down. */
-    const char *error = *own->last_error || own->up ? own->last_error : own->connection_error;
-    status_rm_t entry = {.rm = own->rm,
-                         .agent = own->agent,
+    const char *error =
+        *agent_view->last_error || agent_view->up ? agent_view->last_error : agent_view->connection_error;
+    status_rm_t entry = {.rm = agent_view->rm,
+                         .agent = agent_view->agent,
                          .endpoint = "",
-                         .up = own->up,
+                         .up = agent_view->up,
                          .error = error,
-                         .rm_state = own->rm_state,
+                         .rm_state = agent_view->rm_state,
                          .objection = "",
                          .unexplained = "",
-                         .gap = own->gap,
-                         .foreign = own->foreign};
-    return (survey_rm_t){.entry = entry, .agent = &self->first, .own = own};
+                         .gap = agent_view->gap,
+                         .foreign = agent_view->foreign};
+    return (survey_rm_t){.entry = entry, .agent = &self->first, .agent_view = agent_view};
 }
 
 /* Silence must not look like a database without warnings.  A malformed status is a finding of its own. */
 static status_finding_list_t s_warnings (region_t *region, const survey_rm_t *rm)
 {
-    if (rm->own)
-        return rm->own->warnings;
+    if (rm->agent_view)
+        return rm->agent_view->warnings;
     if (!rm->agent || rm->agent->reply == REPLY_MALFORMED || !rm->entry.up)
         return (status_finding_list_t){0};
 

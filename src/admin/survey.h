@@ -50,7 +50,8 @@ typedef struct survey_rm {
     const char *summary;          /* the condition, in a few words for operators */
     const char *state;            /* the same, with its duration and its error */
     const survey_daemon_t *agent; /* NULL: its agent was not asked */
-    const status_database_t *own; /* the agent's view; NULL: the agent has not reported this database */
+    const status_database_t
+        *agent_view; /* the agent's view; NULL: the agent has not reported this database */
     /* The checks that the database does not pass.  An agent that cannot be asked counts as one. */
     status_finding_list_t warnings;
 } survey_rm_t;
@@ -116,8 +117,8 @@ const char *survey_replica_state (const survey_daemon_t *daemon);
 uint64_t survey_replica_lag (const survey_t *self, const status_replica_t *replica);
 
 /* Returns the survey as `txctl status --json` prints it; the caller owns the object.  This is the first
- * answer, with the leader's lists in place of its own, a line for each replica in "replicas", and the agents'
- * facts in "rms". */
+ * answer, with the leader's lists in place of its agent_view, a line for each replica in "replicas", and the
+ * agents' facts in "rms". */
 json_t *survey_to_json (const survey_t *self);
 
 /* --- recent activity ----------------------------------------------------------------------------- */

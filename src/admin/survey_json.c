@@ -27,7 +27,7 @@ FIELDS_DECLARE (replica_progress, REPLICA_PROGRESS);
 
 /* The agent's fields in an entry of "rms".  The leader hears of foreign branches later, and of the rest not
  * at all. */
-#define AGENT_VIEW(X)                                                                                        \
+#define AGENT_LINE(X)                                                                                        \
     X (COUNT, n_lost, )                                                                                      \
     X (COUNT, n_unsure, )                                                                                    \
     X (COUNT, n_unlogged, )                                                                                  \
@@ -38,7 +38,7 @@ FIELDS_DECLARE (replica_progress, REPLICA_PROGRESS);
     X (PART_OR_NULL, restore, status_restore)                                                                \
     X (PART_OR_NULL, forged, status_forged)                                                                  \
     X (CHOICE, progress, status_progress)
-FIELDS_DECLARE (agent_view, AGENT_VIEW);
+FIELDS_DECLARE (agent_line, AGENT_LINE);
 
 /* These fields of an entry of "rms" are as in survey_rm_t. */
 #define RM_STATE_LINE(X)                                                                                     \
@@ -48,7 +48,7 @@ FIELDS_DECLARE (rm_state_line, RM_STATE_LINE);
 
 FIELDS_DEFINE (replica_line, REPLICA_LINE)
 FIELDS_DEFINE (replica_progress, REPLICA_PROGRESS)
-FIELDS_DEFINE (agent_view, AGENT_VIEW)
+FIELDS_DEFINE (agent_line, AGENT_LINE)
 FIELDS_DEFINE (rm_state_line, RM_STATE_LINE)
 
 const char *survey_replica_state (const survey_daemon_t *daemon)
@@ -96,19 +96,19 @@ static json_t *s_replica (const survey_t *self, const survey_daemon_t *daemon)
 
 static void s_add_agent_view (json_t *entry, const survey_rm_t *rm)
 {
-    const status_database_t *own = rm->own;
-    if (own) {
-        agent_view_t view = {.n_lost = own->n_lost,
-                             .n_unsure = own->n_unsure,
-                             .n_unlogged = own->n_unlogged,
-                             .n_stuck = own->n_stuck,
-                             .oldest_stuck = own->oldest_stuck,
-                             .other_names = own->other_names,
-                             .foreign = own->foreign,
-                             .restore = own->restore,
-                             .forged = own->forged,
-                             .progress = own->progress};
-        fields_add (entry, agent_view_fields(), &view);
+    const status_database_t *agent_view = rm->agent_view;
+    if (agent_view) {
+        agent_line_t view = {.n_lost = agent_view->n_lost,
+                             .n_unsure = agent_view->n_unsure,
+                             .n_unlogged = agent_view->n_unlogged,
+                             .n_stuck = agent_view->n_stuck,
+                             .oldest_stuck = agent_view->oldest_stuck,
+                             .other_names = agent_view->other_names,
+                             .foreign = agent_view->foreign,
+                             .restore = agent_view->restore,
+                             .forged = agent_view->forged,
+                             .progress = agent_view->progress};
+        fields_add (entry, agent_line_fields(), &view);
     }
 
     const survey_daemon_t *agent = rm->agent;
@@ -124,7 +124,7 @@ static json_t *s_rm (const survey_t *self, const survey_rm_t *rm)
 {
     json_t *entry;
     if (self->first.agent)
-        entry = fields_write (status_database_fields(), rm->own);
+        entry = fields_write (status_database_fields(), rm->agent_view);
     else {
         entry = fields_write (status_rm_fields(), &rm->entry);
         if (rm->agent)

@@ -13,9 +13,16 @@ char *tool_shell_word (const char *text)
 {
     if (*text && !text[strspn (text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._/:")])
         return mem_strdup (text);
-    char *word = mem_alloc (4 * strlen (text) + sizeof "''"), *at = stpcpy (word, "'");
-    for (; *text; text++)
-        at += *text == '\'' ? sprintf (at, "'\\''") : sprintf (at, "%c", *text);
+
+    /* A quote cannot stand inside quotes.  So it ends them, follows with a backslash, and begins new ones. */
+    char *word = mem_alloc (strlen ("'\\''") * strlen (text) + sizeof "''");
+    char *at = stpcpy (word, "'");
+    for (; *text; text++) {
+        if (*text == '\'')
+            at = stpcpy (at, "'\\''");
+        else
+            *at++ = *text;
+    }
     strcpy (at, "'");
     return word;
 }

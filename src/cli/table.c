@@ -91,8 +91,12 @@ static size_t s_character (const char *text, mbstate_t *state, char shown[MB_LEN
         size = 1;
     }
 
-    if (*text == '\n' || *text == '\t' || *text == '\r')
-        snprintf (shown, MB_LEN_MAX, "\\%c", *text == '\n' ? 'n' : *text == '\t' ? 't' : 'r');
+    if (*text == '\n')
+        strcpy (shown, "\\n");
+    else if (*text == '\t')
+        strcpy (shown, "\\t");
+    else if (*text == '\r')
+        strcpy (shown, "\\r");
     else
         snprintf (shown, MB_LEN_MAX, "\\x%02x", (unsigned char) *text);
     *width = strlen (shown);
@@ -151,9 +155,12 @@ static size_t s_max (size_t a, size_t b)
 static size_t s_longest_word (const char *text)
 {
     size_t longest = 0;
-    for (size_t size; *text; text += size + (text[size] == ' ')) {
-        size = strcspn (text, " ");
+    while (*text) {
+        size_t size = strcspn (text, " ");
         longest = s_max (longest, s_put (text, size, NULL));
+        text += size;
+        if (*text == ' ')
+            text++;
     }
     return longest;
 }
@@ -173,17 +180,19 @@ static size_t s_fitting (const char *text, size_t width)
     return size;
 }
 
-/* Narrows the widest columns until the table fits into the room.  False: it cannot fit. */
+/* Narrows the widest columns until the table fits into a terminal of the width `room`.  Returns false if it
+ * cannot fit. */
 static bool s_fit (s_column_t *columns, size_t n, size_t room)
 {
     size_t total = 0;
     for (size_t i = 0; i < n; i++) {
         if (columns[i].width > room && columns[i].least <= room)
             columns[i].width = room;
-        total += columns[i].width + 3;
+        total += columns[i].width + strlen (" | ");
     }
+    total--; /* the last column has no bar */
 
-    for (total--; total > room; total--) {
+    for (; total > room; total--) {
         s_column_t *widest = NULL;
         for (size_t i = 0; i < n; i++)
             if (columns[i].width > s_max (columns[i].least, WRAPPED_MIN) &&
@@ -204,13 +213,17 @@ static bool s_print_line (s_column_t *columns, size_t n, bool is_header, FILE *o
         bool right = column->right && !is_header, last = column == columns + n - 1;
         size_t size = s_fitting (column->rest, column->width);
         size_t pad = column->width - s_put (column->rest, size, NULL);
+
         s_pad (1 + (right ? pad : 0), ' ', out);
         fputs (is_header ? tool_colour (out, TOOL_BOLD) : "", out);
         s_put (column->rest, size, out);
         fputs (is_header ? tool_colour (out, TOOL_PLAIN) : "", out);
         s_pad (right || last ? 0 : pad, ' ', out);
         fputs (last ? "\n" : " |", out);
-        column->rest += size + (column->rest[size] == ' ');
+
+        column->rest += size;
+        if (*column->rest == ' ')
+            column->rest++;
         if (*column->rest != '\0')
             has_more = true;
     }
@@ -313,7 +326,11 @@ static void s_print_plain (const tool_table_t *self, tool_format_t format, FILE 
             s_print_csv_cell (self->cells[i], out);
         else
             s_print_tuple_cell (self->cells[i], out);
-        putc (i % n == n - 1 ? '\n' : format == TOOL_CSV ? ',' : '\t', out);
+
+        if (i % n == n - 1)
+            putc ('\n', out);
+        else
+            putc (format == TOOL_CSV ? ',' : '\t', out);
     }
 }
 
@@ -337,6 +354,13 @@ static json_t *s_json_keys (const tool_table_t *self)
     return keys;
 }
 
+static json_t *s_json_value (const char *text, bool is_boolean)
+{
+    if (!text)
+        return json_null();
+    return is_boolean ? json_boolean (*text == 't' || *text == '1') : json_string (text);
+}
+
 static void s_print_json (const tool_table_t *self, FILE *out)
 {
     size_t n = self->n_columns;
@@ -345,9 +369,7 @@ static void s_print_json (const tool_table_t *self, FILE *out)
         const char *text = self->cells[i];
         if (i % n == 0)
             json_array_append_new (rows, row = json_object());
-        json_t *value = !text                     ? json_null()
-                        : self->is_boolean[i % n] ? json_boolean (*text == 't' || *text == '1')
-                                                  : json_string (text);
+        json_t *value = s_json_value (text, self->is_boolean[i % n]);
         ASSERT (value != NULL);
         json_object_set_new (row, json_string_value (json_array_get (keys, i % n)), value);
     }

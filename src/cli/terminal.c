@@ -27,7 +27,9 @@ static const char s_erase_line[] = "\r\033[K";
 
 static int s_descriptor (const FILE *stream)
 {
-    return stream == stdout ? STDOUT_FILENO : stream == stderr ? STDERR_FILENO : -1;
+    if (stream == stdout)
+        return STDOUT_FILENO;
+    return stream == stderr ? STDERR_FILENO : -1;
 }
 
 /* True if the descriptor is a terminal that understands escape sequences. */
@@ -78,7 +80,8 @@ static size_t s_write_all (int fd, const char *bytes, size_t size)
         ssize_t n = write (fd, bytes + done, size - done);
         if (n < 0 && errno != EINTR)
             break;
-        done += n > 0 ? (size_t) n : 0;
+        if (n > 0)
+            done += (size_t) n;
     }
     return done;
 }
@@ -139,7 +142,9 @@ void tool_progress_start (const char *text)
     s_progress.started_ms = s_progress.written_ms = clock_ms();
     s_progress.is_inside_line = false;
     sem_init (&s_progress.stop, 0, 0);
-    sigset_t all, before; /* the thread must not take the program's signals */
+
+    /* The thread inherits a full mask, because it must not take the program's signals. */
+    sigset_t all, before;
     sigfillset (&all);
     pthread_sigmask (SIG_SETMASK, &all, &before);
     if (pthread_create (&s_progress.thread, NULL, s_show_progress, NULL) != 0)
@@ -201,7 +206,7 @@ void tool_progress_yield_to_output (void)
 }
 #endif
 
-/* --- queries ----------------------------------------------------------------------- */
+/* --- passwords --------------------------------------------------------------------- */
 
 char *tool_ask_password (const char *prompt)
 {

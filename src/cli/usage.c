@@ -18,7 +18,10 @@ static size_t s_min (size_t a, size_t b)
  * (the optimal string alignment distance). */
 static size_t s_distance (const char *a, const char *b)
 {
-    size_t n = strnlen (a, WORD_MAX), m = strnlen (b, WORD_MAX), d[WORD_MAX + 1][WORD_MAX + 1];
+    size_t n = strnlen (a, WORD_MAX), m = strnlen (b, WORD_MAX);
+
+    /* d[i][k] is the distance between the first i characters of a and the first k of b. */
+    size_t d[WORD_MAX + 1][WORD_MAX + 1];
     for (size_t i = 0; i <= n; i++)
         for (size_t k = 0; k <= m; k++) {
             if (i == 0 || k == 0) {
@@ -61,11 +64,14 @@ static void s_explain_unknown (const char *program, const char *argument, const 
 int usage_next_option (const char *program, int argc, char **argv, const char *letters,
                        const struct option *options)
 {
-    /* With a colon before the letters, getopt prints nothing, and returns ':' for a missing value. */
+    /* With a colon before the letters, getopt prints nothing, and returns ':' for a missing value.  A leading
+     * '-' or '+' must stay in front of the colon. */
     char silent[64];
-    int mode = *letters == '-' || *letters == '+';
-    snprintf (silent, sizeof silent, "%.*s:%s", mode, letters, letters + mode);
-    int before = optind, option = getopt_long (argc, argv, silent, options, NULL);
+    int prefix_size = *letters == '-' || *letters == '+' ? 1 : 0;
+    snprintf (silent, sizeof silent, "%.*s:%s", prefix_size, letters, letters + prefix_size);
+
+    int before = optind;
+    int option = getopt_long (argc, argv, silent, options, NULL);
     if (option != '?' && option != ':')
         return option;
 

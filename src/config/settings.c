@@ -13,7 +13,7 @@
 #include "config/value.h"
 #include "config/zpl.h"
 
-enum { MAGIC = 0x636f6e66, ROOM = 160 };
+enum { MAGIC = 0x636f6e66 };
 
 struct config {
     uint32_t magic;
@@ -24,6 +24,7 @@ struct config {
 
 /* --- the table of keys -------------------------------------------------------- */
 
+/* Returns the size of the first name of a path. */
 static size_t s_name_size (const char *path)
 {
     return strcspn (path, "/");
@@ -34,11 +35,14 @@ static size_t s_name_size (const char *path)
 static bool s_matches (const char *pattern, const char *path, bool whole)
 {
     for (;;) {
-        size_t a = s_name_size (pattern), b = s_name_size (path);
-        if (!(a == 1 && *pattern == '?') && (a != b || strncmp (pattern, path, a) != 0))
+        size_t pattern_size = s_name_size (pattern), path_size = s_name_size (path);
+        bool is_wildcard = pattern_size == 1 && *pattern == '?';
+        bool is_equal = pattern_size == path_size && strncmp (pattern, path, path_size) == 0;
+        if (!is_wildcard && !is_equal)
             return false;
-        pattern += a;
-        path += b;
+
+        pattern += pattern_size;
+        path += path_size;
         if (!*path)
             return whole ? !*pattern : *pattern == '/';
         if (!*pattern)
@@ -48,7 +52,7 @@ static bool s_matches (const char *pattern, const char *path, bool whole)
     }
 }
 
-/* The key for a path; one that names it before one that ends in '?'.  NULL: unknown. */
+/* Returns the key for a path, or NULL.  A key that names the path is preferred to one that ends in '?'. */
 static const config_key_t *s_find_key (const config_key_t *keys, const char *path)
 {
     const config_key_t *found = NULL;
@@ -73,18 +77,22 @@ static const char *s_last_name (const char *path)
     return slash ? slash + 1 : path;
 }
 
-/* The name that pattern has below section ("" is the root); NULL if it does not lie there. */
+/* Returns the rest of the pattern below a section, or NULL if the pattern does not lie in this section.  The
+ * section "" is the root. */
 static const char *s_name_below (const char *pattern, const char *section)
 {
     if (!*section)
         return pattern;
     if (!s_matches (pattern, section, false))
         return NULL;
+
+    /* The pattern loses as many names as the section has. */
     for (const char *p = section; p; p = strchr (p + 1, '/'))
         pattern = strchr (pattern, '/') + 1;
     return pattern;
 }
 
+/* True if no earlier key of the table has the same name directly below this section. */
 static bool s_is_first_of_name (const config_key_t *keys, const config_key_t *key, const char *section)
 {
     const char *name = s_name_below (key->path, section);
@@ -117,6 +125,7 @@ static void s_list_allowed (const config_key_t *keys, const char *path, char *te
 
 /* --- checking ------------------------------------------------------------------ */
 
+/* Returns the item that has this path for the index-th time in the file, or NULL. */
 static const zpl_item_t *s_find (const zpl_t *zpl, const char *path, size_t index)
 {
     for (size_t i = 0; i < zpl->n_items; i++)
@@ -127,7 +136,7 @@ static const zpl_item_t *s_find (const zpl_t *zpl, const char *path, size_t inde
 
 static int s_unknown (const config_key_t *keys, const char *file, const zpl_item_t *item, errinfo_t *error)
 {
-    char allowed[ROOM];
+    char allowed[VALUE_WHY_SIZE];
     s_list_allowed (keys, item->path, allowed, sizeof allowed);
     return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: unknown key; allowed here: %s",
                       item->path, *allowed ? allowed : "no key");
@@ -155,23 +164,28 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
         return zpl_error (error, TXC_ECONFIG, file, item->line,
                           "%.80s: this is a key and cannot have lines below it", item->path);
 
-    char room[ROOM];
-    const char *wrong = value_check (key, item->value, NULL, room);
+    char why[VALUE_WHY_SIZE];
+    const char *wrong = value_check (key, item->value, NULL, why);
     if (wrong)
         return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s = %.40s: %s", item->path,
                           item->written, wrong);
     return TXC_OK;
 }
 
-/* Names in the place of '?' become part of ids. */
+/* Checks the name of a section that takes the place of a '?'.  Such names become part of identifiers. */
 static int s_check_name (const config_key_t *keys, const char *file, const zpl_item_t *item, errinfo_t *error)
 {
     for (const config_key_t *key = keys; key->path; key++) {
-        const char *mark = strstr (key->path, "?/");
-        size_t size = mark ? (size_t) (mark - key->path) + 1 : 0;
-        if (!mark || strncmp (key->path, item->path, size - 1) != 0 || strchr (item->path + size - 1, '/'))
+        const char *wildcard = strstr (key->path, "?/");
+        if (!wildcard)
             continue;
-        if (!name_is_valid (item->path + size - 1))
+
+        size_t prefix_size = (size_t) (wildcard - key->path);
+        if (strncmp (key->path, item->path, prefix_size) != 0)
+            continue;
+
+        const char *name = item->path + prefix_size;
+        if (!strchr (name, '/') && !name_is_valid (name))
             return zpl_error (error, TXC_ECONFIG, file, item->line,
                               "%.80s: a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'",
                               item->path);
@@ -179,7 +193,7 @@ static int s_check_name (const config_key_t *keys, const char *file, const zpl_i
     return TXC_OK;
 }
 
-/* Every key that is required: in the file, or in each section that a '?' stands for. */
+/* Checks that each required key is in the file, or in each section that its '?' stands for. */
 static int s_check_required (const config_key_t *keys, const char *file, const zpl_t *zpl, errinfo_t *error)
 {
     for (const config_key_t *key = keys; key->path; key++) {
@@ -191,6 +205,7 @@ static int s_check_required (const config_key_t *keys, const char *file, const z
                                   key->help ? key->help : "it has no default");
             continue;
         }
+
         size_t stem = (size_t) (strrchr (key->path, '/') - key->path); /* without the key's own name */
         char *pattern = mem_strdup (key->path);
         pattern[stem] = 0;
@@ -245,6 +260,7 @@ void config_destroy (config_t **self_p)
     config_t *self = *self_p;
     if (!self)
         return;
+
     MAGIC_CLEAR (self, MAGIC);
     zpl_fini (&self->zpl);
     free (self->file);
@@ -254,7 +270,7 @@ void config_destroy (config_t **self_p)
 
 /* --- values ---------------------------------------------------------------------- */
 
-/* The text of a key, its fallback, or NULL. */
+/* Returns the text of a key, its fallback, or NULL. */
 static const char *s_text (const config_t *self, const char *path, const config_key_t **key_p)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -276,8 +292,8 @@ int64_t config_int (const config_t *self, const char *path)
     const config_key_t *key;
     const char *text = s_text (self, path, &key);
     int64_t number = 0;
-    char room[ROOM];
-    const char *wrong = text ? value_check (key, text, &number, room) : NULL;
+    char why[VALUE_WHY_SIZE];
+    const char *wrong = text ? value_check (key, text, &number, why) : NULL;
     ASSERT (!wrong); /* the file was checked, and a fallback has to be a valid value */
     return number;
 }
@@ -352,7 +368,8 @@ static bool s_is_reloadable (const config_t *self, const char *path)
     return known;
 }
 
-/* Tells about the keys of `from` that differ in `other`; not again about those that `from` names twice. */
+/* Calls `changed` once for each key of `from` whose values differ in `other`.  With only_missing, it does so
+ * only for the keys that `other` lacks. */
 static void s_tell (const config_t *self, const zpl_t *from, const zpl_t *other, bool only_missing,
                     void (*changed) (void *arg, const char *path, bool applied), void *arg)
 {
@@ -384,6 +401,9 @@ int config_reload (config_t *self, void (*changed) (void *arg, const char *path,
 
     s_tell (self, &fresh, &self->zpl, false, changed, arg);
     s_tell (self, &self->zpl, &fresh, true, changed, arg);
+
+    /* The new settings are the old values of the keys that need a restart, and the new values of the others.
+     */
     for (size_t i = 0; i < self->zpl.n_items; i++)
         if (!s_is_reloadable (self, self->zpl.items[i].path))
             zpl_append (&merged, &self->zpl.items[i]);

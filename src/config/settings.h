@@ -45,8 +45,8 @@ typedef struct key {
     unsigned flags;
     const char *fallback; /* as it would be written in the file; NULL: none */
     int64_t min, max;     /* both 0: not bounded, but never negative */
-    const char
-        *help; /* CHOICE: the words; otherwise what an operator must know, for the error text; may be NULL */
+    /* For KEY_CHOICE, these are the words.  For other keys, it is a hint for the error text, or NULL. */
+    const char *help;
 } config_key_t;
 
 /* For a table of base/setting.h: its rows as keys, and statements that copy their values from `config` to the

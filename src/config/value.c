@@ -10,8 +10,6 @@
 #include "base/id.h"
 #include "base/unit.h"
 
-enum { ROOM = 160 };
-
 bool value_duration (const char *text, uint32_t *ms)
 {
     int64_t number;
@@ -22,7 +20,7 @@ bool value_duration (const char *text, uint32_t *ms)
 }
 
 static const char *s_check_number (const config_key_t *key, const char *text, unit_kind_t kind,
-                                   int64_t *number, char *room)
+                                   int64_t *number, char *why)
 {
     char low[UNIT_TEXT_SIZE], high[UNIT_TEXT_SIZE];
     bool bounded = key->min || key->max;
@@ -30,11 +28,11 @@ static const char *s_check_number (const config_key_t *key, const char *text, un
         return NULL;
 
     if (bounded)
-        snprintf (room, ROOM, "must be %s from %s to %s", unit_describe (kind),
+        snprintf (why, VALUE_WHY_SIZE, "must be %s from %s to %s", unit_describe (kind),
                   unit_format (key->min, kind, low), unit_format (key->max, kind, high));
     else
-        snprintf (room, ROOM, "must be %s", unit_describe (kind));
-    return room;
+        snprintf (why, VALUE_WHY_SIZE, "must be %s", unit_describe (kind));
+    return why;
 }
 
 static bool s_is_choice (const char *choices, const char *text)
@@ -52,7 +50,7 @@ static bool s_is_choice (const char *choices, const char *text)
     return false;
 }
 
-const char *value_check (const config_key_t *key, const char *text, int64_t *number, char room[160])
+const char *value_check (const config_key_t *key, const char *text, int64_t *number, char why[VALUE_WHY_SIZE])
 {
     int64_t ignored;
     if (!number)
@@ -68,11 +66,11 @@ const char *value_check (const config_key_t *key, const char *text, int64_t *num
     case KEY_NAME:
         return name_is_valid (text) ? NULL : "must be 1 to 31 characters of a-z, 0-9, '_' and '-'";
     case KEY_INT:
-        return s_check_number (key, text, UNIT_NONE, number, room);
+        return s_check_number (key, text, UNIT_NONE, number, why);
     case KEY_SIZE:
-        return s_check_number (key, text, UNIT_BYTES, number, room);
+        return s_check_number (key, text, UNIT_BYTES, number, why);
     case KEY_DURATION:
-        return s_check_number (key, text, UNIT_MS, number, room);
+        return s_check_number (key, text, UNIT_MS, number, why);
     case KEY_BOOL:
         *number = text[0] == '1';
         return strcmp (text, "0") == 0 || strcmp (text, "1") == 0 ? NULL : "must be 0 or 1";
@@ -84,8 +82,8 @@ const char *value_check (const config_key_t *key, const char *text, int64_t *num
     case KEY_CHOICE:
         if (s_is_choice (key->help, text))
             return NULL;
-        snprintf (room, ROOM, "must be one of %s", key->help);
-        return room;
+        snprintf (why, VALUE_WHY_SIZE, "must be one of %s", key->help);
+        return why;
     }
     return "the key has no valid type";
 }

@@ -27,6 +27,7 @@ int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, cons
     va_start (args, format);
     vsnprintf (text, sizeof text, format, args);
     va_end (args);
+
     if (line)
         snprintf (where, sizeof where, ":%u", line);
     size_t size = strlen (file);
@@ -37,6 +38,7 @@ int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, cons
 
 /* --- the lines -------------------------------------------------------------- */
 
+/* The check of the lines, before zconfig parses them. */
 typedef struct s_lint {
     const char *file;
     errinfo_t *error;
@@ -57,6 +59,7 @@ static const char *s_skip_blanks (const char *text)
     return text + strspn (text, " \t\r");
 }
 
+/* True if the rest of a line has only blanks or a comment. */
 static bool s_is_over (const char *text)
 {
     text = s_skip_blanks (text);
@@ -94,6 +97,7 @@ static int s_check_line (s_lint_t *self, const char *text)
             return s_wrong (self, "the line contains a control character");
     if (*s_skip_blanks (text) == 0)
         return TXC_OK;
+
     size_t blanks = strspn (text, " ");
     if (text[blanks] == '\t')
         return s_wrong (self, "indent with blanks, not with tabs");
@@ -105,11 +109,13 @@ static int s_check_line (s_lint_t *self, const char *text)
     unsigned depth = (unsigned) blanks / 4;
     if (depth > (self->any ? self->depth + 1 : 0) || depth >= DEPTH_MAX)
         return s_wrong (self, "the line is indented too far");
+
     const char *name = text + blanks;
     size_t size = strspn (name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-");
     if (size == 0)
         return s_wrong (self,
                         "a line must be 'section' or 'key = value'; a name has letters, digits, '_' and '-'");
+
     self->depth = depth;
     self->any = true;
     self->named_lines = mem_realloc (self->named_lines, (self->n_named + 1) * sizeof *self->named_lines);
@@ -142,6 +148,7 @@ static int s_check_text (s_lint_t *self, char *text)
 
 /* --- the tree --------------------------------------------------------------- */
 
+/* The walk through zconfig's tree.  It visits the nodes in the order of their lines. */
 typedef struct s_walk {
     zpl_t *zpl;
     const s_lint_t *lint;
@@ -223,6 +230,17 @@ static bool s_has_control_character (const char *text)
     return false;
 }
 
+/* Returns what is wrong with the text of a variable, or NULL.  Scripts and containers pass a forgotten
+ * variable as empty, and "${STATE}/log" would then be "/log". */
+static const char *s_variable_fault (const char *text)
+{
+    if (!text)
+        return "is not set";
+    if (!*text)
+        return "is empty";
+    return s_has_control_character (text) ? "contains a control character" : NULL;
+}
+
 /* Writes the value of an item, with its variables replaced.  The text of a variable is not searched again. */
 static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file, errinfo_t *error)
 {
@@ -235,6 +253,7 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
             fputc (*at, out);
             continue;
         }
+
         char name[LINE_SIZE_MAX + 1], directory[PATH_MAX];
         size_t size = s_variable_size (at);
         if (size == 0)
@@ -245,11 +264,7 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
         copy_text (name, size + 1, at + 2);
         const char *text = s_variable (name, file, directory);
 
-        /* Scripts and containers pass a forgotten variable as empty, and "${STATE}/log" would be "/log". */
-        const char *fault = !text                            ? "is not set"
-                            : !*text                         ? "is empty"
-                            : s_has_control_character (text) ? "contains a control character"
-                                                             : NULL;
+        const char *fault = s_variable_fault (text);
         if (fault)
             return zpl_error (error, TXC_ECONFIG, file, item->line,
                               "%.50s: the environment variable %.40s %s", item->path, name, fault);
@@ -275,7 +290,7 @@ static int s_expand (zpl_item_t *item, const char *file, errinfo_t *error)
 
 /* --- the file --------------------------------------------------------------- */
 
-/* The file's text; NULL with error set. */
+/* Returns the file's text, which the caller frees; or NULL with an error. */
 static char *s_load (const char *file, errinfo_t *error)
 {
     struct stat status;

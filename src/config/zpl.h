@@ -2,9 +2,8 @@
 /*
  * zpl.h - a ZPL file as a list of lines with paths.
  *
- * czmq's zconfig reads the file; but it accepts much silently that is hardly
- * ever meant (a line of more than 1,024 bytes is cut, a '#' in a password ends
- * it) and does not tell lines.  So every line is checked before.
+ * czmq's zconfig parses the file.  But it silently cuts a line of more than 1,024 bytes, ends a password at a
+ * '#', and tells no line numbers.  So this module checks every line first.
  *
  * In a value, ${NAME} stands for a variable of the environment, ${CONFIG_DIR}
  * for the directory of the file, and $${ for "${".  Variables are replaced
@@ -33,7 +32,7 @@ typedef struct zpl {
 /* Reads a file.  TXC_OK, TXC_EIO, TXC_ECONFIG; error names file and line.  After an error self is empty. */
 int zpl_read (zpl_t *self, const char *file, errinfo_t *error);
 
-/* A copy of an item at the end. */
+/* Appends a copy of an item. */
 void zpl_append (zpl_t *self, const zpl_item_t *item);
 
 void zpl_fini (zpl_t *self);

@@ -31,6 +31,7 @@ static inline bool my_library_matches (void)
     *(void **) &programs_version = dlsym (RTLD_DEFAULT, "mysql_get_client_version");
     if (!programs_version)
         return true;
+
     /* Our own call can reach the program's library, too.  So the headers must also fit. */
     enum { MAJOR = 10000 };
     unsigned long version = programs_version();

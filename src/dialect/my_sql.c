@@ -21,7 +21,8 @@ __attribute__ ((format (printf, 2, 3))) static void s_add (my_steps_t *steps, co
     ASSERT (size > 0 && size < MY_STEP_SIZE);
 }
 
-/* Hexadecimal digits mean the same bytes in every character set and sql_mode. */
+/* Appends a text as a hexadecimal literal, and a comma.  Hexadecimal digits mean the same bytes in every
+ * character set and sql_mode. */
 static char *s_hex (char *at, const char *text)
 {
     static const char digits[] = "0123456789abcdef";

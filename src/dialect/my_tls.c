@@ -33,7 +33,11 @@ static void s_note_option (my_tls_t *self, const char *line)
     char name[64] = "", value[64] = "";
     if (sscanf (line, " %63[^= \t\r\n]%*[= \t\"']%63[^ \t\r\n\"'#]", name, value) < 1)
         return;
-    const char *option = s_begins (name, "loose") && name[5] ? name + 6 : name;
+
+    /* The prefix "loose-" only makes the library ignore an option that it does not know. */
+    const char *option = name;
+    if (s_begins (name, "loose") && name[strlen ("loose")])
+        option += strlen ("loose-");
     if ((!s_begins (option, "ssl") && !s_begins (option, "tls")) || s_is_off (value))
         return;
 

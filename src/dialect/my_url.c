@@ -35,6 +35,7 @@ static char *s_cut (char *at)
     return at;
 }
 
+/* Undoes the percent-encoding in place.  Returns false if an escape is not valid, or stands for NUL. */
 static bool s_decode (char *text)
 {
     char *to = text;
@@ -105,6 +106,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
     for (int i = 0; i < MY_URL_KEYS; i++)
         if (self->values[i] && !s_decode (self->values[i]))
             return s_refuse (error, "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
+
     static char loopback[] = "127.0.0.1";
     const char *host = my_url_value (self, "host");
     bool is_localhost = host && strcmp (host, "localhost") == 0;
@@ -119,6 +121,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
         return s_refuse (
             error,
             "localhost means a Unix socket, which has no port: write 127.0.0.1, or leave the port out");
+
     if (my_url_value (self, "database"))
         return true;
     return s_refuse (error, "the URL must name the database, as mariadb://admin@host/bank does");

@@ -209,6 +209,7 @@ static bool s_names_ours (const char *text)
     size_t size = strcspn (text, "\n"), tail = sizeof function - 1;
     if (size >= tail && strncmp (text + size - tail, function, tail) == 0)
         return true;
+
     const char *schema = strstr (text, "txcoord");
     return schema && schema < text + size;
 }
@@ -241,12 +242,13 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
 
 /* --- the name of an enlisted branch's session ---------------------------------------------------- */
 
+/* A number of 64 bits is written as S_DIGITS digits of S_BITS bits each. */
 static const char s_digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
 
 enum {
     S_BITS = 6,
     S_DIGITS = 11,
-    S_RM_AT = PG_SQL_NAME_PREFIX - S_DIGITS,
+    S_RM_AT = PG_SQL_NAME_PREFIX - S_DIGITS, /* the offsets of these parts in the name */
     S_GTRID_AT = PG_SQL_NAME_PREFIX + S_DIGITS + 1
 };
 

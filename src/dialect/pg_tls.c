@@ -5,7 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns the value of a keyword, or NULL if it has none or has libpq's default.  Each list may be NULL. */
+/* Returns the value of a keyword, or NULL if it has none or has libpq's default.  `given` comes before
+ * `defaults`, and each of them may be NULL. */
 static const char *s_value (const PQconninfoOption *given, const PQconninfoOption *defaults,
                             const char *keyword)
 {
@@ -28,8 +29,9 @@ static const char *s_judge (const PQconninfoOption *given, const PQconninfoOptio
                                            "ssl_min_protocol_version",
                                            "ssl_max_protocol_version"};
     const char *mode = s_value (given, defaults, "sslmode"), *root = s_value (given, defaults, "sslrootcert");
-    bool is_required = mode && strcmp (mode, "require") == 0,
-         verifies = mode && strncmp (mode, "verify-", 7) == 0;
+    bool is_required = mode && strcmp (mode, "require") == 0;
+    bool verifies = mode && strncmp (mode, "verify-", strlen ("verify-")) == 0;
+
     if (is_required && root && access (root, R_OK) != 0)
         return "sslrootcert cannot be read, so any TLS certificate would be accepted: correct it, and set "
                "sslmode=verify-full";
@@ -37,8 +39,7 @@ static const char *s_judge (const PQconninfoOption *given, const PQconninfoOptio
     for (size_t i = 0; !is_required && !verifies && i < sizeof keywords / sizeof *keywords; i++)
         if (s_value (given, defaults, keywords[i]))
             return "conninfo, its service or a variable PGSSL... has an option for TLS, but sslmode allows "
-                   "plain "
-                   "text: set sslmode=verify-full";
+                   "plain text: set sslmode=verify-full";
     return NULL;
 }
 

@@ -60,27 +60,32 @@ bool xa_code_is_heuristic (int rc)
     return rc >= XA_HEURMIX && rc <= XA_HEURHAZ;
 }
 
-/* A branch that is not prepared yet.  Whatever went wrong, only rollback is left; that it has happened is
- * said by XA_RB* alone. */
+/* Interprets a code of xa_start or xa_end.  After any failure, the branch can only be rolled back, but only
+ * XA_RB* says that this has happened already. */
 static txc_rm_status_t s_active (int rc)
 {
     if (rc == XA_OK)
         return TXC_RM_OK;
     if (xa_code_is_rollback (rc))
         return TXC_RM_ROLLED_BACK;
-    return rc == XAER_RMFAIL ? TXC_RM_LOST : rc == XA_RETRY ? TXC_RM_RETRY : TXC_RM_ERROR;
+    if (rc == XAER_RMFAIL)
+        return TXC_RM_LOST;
+    return rc == XA_RETRY ? TXC_RM_RETRY : TXC_RM_ERROR;
 }
 
 static txc_rm_status_t s_prepare (int rc)
 {
     if (rc == XA_RDONLY)
         return TXC_RM_READ_ONLY;
+
+    /* XAER_RMERR and similar codes do not prove that the branch is not prepared, so they are no final vote.
+     */
     txc_rm_status_t status = s_active (rc);
-    /* XAER_RMERR and the like: refused, but nothing says that it is not prepared: no vote that is final. */
-    return status == TXC_RM_ERROR || status == TXC_RM_RETRY ? TXC_RM_LOST : status;
+    if (status == TXC_RM_ERROR || status == TXC_RM_RETRY)
+        return TXC_RM_LOST;
+    return status;
 }
 
-/* XAER_RMERR: "the branch's work has been rolled back", which is what a heuristic rollback is. */
 static txc_rm_status_t s_commit (int rc, int *heuristic)
 {
     if (rc == XA_OK)
@@ -91,6 +96,9 @@ static txc_rm_status_t s_commit (int rc, int *heuristic)
         return TXC_RM_LOST;
     if (!xa_code_is_heuristic (rc) && rc != XAER_RMERR)
         return TXC_RM_RETRY;
+
+    /* From xa_commit, XAER_RMERR means that the branch's work has been rolled back.  That is a heuristic
+     * rollback. */
     *heuristic = rc == XAER_RMERR ? XA_HEURRB : rc;
     return TXC_RM_HEURISTIC;
 }
@@ -99,17 +107,27 @@ static txc_rm_status_t s_commit_one_phase (int rc, int *heuristic)
 {
     if (xa_code_is_rollback (rc) || rc == XAER_RMERR)
         return TXC_RM_ROLLED_BACK;
+
+    /* A commit in one phase cannot be repeated, so after these codes its outcome stays unknown. */
     txc_rm_status_t status = s_commit (rc, heuristic);
-    /* Not known, and there is no second try: the branch may have been committed. */
-    return status == TXC_RM_RETRY || status == TXC_RM_ABSENT ? TXC_RM_LOST : status;
+    if (status == TXC_RM_RETRY || status == TXC_RM_ABSENT)
+        return TXC_RM_LOST;
+    return status;
 }
 
-/* XA_RB*: rolled back, as was to be.  XAER_RMERR does not say so. */
+/* From xa_rollback, XA_RB* means success.  XAER_RMERR does not say that the branch is rolled back. */
 static txc_rm_status_t s_rollback (int rc, int *heuristic)
 {
     if (xa_code_is_rollback (rc))
         return TXC_RM_OK;
     return rc == XAER_RMERR ? TXC_RM_RETRY : s_commit (rc, heuristic);
+}
+
+static txc_rm_status_t s_forget (int rc)
+{
+    if (rc == XA_OK || rc == XAER_NOTA)
+        return TXC_RM_OK;
+    return rc == XAER_RMFAIL ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
 txc_rm_status_t xa_code_meaning (xa_function_t function, int rc, int *heuristic)
@@ -132,7 +150,7 @@ txc_rm_status_t xa_code_meaning (xa_function_t function, int rc, int *heuristic)
     case XA_FN_RECOVER:
         return rc >= 0 ? TXC_RM_OK : TXC_RM_LOST;
     case XA_FN_FORGET:
-        return rc == XA_OK || rc == XAER_NOTA ? TXC_RM_OK : rc == XAER_RMFAIL ? TXC_RM_LOST : TXC_RM_RETRY;
+        return s_forget (rc);
     case XA_FNS:
         break;
     }

@@ -24,18 +24,18 @@ typedef enum xa_function {
     XA_FNS
 } xa_function_t;
 
-/* The meaning of rc; *heuristic takes XA_HEUR* with TXC_RM_HEURISTIC, else 0.  xa_recover's counts are
- * success. */
+/* Returns what the return code rc of this function means for the branch.  With TXC_RM_HEURISTIC, *heuristic
+ * is one of XA_HEUR*, and otherwise 0.  The counts that xa_recover returns mean success. */
 txc_rm_status_t xa_code_meaning (xa_function_t function, int rc, int *heuristic);
 
 /* True for XA_RB*, and for XA_HEUR*. */
 bool xa_code_is_rollback (int rc);
 bool xa_code_is_heuristic (int rc);
 
-/* "XAER_RMFAIL"; "unknown" for what the specification does not have.  Static. */
+/* Returns a static text such as "XAER_RMFAIL", or "unknown" for a code that the specification lacks. */
 const char *xa_code_name (int rc);
 
-/* "xa_commit".  Static. */
+/* Returns a static text such as "xa_commit". */
 const char *xa_function_name (xa_function_t function);
 
 #endif

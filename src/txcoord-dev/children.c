@@ -82,15 +82,18 @@ static pid_t s_spawn (const char *const *argv, int output_fd, int error_fd)
     if (pid > 0)
         return pid;
 
+    /* The child ends with its parent, also if the parent has died before this call. */
     if (prctl (PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit (DEV_FAILED);
+
     setsid();
     s_unset_default_server();
     dup2 (open ("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
     dup2 (output_fd, STDOUT_FILENO);
     dup2 (error_fd, STDERR_FILENO);
-    fcntl (s_lock, F_SETFD, 0);
+    fcntl (s_lock, F_SETFD, 0); /* the daemon inherits the lock on the directory */
     sigprocmask (SIG_SETMASK, &none, NULL);
+
     execv (argv[0], (char *const *) argv);
     dprintf (STDERR_FILENO, "cannot run %s: %s\n", argv[0], strerror (errno));
     _exit (DEV_FAILED);
@@ -139,6 +142,7 @@ void children_read_logs (bool prints)
                 fputs (line, stderr);
 }
 
+/* Prints how a daemon has ended, with the last lines of its log, and ends the program. */
 static _Noreturn void s_report_end (const child_t *child)
 {
     char line[LINE_SIZE];
@@ -231,18 +235,20 @@ static bool s_hears_ready (int fd)
     return recv (fd, text, sizeof text - 1, 0) > 0 && strcmp (text, "READY=1") == 0;
 }
 
-/* The new daemon is in s_daemons, but counts only when it is ready. */
+/* The new daemon takes the next entry of s_daemons, but s_n_daemons counts it only when it is ready. */
 bool children_start (const char *name, const char *log, const char *const *argv)
 {
     ASSERT (s_n_daemons < DAEMONS_MAX);
     child_t *child = &s_daemons[s_n_daemons];
     if (child->messages) /* of a start that has failed */
         fclose (child->messages);
+
     int log_fd = open (log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     *child = (child_t){.name = name, .log = log, .messages = fopen (log, "re")};
     if (log_fd < 0 || !child->messages || fseek (child->messages, 0, SEEK_END) != 0)
         dev_fail (DEV_FAILED, "cannot open %s: %s", log, strerror (errno));
     child->start = ftell (child->messages);
+
     int notifications = s_open_notifications();
     child->pid = s_spawn (argv, log_fd, log_fd);
     close (log_fd);

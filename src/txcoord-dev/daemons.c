@@ -28,14 +28,22 @@ enum {
 
 /* --- finding the programs ------------------------------------------------------------------- */
 
+static const char *s_debian_package (const char *program)
+{
+    if (strcmp (program, "txagent") == 0)
+        return "txcoord-agent";
+    if (strcmp (program, "txctl") == 0)
+        return "txcoord-tools";
+    return program;
+}
+
+/* Returns the path of a program, or fails if it is missing. */
 static const char *s_program (const char *name)
 {
     const char *path = text_keep (program_find (name));
     if (!path)
         dev_fail (DEV_FAILED, "the program %s is missing: install it beside txcoord (Debian: %s)", name,
-                  strcmp (name, "txagent") == 0 ? "txcoord-agent"
-                  : strcmp (name, "txctl") == 0 ? "txcoord-tools"
-                                                : name);
+                  s_debian_package (name));
     return path;
 }
 
@@ -44,6 +52,8 @@ void daemons_find (instance_t *self)
     s_program ("txcoord");
     s_program ("txagent");
     s_program ("txctl");
+
+    /* In a build tree, the plugins are not installed, and lie in libtool's directories. */
     const char *build = text_keep (program_neighbour ("../../plugins"));
     if (build && text_keep (program_neighbour ("../../config.status")))
         self->plugins = text_of ("%s/pgsql/.libs:%s/mysql/.libs", build, build);
@@ -120,7 +130,7 @@ static progress_t s_ask_progress (const instance_t *self, const database_t *data
     if (rm && *rm->entry.endpoint) {
         progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
         progress.needs_consent = rm->entry.needs_consent;
-        progress.is_locked_out = rm->own && rm->own->locked_out;
+        progress.is_locked_out = rm->agent_view && rm->agent_view->locked_out;
         snprintf (progress.error, sizeof progress.error, "%s", rm->entry.error);
     }
     region_clear (&region);
@@ -190,32 +200,40 @@ static _Noreturn void s_refuse_standby (const instance_t *self, const database_t
               text_for_shell (text_of ("%s/databases/%s.json", self->shown, database->name)));
 }
 
-/* A database of an earlier start may be gone for good, so its errors do not stop the start. */
+/* Waits until the agent serves a database.  A database of an earlier start may be gone for good, so its
+ * errors do not stop the start. */
 static void s_await (const instance_t *self, const database_t *database)
 {
-    uint64_t began_ms = clock_ms(), fine_ms = began_ms;
+    uint64_t began_ms = clock_ms();
+    uint64_t fine_ms = began_ms; /* the last time when the agent had no error to report */
     bool has_told = false;
     for (;;) {
         progress_t progress = s_ask_progress (self, database);
         if (progress.is_served)
             return;
+
         const char *why = progress.error;
         uint64_t now_ms = clock_ms();
-        fine_ms = *why ? fine_ms : now_ms;
+        if (!*why)
+            fine_ms = now_ms;
+
         s_refuse_peer_authentication (self, database, why);
         if (database->url && progress.needs_consent)
             s_accept_new_database (self, database);
         if (progress.is_locked_out && now_ms - fine_ms > LOCKED_MS)
             s_refuse_standby (self, database);
+
         if (!database->url && !progress.is_locked_out && now_ms - fine_ms > PROGRESS_MS)
             return;
         if (now_ms - fine_ms > ERROR_MS)
             dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, why);
+
         if (!has_told && now_ms - began_ms > PROGRESS_MS) {
             dev_say ("waiting for %s: %s", database->name,
                      *why ? why : text_of ("see %s", s_log (self, "txagent")));
             has_told = true;
         }
+
         children_watch();
     }
 }
@@ -245,9 +263,11 @@ static bool s_print_problems (health_finding_list_t checks)
         if (check->result != RESULT_WARNING && check->result != RESULT_FAILED)
             continue;
 
-        has_failed |= check->result == RESULT_FAILED;
-        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", status_result_names[check->result],
-                check->subject, check->text);
+        if (check->result == RESULT_FAILED)
+            has_failed = true;
+        if (n_problems++ == 0)
+            putchar ('\n');
+        printf ("%s: %s: %s\n", status_result_names[check->result], check->subject, check->text);
         printf ("  consequence: %s\n  remedy: %s\n", check->consequence, check->remedy);
     }
 

@@ -75,6 +75,7 @@ void databases_add (instance_t *self, const char *argument)
 
     if (url.is_ambiguous)
         dev_fail (DEV_USAGE, "the URL of database %zu is ambiguous: %s", number, URL_AMBIGUITY_REMEDY);
+
     database->url = text_of ("%s://%s", url.scheme, url.address);
     database->plugin = url.plugin;
     if (s_is_postgresql (database))
@@ -91,18 +92,24 @@ static json_t *s_options (const database_t *database)
 {
     if (!s_is_postgresql (database))
         return json_incref (database->settings);
+
     json_t *options = json_object();
     const char *conninfo = json_string_value (json_object_get (database->settings, "conninfo"));
     char *from = text_of ("%s", conninfo ? conninfo : "");
     for (char *equals; (equals = strchr (from, '='));) {
-        const char *key = from, *value = equals + 1;
-        char *to = equals + 1;
+        const char *key = from;
         *equals = '\0';
-        for (from = to; *from && *from != ' '; *to++ = *from++)
+
+        /* The value loses its backslashes in place. */
+        char *value = equals + 1, *to = value;
+        for (from = value; *from && *from != ' '; from++) {
             if (from[0] == '\\' && from[1])
                 from++;
+            *to++ = *from;
+        }
         if (*from == ' ')
             from++;
+
         json_object_set_new (options, key, json_stringn (value, (size_t) (to - value)));
     }
     return options;
@@ -117,6 +124,7 @@ static const char *s_option (const database_t *database, const char *key, const 
     return value;
 }
 
+/* Returns the name that the database has in its server. */
 static const char *s_own_name (const database_t *database)
 {
     return s_option (database, s_is_postgresql (database) ? "dbname" : "database", "");
@@ -135,6 +143,7 @@ const char *database_describe (const database_t *database)
                     strcmp (port, usual_port) == 0 ? "" : text_of (" port %s", port));
 }
 
+/* Returns "&NAME=VALUE" with the value of the option `key`, or "" if the database lacks this option. */
 static const char *s_parameter (const database_t *database, const char *name, const char *key)
 {
     const char *value = s_option (database, key, NULL);
@@ -181,6 +190,7 @@ static const char *s_example_url (const database_t *database)
 
 /* --- the plugin's setup --------------------------------------------------------------------- */
 
+/* One run of the plugin's setup. */
 typedef struct run {
     database_t *database;
     const char *sql;   /* of a dry run */
@@ -307,6 +317,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
             return run;
         if (error.code == TXC_EPERM && s_ask_password (self, database))
             continue;
+
         run.code = error.code;
         run.failure = text_of ("%s: %s%s%s", s_label (self, database), error.text, run.tasks,
                                s_login_advice (database, &error));
@@ -402,7 +413,8 @@ static void s_reach_all (instance_t *self)
         const char *failure = s_try_setup (self, database, SET_UP, true).failure;
         if (failure)
             dev_say ("%s", failure);
-        has_failed |= failure != NULL;
+        if (failure)
+            has_failed = true;
     }
     if (has_failed)
         dev_exit (DEV_FAILED);
@@ -488,6 +500,7 @@ static void s_ask_consent (void)
     char answer[16];
     if (!isatty (STDIN_FILENO))
         dev_fail (DEV_FAILED, "nothing was changed: to agree without a terminal, add --yes");
+
     fputs ("Set these databases up? [y/N] ", stderr);
     if (!fgets (answer, sizeof answer, stdin) ||
         (strcasecmp (answer, "y\n") != 0 && strcasecmp (answer, "yes\n") != 0))
@@ -565,12 +578,13 @@ bool databases_remove (instance_t *self)
         database_t *database = &self->databases[i];
         if (!database->is_changed)
             continue;
+
         database->is_changed = false; /* dev_fail would come here again */
         const char *failure = s_retry_removal (self, database, false, TXC_ELOCKED, clock_ms() + SESSIONS_MS);
-        if (failure)
+        if (failure) {
             dev_say ("cannot undo the setup of %s", failure);
-        if (failure)
             is_clean = false;
+        }
     }
     return is_clean;
 }

@@ -76,6 +76,7 @@ static bool s_is_empty (const char *path)
     DIR *directory = opendir (path);
     if (!directory)
         s_fail ("read", path);
+
     size_t n_entries = 0;
     while (readdir (directory))
         n_entries++;
@@ -83,6 +84,7 @@ static bool s_is_empty (const char *path)
     return n_entries <= 2; /* "." and ".." */
 }
 
+/* Creates or opens the directory, locks it, and checks that it is new or was made by this program. */
 static void s_claim (instance_t *self)
 {
     char absolute[PATH_MAX];
@@ -94,11 +96,13 @@ static void s_claim (instance_t *self)
         !realpath (self->shown, absolute))
         s_fail ("open the directory", self->shown);
     self->directory = text_of ("%s", absolute);
+
     if (status.st_uid != geteuid())
         dev_fail (DEV_FAILED, "%s belongs to another user: choose another --directory", absolute);
-    if (!setup_can_write (absolute) ||
-        strpbrk (absolute, "\"\\")) /* the example for Python has the path, too */
+    /* The example for Python has the path in a string, too. */
+    if (!setup_can_write (absolute) || strpbrk (absolute, "\"\\"))
         dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory", absolute);
+
     if (flock (self->directory_fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK)
             s_fail ("lock", absolute);
@@ -150,13 +154,17 @@ static bool s_can_hold_sockets (const char *directory)
     return size <= sizeof ((struct sockaddr_un *) NULL)->sun_path && !strpbrk (directory, ", ");
 }
 
+/* Returns the directory for the sockets if the path of the instance's own directory cannot hold them. */
 static const char *s_spare_directory (const instance_t *self)
 {
     const char *name = text_of ("txcoord-dev.%u.%08" PRIx32, (unsigned) geteuid(), s_digest (self, ""));
     const char *runtime = getenv ("XDG_RUNTIME_DIR");
-    const char *path = runtime && *runtime == '/' ? text_of ("%s/%s", runtime, name) : NULL;
-    return path && s_can_hold_sockets (path) && access (runtime, W_OK) == 0 ? path
-                                                                            : text_of ("/tmp/%s", name);
+    if (runtime && *runtime == '/' && access (runtime, W_OK) == 0) {
+        const char *path = text_of ("%s/%s", runtime, name);
+        if (s_can_hold_sockets (path))
+            return path;
+    }
+    return text_of ("/tmp/%s", name);
 }
 
 static void s_choose_endpoints (instance_t *self)

@@ -75,10 +75,14 @@ char *text_of (const char *format, ...)
 
 const char *text_for_url (const char *text)
 {
-    char *encoded = text_of ("%*s", (int) (3 * strlen (text)), ""), *at = encoded;
-    for (; *text; text++)
-        at += strchr (S_PLAIN, *text) ? sprintf (at, "%c", *text)
-                                      : sprintf (at, "%%%02X", (unsigned char) *text);
+    char *encoded = text_keep (mem_alloc (strlen ("%FF") * strlen (text) + 1));
+    char *at = encoded;
+    for (; *text; text++) {
+        if (strchr (S_PLAIN, *text))
+            *at++ = *text;
+        else
+            at += sprintf (at, "%%%02X", (unsigned char) *text);
+    }
     *at = '\0';
     return encoded;
 }

@@ -70,6 +70,7 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
         self->shown = ".txcoord";
     if (!*self->shown || strstr (self->shown, "://"))
         dev_fail (DEV_USAGE, "--directory needs the name of a directory");
+
     for (int i = optind; i < argc; i++) {
         databases_add (self, argv[i]);
         explicit_bzero (argv[i], strlen (argv[i])); /* every user can read a command line with ps */
@@ -148,9 +149,11 @@ int main (int argc, char **argv)
     daemons_start (self);
     if (self->is_temporary)
         s_serve_tests (self);
+
     bool is_healthy = daemons_examine (self);
     children_read_logs (false); /* the checks have just reported what is still wrong */
     welcome_print (self, is_healthy);
+
     while (!directory_is_deleted (self)) {
         children_watch();
         children_read_logs (true);

@@ -26,6 +26,7 @@ static const char *s_installed (const char *name)
     const char *here = text_keep (getcwd (NULL, 0));
     if (!path)
         return NULL;
+
     bool is_below = here && strncmp (path, here, strlen (here)) == 0 && path[strlen (here)] == '/';
     return text_for_shell (is_below ? path + strlen (here) + 1 : path);
 }
@@ -69,16 +70,24 @@ static const char *s_python_package (void)
     return package;
 }
 
-/* PyMySQL needs the package cryptography for the default authentication of MySQL. */
+/* Returns the packages of PyPI that contain a driver.  PyMySQL needs the package cryptography for the default
+ * authentication of MySQL. */
+static const char *s_driver_packages (const char *driver)
+{
+    if (strcmp (driver, "psycopg2") == 0)
+        return "psycopg2-binary";
+    if (strcmp (driver, "mysqldb") == 0)
+        return "mysqlclient";
+    if (strcmp (driver, "pymysql") == 0)
+        return "pymysql cryptography";
+    return driver;
+}
+
 static void s_print_packages (const instance_t *self)
 {
     const char *packages = "sqlalchemy";
     for (size_t i = 0; s_is_in_example (self, i); i++) {
-        const char *driver = strchr (self->databases[i].driver, '+') + 1;
-        const char *package = strcmp (driver, "psycopg2") == 0  ? "psycopg2-binary"
-                              : strcmp (driver, "mysqldb") == 0 ? "mysqlclient"
-                              : strcmp (driver, "pymysql") == 0 ? "pymysql cryptography"
-                                                                : driver;
+        const char *package = s_driver_packages (strchr (self->databases[i].driver, '+') + 1);
         if (!strstr (text_of ("%s ", packages), text_of (" %s ", package)))
             packages = text_of ("%s %s", packages, package);
     }

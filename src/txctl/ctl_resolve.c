@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_resolve.c - resolve: ends a transaction by hand, in the way that keeps its branches together.
+ *
+ * The command first asks the leader and all agents for the state of each branch.  cluster_find_ending derives
+ * from these the safe ending, if there is one.  After the operator's confirmation, the leader records the
+ * verdict if it can, and the agents end those branches that would not end by themselves.  With --agent, only
+ * one branch is ended, and the leader is not told.
  */
 #include "config.h"
 
@@ -146,6 +151,7 @@ static int s_send (resolving_t *self, const char *endpoints, json_t *request, er
     return TXC_OK;
 }
 
+/* Asks the leader to record the verdict, with the branches that are prepared or have committed. */
 static int s_tell_leader (resolving_t *self, errinfo_t *error)
 {
     json_t *branches = json_array();
@@ -180,12 +186,14 @@ static bool s_is_left_over (const resolving_t *self, const char *rm, uint64_t to
     return listed.n > 0;
 }
 
+/* The branches that a step of the command ends. */
 typedef enum which {
     END_OPEN,   /* only branches that have not voted */
     END_STRAYS, /* only those that no agent serves, because they have another name or cluster */
     END_ALL
 } which_t;
 
+/* True if the branch is among those to end. */
 static bool s_is_meant (const resolving_t *self, const cluster_found_t *branch, which_t which)
 {
     if (which == END_STRAYS)
@@ -195,10 +203,15 @@ static bool s_is_meant (const resolving_t *self, const cluster_found_t *branch, 
     return which == END_ALL && (branch->state == FOUND_PREPARED || branch->state == FOUND_READ_ONLY);
 }
 
+/* Tells the agent of one branch to end it.  A branch that the recorded commit does not list is rolled back,
+ * whatever the verdict is. */
 static ctl_status_t s_end_at_agent (resolving_t *self, const cluster_found_t *branch, which_t which)
 {
-    json_t *request =
-        s_request (self, s_is_left_over (self, branch->rm, branch->token) ? DECIDED_ROLLBACK : self->verdict);
+    gtx_decision_t verdict = self->verdict;
+    if (s_is_left_over (self, branch->rm, branch->token))
+        verdict = DECIDED_ROLLBACK;
+
+    json_t *request = s_request (self, verdict);
     json_object_set_new (request, "rm", json_string (branch->rm));
     json_object_set_new (request, "token", s_token (branch));
     json_object_set_new (request, "if_open", json_boolean (which == END_OPEN));
@@ -241,7 +254,11 @@ static ctl_status_t s_end_at_agents (resolving_t *self, which_t which)
 static ctl_status_t s_end_decided (resolving_t *self)
 {
     bool is_committed = s_decision (self) == DECIDED_COMMIT;
-    ctl_status_t status = s_end_at_agents (self, is_committed && s_commits (self) ? END_STRAYS : END_ALL);
+    which_t which = END_ALL;
+    if (is_committed && s_commits (self))
+        which = END_STRAYS;
+
+    ctl_status_t status = s_end_at_agents (self, which);
     if (status != CTL_OK || !self->report->leader.is_running || !is_committed)
         return status;
 
@@ -256,7 +273,8 @@ static ctl_status_t s_end_decided (resolving_t *self)
     return CTL_FOUND;
 }
 
-/* The leader cannot record this commit, so the committed branches may go on questioning its log. */
+/* Commits the branches without the leader, whose log cannot record this commit.  The markers of these
+ * branches then look like proof that the log has lost a commit, until the operator accepts the log. */
 static ctl_status_t s_commit_unrecorded (resolving_t *self)
 {
     ctl_status_t status = s_end_at_agents (self, END_ALL);
@@ -413,6 +431,7 @@ static ctl_status_t s_resolve (resolving_t *self)
     ctl_status_t status = s_look (self);
     if (status != CTL_OK)
         return status;
+
     if (!self->is_named)
         self->verdict = self->report->ending;
     s_print_report (self);
@@ -421,6 +440,7 @@ static ctl_status_t s_resolve (resolving_t *self)
         return s_explain_mixed (self);
     if (!self->options->agent && !s_is_allowed (self))
         return s_refuse (self);
+
     status = s_confirm (self);
     if (status != CTL_OK)
         return status;

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * ctl_setup.c - txctl setup URL.
- */
+/* ctl_setup.c - txctl setup URL: prepares a database for its agent. */
 #include "config.h"
 
 #include <string.h>
@@ -15,12 +13,15 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     errinfo_t error;
     uint32_t n_tasks;
     int rc = setup_run (setup, &n_tasks, &error);
+
+    /* If the server refuses the administrator, the setup runs once more with a password from the terminal. */
     char *password = rc == TXC_EPERM ? tool_ask_password ("The administrator's password: ") : NULL;
     if (password) {
         setup->database.password = password;
         rc = setup_run (setup, &n_tasks, &error);
         explicit_bzero (password, strlen (password));
     }
+
     if (rc == TXC_OK)
         return n_tasks > 0 ? CTL_FOUND : CTL_OK;
 
@@ -32,8 +33,7 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
 void ctl_setup_note_jobs (void)
 {
     fputs ("Note: migrations (Alembic, Flyway), cleaners, online schema changes and restores need care with "
-           "txcoord: see "
-           "doc/operations/dba.md\n",
+           "txcoord: see doc/operations/dba.md\n",
            stderr);
 }
 
@@ -47,6 +47,7 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
         setup.database.dry_run = true;
     setup.rm = options->rm;
     setup.out = stdout;
+
     ctl_status_t status = ctl_setup_database (&setup);
     if ((status == CTL_OK || status == CTL_FOUND) && !setup.database.remove)
         ctl_setup_note_jobs();

@@ -14,7 +14,8 @@
 
 /* --- one daemon ------------------------------------------------------------------- */
 
-/* The members of an object that are plain values, one a line; those of objects in it behind "name.". */
+/* Prints the plain values of an object, one on each line.  The values of an object inside it follow, with
+ * that object's name and a dot before their own. */
 static void s_print_members (const json_t *object, const char *prefix)
 {
     const char *key;
@@ -103,20 +104,26 @@ static void s_note_own (json_t *keyrings)
     net_destroy (&net);
 }
 
+/* Returns how many daemons have the keyring with this digest. */
 static size_t s_count (json_t *keyrings, const json_t *digest)
 {
     size_t n = 0;
     const char *who;
     json_t *other;
-    json_object_foreach (keyrings, who, other) n += json_equal (digest, other) != 0;
+    json_object_foreach (keyrings, who, other)
+    {
+        if (json_equal (digest, other))
+            n++;
+    }
     return n;
 }
 
-/* Names those whose keyring is not the one that most have. */
+/* Warns of each daemon whose keyring differs from the one that most daemons have. */
 static void s_compare_keyrings (const survey_t *survey)
 {
     if (survey->first.replica->keyring.use != KEYS_KEYRING)
         return;
+
     json_t *keyrings = json_object(), *digest, *usual = NULL;
     const char *who;
     if (survey->replicas.n == 0)
@@ -124,16 +131,19 @@ static void s_compare_keyrings (const survey_t *survey)
     s_note_daemons (keyrings, survey->replicas);
     s_note_daemons (keyrings, survey->agents);
     s_note_own (keyrings);
+
     json_object_foreach (keyrings, who, digest)
     {
         if (s_count (keyrings, digest) > s_count (keyrings, usual))
             usual = digest;
     }
+
     json_object_foreach (keyrings, who, digest)
     {
         if (!json_equal (digest, usual))
             fprintf (stderr, "txctl: %s has another keyring\n", who);
     }
+
     if (s_count (keyrings, usual) < json_object_size (keyrings))
         fputs ("txctl: take the remaining steps of txctl apply, or reload all daemons with one keyring\n",
                stderr);
@@ -212,6 +222,7 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     survey_t *survey = survey_new (&cluster, &error);
     if (!survey)
         return ctl_health_unseen (options, &error);
+
     if (survey->first.replica)
         s_ask_others (survey, &cluster);
     else

@@ -163,6 +163,7 @@ static void s_check_cluster (check_t *self)
     survey_ask_agents (survey, &self->cluster, SURVEY_ALL, ASK_MS);
     if (!survey_leader (survey))
         s_add (self, "cluster", "no leader answers", "");
+
     const principal_t *principal;
     for (size_t i = 0; (principal = keyring_nth (self->keyring, i)) != NULL; i++) {
         s_check_gateways (self, principal);
@@ -192,6 +193,7 @@ const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t d
             s_add (&self, file, "this keyring is of another revision", "");
         else
             s_check_cluster (&self);
+
         keyring_destroy (&keyring);
         region_clear (&answers);
 

@@ -24,9 +24,10 @@
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
 
+/* The client programs of one kind of server. */
 typedef struct maker {
-    const char *dump, *shell; /* its programs */
-    const char *verify;       /* the option with which they insist on TLS, and verify the server */
+    const char *dump, *shell;
+    const char *verify; /* the option with which these programs insist on TLS, and verify the server */
 } maker_t;
 
 static const maker_t s_postgresql = {.dump = "pg_dump"};
@@ -69,6 +70,7 @@ static bool s_read_password (dumper_t *self)
     const char *file = my_url_value (&self->my, "password_file");
     if (!file)
         return true;
+
     char *value = stpcpy (self->password, "MYSQL_PWD=");
     const char *why = secret_read_line (file, value);
     return !why || ctl_refuse ("%s: %s", file, why);
@@ -96,10 +98,12 @@ static bool s_read_mariadb (dumper_t *self)
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
         if (my_url_value (url, keys[i]))
             *next++ = s_option (keys[i], my_url_value (url, keys[i]));
+
     self->needs_tls = verify || my_url_value (url, "ssl_ca") || my_url_value (url, "ssl_cert");
     return s_read_password (self);
 }
 
+/* Reads the argument NAME=URL. */
 static bool s_read_word (dumper_t *self, const char *word)
 {
     size_t size = strcspn (word, "=");
@@ -111,6 +115,7 @@ static bool s_read_word (dumper_t *self, const char *word)
     url_t url;
     if (!url_split (self->url, &url) || *url.driver)
         return ctl_refuse ("%s: " URL_SCHEME_REMEDY, self->rm);
+
     bool is_postgresql = strcmp (url.plugin, "pgsql") == 0;
     if (url.has_password)
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
@@ -144,10 +149,12 @@ static const char **s_environment (const dumper_t *self)
     size_t n = 0;
     while (environ[n])
         n++;
+
     const char **list = mem_calloc (n + 3, sizeof *list), **next = list;
     *next++ = "LC_ALL=C";
     if (*self->password)
         *next++ = self->password;
+
     for (char **old = environ; *old; old++)
         if (!s_begins (*old, "LC_ALL=") && !(*self->password && s_begins (*old, "MYSQL_PWD=")))
             *next++ = *old;
@@ -196,6 +203,7 @@ static void s_stop (dumper_t *self)
 {
     if (!self->pid)
         return;
+
     kill (self->pid, SIGKILL);
     waitpid (self->pid, NULL, 0);
     close (self->messages);
@@ -242,6 +250,7 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     const char *const mysqldump[] = {
         s_mysql.dump, MY_OPTIONS, "--set-gtid-purged=OFF", "--no-tablespaces", "--", database, NULL};
     const char *const *my_dump = self->maker == &s_mysql ? mysqldump : mariadb_dump;
+
     ASSERT ((database == NULL) != (snapshot == NULL));
     s_stop (self);
     s_close_file (self, false);
@@ -252,6 +261,7 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     self->file = open (self->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (self->file < 0 || pipe2 (messages, O_CLOEXEC) != 0)
         return ctl_refuse ("%s: %s", self->path, strerror (errno));
+
     self->pid = s_spawn (self, database ? my_dump : pg_dump, self->file, messages[1]);
     self->messages = messages[0];
     close (messages[1]);
@@ -317,16 +327,23 @@ static bool s_is_chatter (const char *line)
     return s_begins (line, "-- ") || (s_begins (line, "pg_dump: ") && !has_level);
 }
 
+/* Handles a whole line of the program's stderr: notes the table that it names, or passes it on. */
 static void s_take_line (dumper_t *self)
 {
     self->line[self->line_size] = '\0';
     self->line_size = 0;
+
+    /* MariaDB's programs write three dots behind the name of the table. */
     if (sscanf (self->line, "-- Retrieving table structure for table %127[^\n]", self->table) == 1) {
         char *dots = strstr (self->table + 1, "...");
         if (dots)
             *dots = '\0';
-    } else if (sscanf (self->line, "pg_dump: dumping contents of table \"%127[^\"]", self->table) != 1 &&
-               !s_is_chatter (self->line))
+        return;
+    }
+    if (sscanf (self->line, "pg_dump: dumping contents of table \"%127[^\"]", self->table) == 1)
+        return;
+
+    if (!s_is_chatter (self->line))
         fprintf (stderr, "%s: %s\n", self->rm, self->line);
 }
 

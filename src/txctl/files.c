@@ -37,7 +37,8 @@ const char *text_keep (text_t *self, region_t *region)
 
 bool files_begin (const char *directory, const char *command, const char *kept)
 {
-    DIR *list = mkdir (directory, 0700) == 0 || errno == EEXIST ? opendir (directory) : NULL;
+    bool exists = mkdir (directory, 0700) == 0 || errno == EEXIST;
+    DIR *list = exists ? opendir (directory) : NULL;
     if (!list)
         return ctl_refuse ("%s: %s", directory, strerror (errno));
 
@@ -90,6 +91,8 @@ void files_create (files_t *self, const char *below, const char *name, mode_t mo
 void files_remove (files_t *self, const char *path)
 {
     files_path (self, ".", path);
+    /* The path loses its last name in each round.  The loop ends at the first directory that is not empty, or
+     * when only the top directory is left. */
     const char *top_end = self->path + strlen (self->directory);
     while (!self->failed && *top_end && remove (self->path) == 0)
         *strrchr (self->path, '/') = '\0';
@@ -101,6 +104,7 @@ void files_replace (files_t *self, const char *path, mode_t mode, const char *te
     char *old = access (self->path, F_OK) == 0 ? files_read (self, ".", path) : NULL;
     bool is_same = old && strcmp (old, text) == 0;
     free (old);
+
     int failure = self->failed || is_same ? 0 : tool_file_replace (self->path, mode, text);
     if (failure)
         files_fail (self, strerror (failure));

@@ -23,36 +23,44 @@ typedef struct s_decision {
 
 struct tool_history {
     s_decision_t *decisions;
-    size_t count, room;
+    size_t count, capacity;
     uint64_t cluster; /* 0: not known yet */
 };
 
 /* --- a log's checkpoints ------------------------------------------------------------------- */
 
-/* The state at slot; the entries from LSN keep on follow it. */
+/* A checkpoint has the replica's state at `slot`.  The entries of the log from the LSN `keep` on follow it.
+ */
 typedef struct s_checkpoint {
     uint64_t keep, slot, digest, cluster;
     void *bytes;
     size_t size;
 } s_checkpoint_t;
 
+/* The reading of one log.  A first pass collects its checkpoints.  The replay then starts at the oldest point
+ * that the log still has, and starts anew at each checkpoint that does not follow from the entries before
+ * it. */
 typedef struct s_read {
     tool_history_t *history;
     void (*note) (void *arg, const char *text);
     void *note_arg;
+
+    /* The first pass finds these. */
     s_checkpoint_t *checkpoints;
     size_t count;
-    uint64_t first; /* LSN of the first entry that is left; 0: none */
-    /* while it is replayed */
+    uint64_t first; /* the LSN of the first entry that is left; 0: there is none */
+
+    /* The replay uses these. */
     replica_t *replica;
-    uint64_t next; /* LSN of the next entry */
-    size_t base;   /* checkpoints up to this one are behind us */
-    uint64_t from; /* the first slot that is not known from here */
+    uint64_t next; /* the LSN of the next entry */
+    size_t base;   /* the index of the first checkpoint that the replay has not passed */
+    uint64_t from; /* the first slot that the replay has not reached */
     bool again;    /* the replay must restart from the checkpoint `base` */
     char gap[160]; /* describes the gap that has stopped the replay */
 } s_read_t;
 
-/* A Commit whose conditions have failed arrives here as an Abort. */
+/* Adds a record that the replica has applied to the history, if it is a decision.  A Commit whose conditions
+ * have failed arrives here as an Abort. */
 static void s_applied (void *arg, uint64_t slot, const rec_t *record)
 {
     const s_read_t *read = arg;
@@ -70,9 +78,9 @@ static void s_applied (void *arg, uint64_t slot, const rec_t *record)
         return;
     }
 
-    if (self->count == self->room) {
-        self->room = self->room ? self->room * 2 : 256;
-        self->decisions = mem_realloc (self->decisions, self->room * sizeof *self->decisions);
+    if (self->count == self->capacity) {
+        self->capacity = self->capacity ? self->capacity * 2 : 256;
+        self->decisions = mem_realloc (self->decisions, self->capacity * sizeof *self->decisions);
     }
 
     json_t *line = tool_dump_value (slot, record);
@@ -108,11 +116,13 @@ static uint64_t s_cluster (const replica_t *replica)
     return status.cluster;
 }
 
+/* Visits an entry in the first pass. */
 static int s_collect (void *arg, const log_dump_entry_t *entry)
 {
     s_read_t *read = arg;
     if (!entry->is_checkpoint) {
-        read->first = read->first ? read->first : entry->lsn;
+        if (read->first == 0)
+            read->first = entry->lsn;
         return TXC_OK;
     }
 
@@ -140,6 +150,7 @@ static int s_begin_at (s_read_t *read, size_t base)
               read->from, checkpoint->slot);
     if (read->from <= checkpoint->slot)
         read->note (read->note_arg, text);
+
     replica_destroy (&read->replica);
     read->replica = s_replica_new (read);
     read->base = base + 1;
@@ -147,6 +158,7 @@ static int s_begin_at (s_read_t *read, size_t base)
     return replica_restore (read->replica, checkpoint->bytes, checkpoint->size);
 }
 
+/* Drops the decisions behind the first `count`. */
 static void s_forget (tool_history_t *self, size_t count)
 {
     while (self->count > count)
@@ -162,9 +174,11 @@ static bool s_is_told_by_checkpoint (s_read_t *read, uint64_t lsn, const entry_t
         const s_checkpoint_t *checkpoint = &read->checkpoints[i];
         if (checkpoint->keep > lsn)
             return false;
+
         if (checkpoint->slot <= s_slot (read->replica) || checkpoint->slot > hint->slot ||
             checkpoint->cluster != s_cluster (read->replica))
             continue;
+
         size_t count = read->history->count;
         read->from = s_slot (read->replica) + 1;
         entry_t up_to = *hint;
@@ -172,6 +186,7 @@ static bool s_is_told_by_checkpoint (s_read_t *read, uint64_t lsn, const entry_t
         if (replica_replay (read->replica, &up_to) == TXC_OK && s_slot (read->replica) == checkpoint->slot &&
             s_digest (read->replica) == checkpoint->digest)
             continue;
+
         s_forget (read->history, count);
         read->base = i;
         return true;
@@ -179,6 +194,7 @@ static bool s_is_told_by_checkpoint (s_read_t *read, uint64_t lsn, const entry_t
     return false;
 }
 
+/* Visits an entry in the replay. */
 static int s_replay (void *arg, const log_dump_entry_t *entry)
 {
     s_read_t *read = arg;
@@ -230,6 +246,7 @@ static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error
     /* Skip each checkpoint whose following entries have already been recycled. */
     while (base < read->count && read->checkpoints[base].keep < read->first)
         base++;
+
     if (read->first == 1) {
         read->replica = s_replica_new (read);
         read->next = 1;
@@ -266,6 +283,7 @@ void tool_history_destroy (tool_history_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     for (size_t i = 0; i < self->count; i++)
         json_decref (self->decisions[i].line);
     free (self->decisions);
@@ -275,7 +293,7 @@ void tool_history_destroy (tool_history_t **self_p)
 static int s_compare (const void *a, const void *b)
 {
     uint64_t x = ((const s_decision_t *) a)->slot, y = ((const s_decision_t *) b)->slot;
-    return x < y ? -1 : x > y;
+    return (x > y) - (x < y);
 }
 
 /* Sorts the decisions by slot, and removes duplicates.  Two different values for one slot are an error. */
@@ -321,11 +339,13 @@ static int s_add (tool_history_t *self, const char *directory, void (*note) (voi
     log_dump_visitor_t visitor = {.entry = s_collect, .note = s_ignore};
     s_read_t read = {.history = self, .note = note, .note_arg = arg, .from = 1};
     error_set (error, TXC_OK, "%s", "");
+
     int rc = log_dump (directory, &visitor, &read, error);
     if (rc == TXC_OK && (read.first || read.count))
         rc = s_replay_all (&read, directory, error);
     if (rc == TXC_OK && read.replica)
         rc = s_check_cluster (self, read.replica, directory, error);
+
     if (rc == TXC_ENOTREADY)
         error_set (error, rc,
                    "%.200s: %s: the log is in use, and changes too fast to be read; run the command again",

@@ -24,8 +24,8 @@ void tool_history_destroy (tool_history_t **self_p);
 int tool_history_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error);
 
-/* The n-th decision by slot, an object as tool_dump_value makes it; NULL: there are no more.  Lent until the
- * next add. */
+/* Returns the n-th decision by slot, in the form of tool_dump_value, or NULL if there are no more.  The
+ * object is valid until the next call of tool_history_add. */
 const json_t *tool_history_nth (tool_history_t *self, size_t n);
 
 #endif

@@ -12,7 +12,7 @@
 #include "core/protocol/kv_items.h"
 #include "wire/codec.h"
 
-/* --- members: what is zero was not set, and is left out ------------------------------- */
+/* --- members of a line.  A value of zero was not set, and is left out ------------------ */
 
 static void s_set_hex (json_t *line, const char *key, uint64_t number)
 {
@@ -78,6 +78,7 @@ static void s_set_branches (json_t *line, const branch_ref_t *branches, uint32_t
 {
     if (n == 0)
         return;
+
     json_t *list = json_array();
     for (uint32_t i = 0; i < n; i++) {
         json_t *branch = json_object();
@@ -94,6 +95,7 @@ static void s_set_members (json_t *line, const member_t *members, uint32_t n)
 {
     if (n == 0)
         return;
+
     json_t *list = json_array();
     for (uint32_t i = 0; i < n; i++) {
         json_t *member = json_object();
@@ -121,6 +123,7 @@ static json_t *s_item (const kv_item_t *item)
                  [KV_ITEM_CACHE] = {"cache", NULL},
                  [KV_ITEM_BREAK] = {"break", NULL}};
     ASSERT (item->kind >= KV_ITEM_ENTRY && item->kind < sizeof kinds / sizeof *kinds);
+
     json_t *one = json_pack ("{s:s}", "kind", kinds[item->kind].kind);
     s_set_text (one, "name", item->kind == KV_ITEM_CACHE ? "" : item->name);
     if (kinds[item->kind].number && item->number != VERSION_ANY)
@@ -133,6 +136,7 @@ static void s_set_items (json_t *line, const rec_t *record)
 {
     if (record->n_items == 0)
         return;
+
     json_t *list = json_array();
     kv_items_t items = {record->items, record->n_items};
     for (kv_item_t item; kv_items_next (&items, &item);)
@@ -140,8 +144,8 @@ static void s_set_items (json_t *line, const rec_t *record)
     json_object_set_new (line, "items", list);
 }
 
-/* Sets the fields of the record's own struct. */
-static void s_set_own (json_t *line, const rec_t *record)
+/* Sets the fields that only records of this type have. */
+static void s_set_specific (json_t *line, const rec_t *record)
 {
     switch (record->type) {
     case REC_FORMAT:
@@ -213,7 +217,7 @@ static void s_set_record (json_t *line, const rec_t *record)
     s_set_number (line, "session", record->session);
     s_set_text (line, "rm", record->rm);
     s_set_hex (line, "token", record->token);
-    s_set_own (line, record);
+    s_set_specific (line, record);
     s_set_branches (line, record->branches, record->n_branches);
     s_set_members (line, record->members, record->n_members);
     s_set_items (line, record);
@@ -226,6 +230,7 @@ json_t *tool_dump_record (const void *bytes, size_t size)
     static rec_t record; /* too large for a stack; the tools have one thread */
     entry_t entry;
     bool whole = entry_unpack (bytes, size, &entry);
+
     memset (&record, 0, offsetof (rec_t, branches));
     if (!whole || (entry.size && !record_codec.decode (entry.bytes, entry.size, &record)))
         return NULL;
@@ -238,8 +243,8 @@ json_t *tool_dump_record (const void *bytes, size_t size)
         return line;
 
     s_set_record (line, &record);
-    if (record.type == REC_COMMIT &&
-        record.n_items) /* only a replay tells whether it was applied as an Abort */
+    /* Only a replay tells whether a Commit with conditions was applied as an Abort. */
+    if (record.type == REC_COMMIT && record.n_items > 0)
         s_set_text (line, "type", "COMMIT_IF");
     return line;
 }

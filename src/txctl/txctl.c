@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txctl.c - what operators ask and tell the daemons.
+ * txctl.c - the operator's command: reads the command line, and runs the command that it names.
  */
 #include "config.h"
 
@@ -23,7 +23,10 @@ enum { TIMEOUT_MS = 5000, TIMEOUT_MAX_MS = 600000, OLDER_MS = 3000 };
 
 /* --- the command line --------------------------------------------------------------- */
 
-enum { ROWS_MAX = 64, FIRST_ROW = 256 /* getopt's value for the first row; less is a letter */ };
+/* The options are the rows of the table ctl_option_rows.  Several rows can have the same name, with other
+ * help for other commands.  getopt returns FIRST_ROW plus the row for a long option, and the letter for a
+ * short one. */
+enum { ROWS_MAX = 64, FIRST_ROW = 256 };
 
 typedef struct s_command_line {
     ctl_options_t options;
@@ -58,6 +61,7 @@ static void s_tables (struct option *table, char *letters)
     }
 }
 
+/* Returns the row of the option that getopt has found. */
 static int s_row_of (int found)
 {
     int row = 0;
@@ -66,6 +70,7 @@ static int s_row_of (int found)
     return row;
 }
 
+/* Stores the value of an option in its member of ctl_options_t. */
 static bool s_take_value (const ctl_option_t *option, const char *text, void *member)
 {
     char *end;
@@ -91,7 +96,7 @@ static bool s_take_value (const ctl_option_t *option, const char *text, void *me
     return false;
 }
 
-/* The options behind the first word of the command of "lock run" belong to this command. */
+/* True once "lock run NAME COMMAND" has been read.  All further options belong to COMMAND. */
 static bool s_has_command (int n, char **words)
 {
     return n > 3 && strcmp (words[0], "lock") == 0 && strcmp (words[1], "run") == 0;
@@ -102,7 +107,9 @@ static bool s_parse (s_command_line_t *self, int argc, char **argv)
     struct option table[ROWS_MAX + 1] = {0};
     char letters[2 * ROWS_MAX + 2] = "";
     s_tables (table, letters);
-    self->words = argv + 1; /* the words take the places of the arguments that were read */
+
+    /* The words overwrite those arguments in argv that were read already. */
+    self->words = argv + 1;
     int found;
     while (!s_has_command (self->n, self->words) &&
            (found = usage_next_option ("txctl", argc, argv, letters, table)) >= 0) {
@@ -112,12 +119,14 @@ static bool s_parse (s_command_line_t *self, int argc, char **argv)
             self->words[self->n++] = optarg;
             continue;
         }
+
         int row = s_row_of (found);
         const ctl_option_t *option = &ctl_option_rows[row];
         self->is_given[row] = true;
         if (!s_take_value (option, optarg, (char *) &self->options + option->offset))
             return false;
     }
+
     while (optind < argc)
         self->words[self->n++] = argv[optind++];
     self->words[self->n] = NULL;
@@ -135,7 +144,9 @@ static bool s_check_options (const s_command_line_t *self, const ctl_command_t *
 {
     bool is_known[ROWS_MAX] = {0};
     for (const ctl_option_t *option = ctl_option_rows; option->name; option++)
-        is_known[s_first_row (option->name)] |= ctl_command_has (command, option);
+        if (ctl_command_has (command, option))
+            is_known[s_first_row (option->name)] = true;
+
     for (int row = 0; ctl_option_rows[row].name; row++)
         if (self->is_given[row] && !is_known[row]) {
             fprintf (stderr, "txctl: \"%s\" has no option --%s; see \"txctl help %s\"\n", command->name,
@@ -145,7 +156,7 @@ static bool s_check_options (const s_command_line_t *self, const ctl_command_t *
     return true;
 }
 
-/* True if the command can have this number of arguments. */
+/* True if the command can have this number of arguments.  In its synopsis, optional ones are in brackets. */
 static bool s_takes (const ctl_command_t *command, int n)
 {
     int min = 0, max = 0;
@@ -178,6 +189,7 @@ static ctl_status_t s_run (s_command_line_t *self)
     }
     if (options->help)
         return ctl_help (options, self->n, self->words);
+
     const ctl_command_t *command = ctl_command_find (self->n, self->words);
     if (!command)
         return ctl_unknown_command (self->n, self->words);
@@ -185,6 +197,7 @@ static ctl_status_t s_run (s_command_line_t *self)
         return ctl_command_usage (command);
     if (!s_check_options (self, command))
         return CTL_USAGE;
+
     if (!command->run)
         return ctl_help (options, self->n - 1, self->words + 1);
 
@@ -196,6 +209,7 @@ static ctl_status_t s_run (s_command_line_t *self)
         fprintf (stderr, "txctl: %s\n", error.text);
         return CTL_USAGE;
     }
+
     ctl_advice_init (options->coordinator, s_needs_coordinator);
     tool_progress_start (command->progress);
     ctl_status_t status = command->run (options, self->n - 1, self->words + 1);

@@ -340,14 +340,14 @@ static void s_print_warnings (FILE *out, const survey_t *survey, bool accepted, 
 {
     family_t family = {out, name, "gauge", help, false};
     for (size_t i = 0; i < survey->rms.n; i++) {
-        const status_database_t *own = survey->rms.items[i].own;
-        if (!own)
+        const status_database_t *agent_view = survey->rms.items[i].agent_view;
+        if (!agent_view)
             continue;
         unsigned count = 0;
-        for (size_t k = 0; k < own->warnings.n; k++)
-            if ((own->warnings.items[k].result == RESULT_ACCEPTED) == accepted)
+        for (size_t k = 0; k < agent_view->warnings.n; k++)
+            if ((agent_view->warnings.items[k].result == RESULT_ACCEPTED) == accepted)
                 count++;
-        s_sample (&family, "rm", own->rm, NULL, NULL, count);
+        s_sample (&family, "rm", agent_view->rm, NULL, NULL, count);
     }
 }
 
@@ -380,7 +380,7 @@ static void s_print_databases (FILE *out, const survey_t *survey)
          AT (status_database_t, n_unlogged), 1}};
     row_t *rows = mem_calloc (survey->rms.n + 1, sizeof *rows);
     for (size_t i = 0; i < survey->rms.n; i++)
-        rows[i] = (row_t){survey->rms.items[i].entry.rm, survey->rms.items[i].own};
+        rows[i] = (row_t){survey->rms.items[i].entry.rm, survey->rms.items[i].agent_view};
 
     s_columns (out, "rm", rows, survey->rms.n, COLUMNS (columns));
     free (rows);

@@ -57,7 +57,9 @@ static const char *s_outcome_text (int outcome)
 
 static sql_status_t s_outcome_status (int outcome)
 {
-    return outcome == TXC_OK ? SQL_OK : outcome == TXC_ROLLED_BACK ? SQL_ROLLED_BACK : SQL_UNKNOWN;
+    if (outcome == TXC_OK)
+        return SQL_OK;
+    return outcome == TXC_ROLLED_BACK ? SQL_ROLLED_BACK : SQL_UNKNOWN;
 }
 
 sql_status_t sql_command_commit (sql_shell_t *shell)
@@ -65,6 +67,8 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
     tool_progress_start ("committing, which cannot be canceled");
     int rc = txc_tx_commit (shell->tx);
     tool_progress_stop();
+
+    /* The user has pressed Ctrl-C, but too late to stop the commit. */
     bool is_late = rc >= 0 && sql_interrupt_is_pending();
     if (is_late)
         fputs ("\nnot canceled: the commit was already requested\n", shell->errors);
@@ -78,6 +82,8 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
         fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
                  s_outcome_text (rc));
     txc_error_info_t error = txc_tx_error (shell->tx);
+
+    /* An unknown outcome has a reason if its text is more than the name of the code. */
     bool has_reason = error.code < 0 || (rc == TXC_UNKNOWN && strcmp (error.text, txc_strerror (rc)) != 0);
     if (rc != TXC_OK && has_reason)
         sql_shell_tell (shell, &error);
@@ -89,6 +95,7 @@ static sql_status_t s_commit (sql_shell_t *shell, const s_words_t *words)
     (void) words;
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
+
     sql_status_t status = sql_command_commit (shell);
     if (status == SQL_FAILED)
         return status; /* nothing happened: it is still open */
@@ -101,6 +108,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
     (void) words;
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
+
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
@@ -116,7 +124,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
 
 /* --- begin -------------------------------------------------------------------------------- */
 
-/* Takes one argument of \begin.  False if it is none. */
+/* Reads one argument of \begin into the options.  Returns false if the word is not valid. */
 static bool s_begin_option (const char *word, txc_tx_options_t *options)
 {
     static const char *const levels[] = {NULL, "read-committed", "repeatable-read", "serializable"};
@@ -141,6 +149,7 @@ static sql_status_t s_open (sql_shell_t *shell, const txc_tx_options_t *options)
     shell->tx = txc_tx_begin (shell->client, options);
     if (shell->tx)
         return SQL_OK;
+
     txc_error_info_t error = txc_last_error();
     sql_shell_tell (shell, &error);
     return SQL_FAILED;
@@ -212,14 +221,19 @@ static sql_status_t s_snapshot (sql_shell_t *shell, const s_words_t *words)
     return SQL_OK;
 }
 
-/* Without arguments: the lock of txctl lock run. */
+/* Without arguments, \guard names the lock of the txctl lock run under which txsql runs. */
 static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
 {
-    const char *lock = words->n == 1 ? getenv ("TXCOORD_LOCK") : words->words[1];
-    const char *number = words->n == 1   ? getenv ("TXCOORD_SEQUENCER")
-                         : words->n == 3 ? words->words[2]
-                                         : NULL;
+    const char *lock = NULL, *number = NULL;
+    if (words->n == 1) {
+        lock = getenv ("TXCOORD_LOCK");
+        number = getenv ("TXCOORD_SEQUENCER");
+    } else if (words->n == 3) {
+        lock = words->words[1];
+        number = words->words[2];
+    }
     bool valid = lock && number && *number && !number[strspn (number, "0123456789")];
+
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
 
@@ -227,6 +241,7 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
      * without the guard. */
     if (txc_tx_guard (shell->tx, valid ? lock : NULL, valid ? strtoull (number, NULL, 10) : 0) == TXC_OK)
         return SQL_OK;
+
     shell->doomed = true;
     if (!valid)
         return s_wrong (shell, "usage: \\guard LOCK SEQUENCER, or only \\guard under txctl lock run");
@@ -246,6 +261,7 @@ static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, 
         return s_wrong (shell, "no transaction is open; \\begin begins one");
     if (words->n != 3)
         return s_wrong (shell, "the command needs a resource manager and the name of a savepoint");
+
     const char *rm = words->words[1];
     if (function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) == TXC_OK)
         return SQL_OK;

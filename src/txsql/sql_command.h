@@ -7,13 +7,13 @@
 
 #include "txsql/sql_shell.h"
 
-/* Runs one; text begins with the backslash. */
+/* Runs one command.  The text begins with the backslash. */
 sql_status_t sql_command_run (sql_shell_t *shell, const char *text);
 
 /* Commits the open transaction, and prints the outcome. */
 sql_status_t sql_command_commit (sql_shell_t *shell);
 
-/* The index-th command's name with its backslash, for completion; NULL behind the last. */
+/* Returns the name of the command with this index, with its backslash, or NULL after the last one. */
 const char *sql_command_name (size_t index);
 
 #endif

@@ -61,12 +61,14 @@ sql_prompt_t *sql_prompt_new (void)
 {
     sql_prompt_t *self = mem_calloc (1, sizeof *self);
     HistEvent event;
+
     self->history_file = s_history_file();
     self->history = history_init();
     history (self->history, &event, H_SETSIZE, HISTORY_LINES);
     history (self->history, &event, H_SETUNIQUE, 1);
     if (self->history_file)
         history (self->history, &event, H_LOAD, self->history_file);
+
     self->editor = el_init ("txsql", stdin, stdout, stderr);
     el_set (self->editor, EL_CLIENTDATA, self);
     el_set (self->editor, EL_PROMPT, s_prompt);
@@ -104,7 +106,7 @@ static void s_on_interrupt (int number)
     s_interrupted = 1;
 }
 
-/* The editor's next line.  SIGINT ends its read, which is not taken up again. */
+/* Reads the editor's next line.  SIGINT ends the read, because its handler lacks SA_RESTART. */
 static const char *s_gets (sql_prompt_t *self, int *size)
 {
     struct sigaction action = {.sa_handler = s_on_interrupt}, before;

@@ -28,8 +28,8 @@ static bool s_is_utf8 (const char *value, size_t size)
     return is_valid;
 }
 
-/* Bytes may be text, too: MariaDB calls CONCAT (@@time_zone, 1) binary.  But in CSV and JSON, a program could
- * not tell such text from the hexadecimal form. */
+/* True if the value can be printed as it is.  Bytes may be text, too: MariaDB calls CONCAT (@@time_zone, 1)
+ * binary.  But in CSV and JSON, a program could not tell such text from the hexadecimal form. */
 static bool s_is_text (tool_format_t format, txc_type_t type, const char *value, size_t size)
 {
     if ((format == TOOL_CSV || format == TOOL_JSON) && type == TXC_BYTES)
@@ -42,7 +42,7 @@ static bool s_is_text (tool_format_t format, txc_type_t type, const char *value,
     return !memchr (value, 0, size);
 }
 
-/* Cells are text: other bytes are shown as PostgreSQL shows them, "\\x00ff". */
+/* Adds a cell with a value.  A value that is no text is shown as PostgreSQL shows bytes: "\\x00ff". */
 static void s_add_value (tool_table_t *table, tool_format_t format, const txc_result_t *result, int row,
                          int column)
 {
@@ -151,7 +151,7 @@ static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sq
     return SQL_FAILED;
 }
 
-/* A transaction of this one statement. */
+/* Runs a statement in a transaction of its own. */
 static sql_status_t s_execute_alone (sql_shell_t *self, const char *rm, const char *sql)
 {
     self->tx = txc_tx_begin (self->client, NULL);
@@ -178,6 +178,7 @@ sql_status_t sql_shell_run (sql_shell_t *self, const char *text)
 {
     if (*text == '\\')
         return sql_shell_note (self, sql_command_run (self, text));
+
     char rm[RM_NAME_MAX + 1];
     const char *sql;
     sql_status_t status = SQL_FAILED;

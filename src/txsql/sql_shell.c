@@ -5,7 +5,6 @@
 
 #include "cli/terminal.h"
 
-/* Keeps the highest status; returns the one given. */
 sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
 {
     if (status > self->status)

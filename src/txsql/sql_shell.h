@@ -10,14 +10,13 @@
 
 #include "cli/table.h"
 
-/* Exit statuses; of several that apply the highest counts. */
+/* The exit statuses.  If several apply, the highest one counts. */
 typedef enum sql_status {
     SQL_OK = 0,
-    SQL_USAGE = 1,  /* wrong usage, or no connection */
-    SQL_FAILED = 2, /* a statement or command failed */
-    SQL_ROLLED_BACK =
-        3,          /* a transaction that was to be committed was rolled back, or was still open at the end */
-    SQL_UNKNOWN = 4 /* an outcome is unknown, or heuristic */
+    SQL_USAGE = 1,       /* wrong usage, or no connection */
+    SQL_FAILED = 2,      /* a statement or command failed */
+    SQL_ROLLED_BACK = 3, /* a commit ended with a rollback, or a transaction was still open at the end */
+    SQL_UNKNOWN = 4      /* an outcome is unknown, or heuristic */
 } sql_status_t;
 
 typedef struct sql_shell {
@@ -34,8 +33,7 @@ typedef struct sql_shell {
     sql_status_t status; /* the highest so far */
 } sql_shell_t;
 
-/* Runs one command or statement, as sql_split_next gives it; tells the result on out, what went wrong on
- * errors. */
+/* Runs one command or statement from sql_split_next.  Prints its result on `out`, and errors on `errors`. */
 sql_status_t sql_shell_run (sql_shell_t *self, const char *text);
 
 /* Raises self->status to this status, and returns the argument. */

@@ -9,7 +9,7 @@
 
 struct sql_split {
     char *text; /* the input that has not been returned yet; each line ends with '\n' */
-    size_t size, room;
+    size_t size, capacity;
     size_t searched; /* the search for the end of the first statement continues at this offset */
     bool finished;
 };
@@ -18,7 +18,7 @@ sql_split_t *sql_split_new (void)
 {
     sql_split_t *self = mem_calloc (1, sizeof *self);
     self->text = mem_strdup ("");
-    self->room = 1;
+    self->capacity = 1;
     return self;
 }
 
@@ -34,9 +34,9 @@ void sql_split_destroy (sql_split_t **self_p)
 void sql_split_feed (sql_split_t *self, const char *line)
 {
     size_t length = strlen (line);
-    if (self->size + length + 2 > self->room) {
-        self->room = (self->size + length + 2) * 2;
-        self->text = mem_realloc (self->text, self->room);
+    if (self->size + length + 2 > self->capacity) {
+        self->capacity = (self->size + length + 2) * 2;
+        self->text = mem_realloc (self->text, self->capacity);
     }
     memcpy (self->text + self->size, line, length);
     memcpy (self->text + self->size + length, "\n", 2);
@@ -48,8 +48,10 @@ void sql_split_finish (sql_split_t *self)
     self->finished = true;
 }
 
-/* --- scanning: each takes the place behind an opening and returns the place behind the end, NULL if there is
- * none --- */
+/* --- scanning ------------------------------------------------------------------------ */
+
+/* Each s_skip_ function takes the text behind the opening of a quote or a comment.  It returns the text
+ * behind the end, or NULL if the end has not been fed yet. */
 
 static const char *s_skip_quoted (const char *text, char quote)
 {
@@ -86,8 +88,8 @@ static bool s_is_word (char c)
     return isalnum ((unsigned char) c) || c == '_' || (unsigned char) c >= 128;
 }
 
-/* text is at a '$'.  If it begins a dollar quote, returns the place behind its end, or NULL; if not, behind
- * the '$'. */
+/* The text begins with '$'.  If that opens a dollar quote, the whole quote is skipped, and otherwise only the
+ * '$'. */
 static const char *s_skip_dollar (const char *text)
 {
     size_t tag = 1;
@@ -134,8 +136,7 @@ static size_t s_blank (const char *text)
     return strspn (text, " \t\r\n");
 }
 
-/* Where what comes next begins: behind blanks and stray semicolons, and behind comments between
- * statements. */
+/* Returns the offset of the next command or statement, behind blanks, stray semicolons and comments. */
 static size_t s_start (const char *text)
 {
     const char *at = text;

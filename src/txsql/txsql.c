@@ -56,7 +56,7 @@ static const char s_usage[] =
 
 /* --- running ------------------------------------------------------------------- */
 
-/* Runs all that is complete.  False: it is time to stop. */
+/* Runs all commands and statements that are complete.  Returns false if txsql must stop. */
 static bool s_run_ready (sql_shell_t *shell, sql_split_t *split, bool keep_going)
 {
     char *text;
@@ -96,16 +96,16 @@ static void s_run_file (sql_shell_t *shell, FILE *file, bool keep_going)
     static const char mark[] = "\xEF\xBB\xBF"; /* editors on Windows begin UTF-8 with a byte order mark */
     sql_split_t *split = sql_split_new();
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     ssize_t size = 0;
     bool go_on = true;
-    for (bool is_first = true; go_on && (size = getline (&line, &room, file)) >= 0; is_first = false) {
+    for (bool is_first = true; go_on && (size = getline (&line, &capacity, file)) >= 0; is_first = false) {
         if (ferror (file) || strlen (line) != (size_t) size)
             break;
         if (size > 0 && line[size - 1] == '\n')
             line[size - 1] = '\0';
-        sql_split_feed (split,
-                        is_first && strncmp (line, mark, strlen (mark)) == 0 ? line + strlen (mark) : line);
+        bool has_mark = is_first && strncmp (line, mark, strlen (mark)) == 0;
+        sql_split_feed (split, has_mark ? line + strlen (mark) : line);
         go_on = s_run_ready (shell, split, keep_going);
     }
 
@@ -236,7 +236,7 @@ static bool s_take_option (int option, s_arguments_t *arguments, sql_shell_t *sh
     }
 }
 
-/* True: go on; false: exit with *status. */
+/* Reads the command line.  Returns false if the program must exit at once, with *status. */
 static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_t *shell, int *status)
 {
     int option;

@@ -54,13 +54,14 @@ void arena_fini (arena_t *self)
     self->at = self->end = NULL;
 }
 
-/* A piece of the heap, within the budget. */
+/* Takes a chunk from the heap, within the budget.  Returns NULL, and notes why, if that is not possible. */
 static uint8_t *s_chunk (arena_t *self, size_t size)
 {
     if (size > self->budget) {
         self->refused = TXC_ELIMIT;
         return NULL;
     }
+
     arena_chunk_t *chunk = malloc (sizeof *chunk + size);
     if (!chunk) {
         self->refused = TXC_ENOMEM;
@@ -104,6 +105,8 @@ int arena_why (const arena_t *self)
 
 size_t arena_budget (size_t size)
 {
+    /* The first RATIO_ENDS bytes may be small fields, whose structs take RATIO times as much memory. */
     enum { FIXED = 256 << 10, RATIO = 64, RATIO_ENDS = 288 << 10 };
-    return FIXED + RATIO * (size < RATIO_ENDS ? size : RATIO_ENDS) + 2 * size;
+    size_t small_fields = size < RATIO_ENDS ? size : RATIO_ENDS;
+    return FIXED + RATIO * small_fields + 2 * size;
 }

@@ -66,13 +66,14 @@ static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
     const shape_t *shape = wire ? shape_of_record ((unsigned) wire->type) : NULL;
     if (!shape || !shape_check (shape, &wire->base, &list_size))
         return false;
+
     memset (record, 0, offsetof (rec_t, branches));
     return shape_load (shape, &wire->base, record, NULL) && s_record_is_whole (record);
 }
 
 const codec_t record_codec = {.encode = s_record_encode, .decode = s_record_decode};
 
-/* --- what a log holds for a slot --------------------------------------------------- */
+/* --- entries of the log: the form (1 byte), kind (1), slot (8), round (8), replica (4), and the value --- */
 
 size_t entry_pack (const entry_t *entry, uint8_t *bytes)
 {

@@ -16,11 +16,11 @@
 #define READER_MAGIC 0x7c04ead5u
 
 enum {
-    ROOM_FIRST = 4096,       /* bytes of a new frame */
-    ROOM_KEPT = 16 << 10,    /* bytes that a reset frame keeps */
-    SCRATCH = 16 << 10,      /* bytes in which most messages are encoded without the heap */
-    READER_FIRST = 32 << 10, /* bytes in which most frames are decoded without the heap */
-    WITH_LENGTH = 2,         /* wire types of protobuf */
+    FIRST_CAPACITY = 4096,    /* bytes of a new frame */
+    KEPT_CAPACITY = 16 << 10, /* bytes that a reset frame keeps */
+    SCRATCH = 16 << 10,       /* bytes in which most messages are encoded without the heap */
+    READER_FIRST = 32 << 10,  /* bytes in which most frames are decoded without the heap */
+    WITH_LENGTH = 2,          /* wire types of protobuf */
     FIXED_64 = 1,
     TAG_CLOCK = 100 << 3 | FIXED_64,    /* Message.clock; the number of a kind is the message's type */
     TAG_VERSION = 1 << 3,               /* Frame.version: field 1, a varint */
@@ -34,7 +34,7 @@ struct frame {
     uint32_t magic;
     size_t count;   /* messages */
     uint8_t *bytes; /* an encoded Frame: its fields one after the other */
-    size_t size, room;
+    size_t size, capacity;
     arena_t arena; /* the structures of the message that is being encoded */
     _Alignas(max_align_t) uint8_t scratch[SCRATCH];
 };
@@ -46,8 +46,8 @@ frame_t *frame_new (void)
         return NULL;
 
     MAGIC_SET (self, FRAME_MAGIC);
-    self->room = ROOM_FIRST;
-    self->bytes = malloc (self->room);
+    self->capacity = FIRST_CAPACITY;
+    self->bytes = malloc (self->capacity);
     if (!self->bytes) {
         free (self);
         return NULL;
@@ -75,10 +75,10 @@ void frame_destroy (frame_t **self_p)
 void frame_reset (frame_t *self)
 {
     MAGIC_CHECK (self, FRAME_MAGIC);
-    uint8_t *smaller = self->room > ROOM_KEPT ? realloc (self->bytes, ROOM_KEPT) : NULL;
+    uint8_t *smaller = self->capacity > KEPT_CAPACITY ? realloc (self->bytes, KEPT_CAPACITY) : NULL;
     if (smaller) {
         self->bytes = smaller;
-        self->room = ROOM_KEPT;
+        self->capacity = KEPT_CAPACITY;
     }
 
     self->bytes[0] = TAG_VERSION;
@@ -100,27 +100,29 @@ const void *frame_data (frame_t *self, size_t *size)
     return self->bytes;
 }
 
-/* Room for size more bytes, at most doubling.  TXC_OK, TXC_ELIMIT, TXC_ENOMEM. */
-static int s_room (frame_t *self, size_t size)
+/* Makes the buffer large enough for `size` more bytes.  Returns TXC_OK, TXC_ELIMIT or TXC_ENOMEM. */
+static int s_reserve (frame_t *self, size_t size)
 {
     size_t limit = self->count ? FRAME_BATCH_MAX : FRAME_MAX;
     if (self->count == FRAME_MESSAGES_MAX || size > limit || self->size > limit - size)
         return TXC_ELIMIT;
-    size_t need = self->size + size, room = self->room;
-    if (need <= room)
+
+    size_t need = self->size + size, capacity = self->capacity;
+    if (need <= capacity)
         return TXC_OK;
 
-    while (room < need)
-        room *= 2;
-    uint8_t *bytes = realloc (self->bytes, room);
+    while (capacity < need)
+        capacity *= 2;
+    uint8_t *bytes = realloc (self->bytes, capacity);
     if (!bytes)
         return TXC_ENOMEM;
 
     self->bytes = bytes;
-    self->room = room;
+    self->capacity = capacity;
     return TXC_OK;
 }
 
+/* Writes a number as a varint of Protocol Buffers, and returns its size. */
 static size_t s_put_varint (uint8_t *bytes, size_t value)
 {
     size_t size = 0;
@@ -132,24 +134,30 @@ static size_t s_put_varint (uint8_t *bytes, size_t value)
     return size;
 }
 
-/* Core's message as its kind's structure of protobuf-c.  TXC_OK, TXC_EINVAL, TXC_ENOMEM. */
+/* Converts a message of the core into protobuf-c's struct for its kind, and checks its bounds.  Returns
+ * TXC_OK, TXC_EINVAL or TXC_ENOMEM. */
 static int s_store (arena_t *arena, const msg_t *message, ProtobufCMessage **kind)
 {
     const shape_t *shape = shape_of_message (message->type);
     size_t list_size = 0;
+
     if (!shape)
         return TXC_EINVAL;
+
     *kind = shape_store (shape, message, arena);
     if (!*kind)
         return TXC_ENOMEM;
     return shape_check (shape, *kind, &list_size) ? TXC_OK : TXC_EINVAL;
 }
 
-/* Message.clock, unless it is 0. */
+/* Writes the field Message.clock, unless the clock is 0.  Returns the size written. */
 static size_t s_put_clock (uint8_t *bytes, uint64_t clock)
 {
-    size_t size = clock ? s_put_varint (bytes, TAG_CLOCK) : 0;
-    for (unsigned i = 0; clock && i < sizeof clock; i++)
+    if (clock == 0)
+        return 0;
+
+    size_t size = s_put_varint (bytes, TAG_CLOCK);
+    for (unsigned i = 0; i < sizeof clock; i++)
         bytes[size++] = (uint8_t) (clock >> 8 * i);
     return size;
 }
@@ -163,22 +171,27 @@ int frame_add (frame_t *self, const msg_t *message)
     if (rc)
         return rc;
 
-    /* Encode the enclosing Message by hand, because protobuf-c would loop over all kinds of messages
-     * twice. */
+    /* The enclosing Message is encoded by hand, because protobuf-c would loop over all kinds of messages
+     * twice.  It consists of a head (the tag and the length of the kind), the kind, and a tail (the clock).
+     */
     uint8_t head[2 * VARINT_MAX], tail[VARINT_MAX + sizeof message->clock];
     size_t kind_size = protobuf_c_message_get_packed_size (kind);
     size_t head_size = s_put_varint (head, (size_t) message->type << 3 | WITH_LENGTH);
     head_size += s_put_varint (head + head_size, kind_size);
-    size_t tail_size = s_put_clock (tail, message->clock), size = head_size + kind_size + tail_size;
-    rc = s_room (self, 1 + VARINT_MAX + size);
+    size_t tail_size = s_put_clock (tail, message->clock);
+    size_t size = head_size + kind_size + tail_size;
+
+    rc = s_reserve (self, 1 + VARINT_MAX + size);
     if (rc)
         return rc;
 
     self->bytes[self->size++] = TAG_MESSAGE;
     self->size += s_put_varint (self->bytes + self->size, size);
-    uint8_t *at = self->bytes + self->size + head_size;
-    memcpy (at - head_size, head, head_size);
-    memcpy (at + protobuf_c_message_pack (kind, at), tail, tail_size);
+    uint8_t *at = self->bytes + self->size;
+    memcpy (at, head, head_size);
+    protobuf_c_message_pack (kind, at + head_size);
+    memcpy (at + head_size + kind_size, tail, tail_size);
+
     self->size += size;
     self->count++;
     return TXC_OK;
@@ -200,6 +213,7 @@ frame_reader_t *frame_reader_new (void)
     frame_reader_t *self = malloc (sizeof *self);
     if (!self)
         return NULL;
+
     MAGIC_SET (self, READER_MAGIC);
     self->busy = false;
     arena_init (&self->arena, self->first, sizeof self->first);
@@ -220,6 +234,12 @@ void frame_reader_destroy (frame_reader_t **self_p)
     free (self);
 }
 
+/* Returns the kind that a Message carries.  All kinds are pointers in one union, so any member will do. */
+static const ProtobufCMessage *s_kind_of (const Txcoord__Message *message)
+{
+    return (const ProtobufCMessage *) message->session_open;
+}
+
 /* Checks the bounds of every message.  Sets *list_size to the bytes that the largest borrowed list needs. */
 static int s_check (const Txcoord__Frame *frame, size_t *list_size)
 {
@@ -231,7 +251,7 @@ static int s_check (const Txcoord__Frame *frame, size_t *list_size)
     for (size_t i = 0; i < frame->n_messages; i++) {
         const Txcoord__Message *message = frame->messages[i];
         const shape_t *shape = shape_of_message ((unsigned) message->kind_case);
-        if (!shape || !shape_check (shape, (ProtobufCMessage *) message->session_open, list_size))
+        if (!shape || !shape_check (shape, s_kind_of (message), list_size))
             return TXC_ECORRUPT;
     }
     return TXC_OK;
@@ -244,8 +264,7 @@ static int s_visit (frame_reader_t *self, const Txcoord__Message *wire, const lo
     memset (message, 0, sizeof *message);
     message->type = (uint8_t) wire->kind_case;
     message->clock = wire->clock;
-    if (!shape_load (shape_of_message (message->type), (ProtobufCMessage *) wire->session_open, message,
-                     loan))
+    if (!shape_load (shape_of_message (message->type), s_kind_of (wire), message, loan))
         return TXC_ENOMEM;
 
     visit (arg, message);
@@ -259,6 +278,7 @@ static int s_visit_all (frame_reader_t *self, const Txcoord__Frame *frame, frame
     int rc = s_check (frame, &list_size);
     if (rc)
         return rc;
+
     loan_t loan = {.list = arena_alloc (&self->arena, list_size), .error = &self->error};
     if (!loan.list)
         return arena_why (&self->arena);
@@ -289,6 +309,7 @@ int frame_read (const void *bytes, size_t size, frame_visit_fn *visit, void *arg
     frame_reader_t *reader = frame_reader_new();
     if (!reader)
         return TXC_ENOMEM;
+
     int rc = frame_reader_read (reader, bytes, size, visit, arg);
     frame_reader_destroy (&reader);
     return rc;

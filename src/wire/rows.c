@@ -20,8 +20,12 @@ enum {
     OVERHEAD = 256,       /* bytes of a Result around its columns and values, tag included */
     COLUMN_OVERHEAD = 24, /* bytes of a Column around its texts */
     EMPTY_ROW = 6,        /* bytes that a row without columns counts for, to limit the number of such rows */
-    BUDGET =
-        1 << 20 /* bytes for decoding as many columns as there may be; values take up to 5 times their own */
+    VALUE_OVERHEAD = 6,   /* bytes around a value: the varint of its size, and its NUL */
+
+    /* The memory for decoding a result is enough for the most columns, plus a multiple of the encoded size.
+     */
+    BUDGET_FIXED = 1 << 20,
+    BUDGET_RATIO = 6
 };
 
 /* --- building ---------------------------------------------------------------- */
@@ -35,7 +39,7 @@ struct rows_builder {
     size_t *total;       /* of `used` without OVERHEAD, over the builders that share the limit */
     size_t own_total;
     rows_pacer_t pacer; /* may be empty */
-    bool has_columns;   /* the statement returns rows, if only none, or rows without columns */
+    bool has_columns;   /* the statement is a query, even if it returns no rows, or no columns */
     int64_t affected, matched;
     uint64_t insert_id;
     char tag[TAG_MAX + 1];
@@ -88,6 +92,7 @@ void rows_builder_destroy (rows_builder_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, BUILDER_MAGIC);
     MAGIC_CLEAR (self, BUILDER_MAGIC);
     s_clear (self);
@@ -153,7 +158,7 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
     }
 
     for (int i = 0; i < n && self->error == TXC_OK; i++)
-        self->error = s_add (self, &self->values, values[i], sizes[i], 5 + 1); /* varint and NUL */
+        self->error = s_add (self, &self->values, values[i], sizes[i], VALUE_OVERHEAD);
     return self->error;
 }
 
@@ -206,7 +211,8 @@ int64_t rows_builder_count (const rows_builder_t *self)
     return self->n_columns ? (int64_t) self->values.n_sizes / self->n_columns : self->empty_rows;
 }
 
-/* The columns as protobuf-c has them; one allocation, the caller's. */
+/* Returns the columns in the form of protobuf-c, or NULL.  The caller frees one allocation, which has the
+ * pointers and then the structs.  The size of each name and type includes its NUL. */
 static Txcoord__Column **s_columns (const rows_builder_t *self)
 {
     size_t n = (size_t) self->n_columns;
@@ -233,6 +239,7 @@ static int s_finish (rows_builder_t *self, blob_t **blob_p)
 {
     if (self->error)
         return self->error;
+
     Txcoord__Column **columns = s_columns (self);
     if (!columns)
         return TXC_ENOMEM;
@@ -249,6 +256,7 @@ static int s_finish (rows_builder_t *self, blob_t **blob_p)
     if (values.n_sizes)
         wire.values = &values;
     wire.rows = self->empty_rows;
+
     blob_t *blob = blob_new (NULL, txcoord__result__get_packed_size (&wire));
     if (blob)
         txcoord__result__pack (&wire, blob_edit (blob));
@@ -281,7 +289,10 @@ static int s_pack_list (int n, blob_t *const *results, blob_t **blob_p)
     if (*blob_p)
         txcoord__results__pack (&wire, blob_edit (*blob_p));
     free (wire.results);
-    return *blob_p ? TXC_OK : size > BODY_MAX ? TXC_ELIMIT : TXC_ENOMEM;
+
+    if (size > BODY_MAX)
+        return TXC_ELIMIT;
+    return *blob_p ? TXC_OK : TXC_ENOMEM;
 }
 
 int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p)
@@ -351,10 +362,15 @@ static int s_read_columns (rows_t *self, const Txcoord__Result *wire)
 static int s_read_values (rows_t *self, const Txcoord__Result *wire)
 {
     size_t count = wire->values ? wire->values->n_sizes : 0;
+
+    /* Only a result without columns states its number of rows. */
     if (wire->rows) {
+        if (count > 0 || self->n_columns > 0 || wire->rows > BODY_MAX / EMPTY_ROW)
+            return TXC_ECORRUPT;
         self->n_rows = (int) wire->rows;
-        return count || self->n_columns || wire->rows > BODY_MAX / EMPTY_ROW ? TXC_ECORRUPT : TXC_OK;
+        return TXC_OK;
     }
+
     if (count == 0)
         return wire->values && wire->values->data.len ? TXC_ECORRUPT : TXC_OK;
     if (self->n_columns == 0 || count % (size_t) self->n_columns || !values_index (wire->values))
@@ -380,6 +396,7 @@ static int s_read (rows_t *self, const void *bytes, size_t size)
     self->tag = s_text (&wire->tag, &self->arena);
     if (!self->tag)
         return arena_why (&self->arena);
+
     int rc = s_read_columns (self, wire);
     return rc ? rc : s_read_values (self, wire);
 }
@@ -396,7 +413,8 @@ int rows_read (const void *bytes, size_t size, rows_t **self_p)
     memset (self, 0, offsetof (rows_t, first));
     MAGIC_SET (self, ROWS_MAGIC);
     arena_init (&self->arena, self->first, sizeof self->first);
-    arena_reset (&self->arena, BUDGET + 6 * size);
+    arena_reset (&self->arena, BUDGET_FIXED + BUDGET_RATIO * size);
+
     int rc = s_read (self, bytes, size);
     *self_p = self;
     if (rc)
@@ -410,6 +428,7 @@ void rows_destroy (rows_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, ROWS_MAGIC);
     MAGIC_CLEAR (self, ROWS_MAGIC);
     arena_fini (&self->arena);
@@ -427,7 +446,12 @@ int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
     arena_init (&arena, first, sizeof first);
     arena_reset (&arena, arena_budget (size));
     const Txcoord__Results *wire = txcoord__results__unpack (&arena.allocator, size, bytes);
-    int rc = !wire ? arena_why (&arena) : wire->n_results == (size_t) n ? TXC_OK : TXC_ECORRUPT;
+
+    int rc = TXC_OK;
+    if (!wire)
+        rc = arena_why (&arena);
+    else if (wire->n_results != (size_t) n)
+        rc = TXC_ECORRUPT;
     for (int i = 0; i < n && rc == TXC_OK; i++)
         rc = rows_read (wire->results[i].data, wire->results[i].len, &rows[i]);
 

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The correspondence of core's structures and txcoord.proto, field by field, with the bounds of each. */
+/*
+ * schema.c - the shapes (wire/shape.h) of all messages and records.
+ *
+ * A shape says, field by field, how a struct of the core corresponds to one of txcoord.proto, and which
+ * values are allowed.  The shapes of the messages are generated, and included below.  Those of the log's
+ * records are written here.
+ */
 #include "wire/shape.h"
 
 #include "core/protocol/markers.h"
 #include "wire/frame.h"
 #include "wire/txcoord.pb-c.h"
 
-/* Offsets; a member whose size is not the expected one does not compile. */
+/* The offset of a member.  If the member does not have the expected size, this does not compile. */
 #define OFFSET(type, member, size)                                                                           \
     (uint16_t) (offsetof (type, member) +                                                                    \
                 0 * sizeof (char[sizeof (((type *) NULL)->member) == (size) ? 1 : -1]))
@@ -61,18 +67,19 @@ const shape_t *shape_of_message (unsigned type)
     return type < MSG_TYPES ? s_messages[type] : NULL;
 }
 
-/* --- files ------------------------------------------------------------------- */
+/* --- records of the log ------------------------------------------------------ */
 
 /* The types of records share their memory in rec_t, so each type has a shape of its own. */
 #define WIRE Txcoord__Record
 #define CORE rec_t
 /* clang-format off */
-/* PART is the struct within CORE that has the field. */
+/* Each macro below describes one field.  PART is the member of rec_t's union that the shape describes, with a
+ * dot.  An ID must not be 0. */
 #define U32(name)        {SHAPE_U32 (name, PART name)}
 #define U64(name)        {SHAPE_U64 (name, PART name)}
 #define ID(name)         {SHAPE_U64 (name, PART name), .required = true}
 #define BOOL(name)       {SHAPE_BOOL (name, PART name)}
-#define NO_NAME(name)    {SHAPE_TEXT (name, PART name, RM_NAME_MAX, NAME)} /* may be empty */
+#define OPT_NAME(name)    {SHAPE_TEXT (name, PART name, RM_NAME_MAX, NAME)} /* may be empty */
 #define TEXT(name, most) {SHAPE_TEXT (name, PART name, most, TEXT)}
 #define VOTE(name)       {SHAPE_ENUM (name, PART name, 0, VOTE_NO_NOT_FINAL)}
 #define HEUR             {SHAPE_ENUM (heur, PART heur, 0, HEUR_HAZARD)}
@@ -105,14 +112,14 @@ SHAPE (s_rec_loss, record, HEAD, U64 (since_ms))
 SHAPE (s_rec_witness, record, HEAD, U64 (nonce))
 #undef PART
 #define PART copy.
-SHAPE (s_rec_copy, record, HEAD, RM, NO_NAME (name), U64 (lock), U64 (slot))
+SHAPE (s_rec_copy, record, HEAD, RM, OPT_NAME (name), U64 (lock), U64 (slot))
 #undef PART
 #define PART acknowledge.
 SHAPE (s_rec_acknowledge, record, HEAD, ID (slot))
 #undef PART
 #define PART damage.
 SHAPE (s_rec_damage, record, HEAD, {SHAPE_SUB (gtrid, gtrid, gtrid_t)},
-       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)}, NO_NAME (name), ID (number), U64 (since_ms))
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)}, OPT_NAME (name), ID (number), U64 (since_ms))
 #undef PART
 #define PART format.
 SHAPE (s_rec_format, record, HEAD, ID (cluster))
@@ -148,7 +155,7 @@ SHAPE (s_rec_age, record, HEAD, U64 (max_history))
 SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
 #undef PART
 #define PART agent.
-SHAPE (s_rec_agent, record, HEAD, RM, NO_NAME (name), U64 (database), U64 (slot), BOOL (consent))
+SHAPE (s_rec_agent, record, HEAD, RM, OPT_NAME (name), U64 (database), U64 (slot), BOOL (consent))
 #undef PART
 #define PART kv.
 SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)

@@ -11,7 +11,8 @@
 
 /* --- bounds -------------------------------------------------------------- */
 
-/* The characters of each alphabet, a bit each. */
+/* Each alphabet is a set of 256 bits.  The bit with the number c is set if the alphabet has the character c.
+ */
 static const uint64_t s_alphabets[][4] = {
     [ALPHABET_TEXT] = {~UINT64_C (1), UINT64_MAX, UINT64_MAX, UINT64_MAX},
     [ALPHABET_PRINTABLE] = {0xffffffff00000000, 0x7fffffffffffffff},
@@ -286,7 +287,10 @@ static bool s_store_field (const field_t *field, const void *core, ProtobufCMess
         return true;
     case FIELD_SUB: {
         const char *sub = (const char *) core + field->core;
-        return (!field->required && s_is_zero (field->shape, sub)) || s_store_sub (field, sub, wire, arena);
+        /* An optional struct whose fields are all zero is not sent. */
+        if (!field->required && s_is_zero (field->shape, sub))
+            return true;
+        return s_store_sub (field, sub, wire, arena);
     }
     case FIELD_LOAN: {
         const void *loan = PEEK (void *, core, field->core);
@@ -310,6 +314,7 @@ ProtobufCMessage *shape_store (const shape_t *self, const void *core, arena_t *a
     ProtobufCMessage *wire = arena_alloc (arena, self->descriptor->sizeof_message);
     if (!wire)
         return NULL;
+
     protobuf_c_message_init (self->descriptor, wire);
     for (unsigned i = 0; i < self->n_fields; i++)
         if (!s_store_field (&self->fields[i], core, wire, arena))

@@ -11,7 +11,7 @@
 
 /* --- packing ----------------------------------------------------------------- */
 
-/* types: of the parameters; NULL if all are text. */
+/* Encodes a list of one statement.  `types` has the type of each parameter, or is NULL if all are text. */
 static int s_pack (const char *sql, size_t size, const values_buffer_t *params, uint8_t *types, int64_t rows,
                    blob_t **blob_p)
 {
@@ -25,6 +25,7 @@ static int s_pack (const char *sql, size_t size, const values_buffer_t *params, 
         wire.types = (ProtobufCBinaryData){.len = params->n_sizes, .data = types};
     wire.expects_rows = rows >= 0;
     wire.rows = rows >= 0 ? (uint64_t) rows : 0;
+
     Txcoord__Statements list = TXCOORD__STATEMENTS__INIT;
     list.n_statements = 1;
     list.statements = (Txcoord__Statement *[]){&wire};
@@ -41,7 +42,7 @@ static int s_pack (const char *sql, size_t size, const values_buffer_t *params, 
     return TXC_OK;
 }
 
-/* *types_p becomes the caller's, NULL if all are text. */
+/* Collects the types of the parameters in *types_p, which the caller frees.  It is NULL if all are text. */
 static int s_types (uint32_t n_params, const value_t *params, uint8_t **types_p)
 {
     bool typed = false;
@@ -95,6 +96,7 @@ blob_t *statement_list_join (int n, blob_t *const *lists)
 {
     if (n == 1)
         return blob_ref (lists[0]);
+
     size_t size = 0;
     for (int i = 0; i < n; i++)
         size += blob_size (lists[i]);
@@ -110,7 +112,7 @@ blob_t *statement_list_join (int n, blob_t *const *lists)
 
 /* --- unpacking ----------------------------------------------------------------- */
 
-/* The list that the caller sees, first, with the memory that it points to. */
+/* The caller sees only the first member, which points into the memory behind it. */
 typedef struct unpacked {
     statement_list_t public;
     arena_t arena;
@@ -133,17 +135,21 @@ static int s_read_statement (arena_t *arena, const Txcoord__Statement *wire, sta
         return TXC_ELIMIT;
     if (wire->params && !values_index (wire->params))
         return TXC_ECORRUPT;
+
     if (wire->types.len != 0 && wire->types.len != n_params)
         return TXC_ECORRUPT;
+
     value_t *params = arena_alloc (arena, n_params * sizeof *params);
     if (!params)
         return arena_why (arena);
+
     for (size_t i = 0; i < n_params; i++) {
         params[i] = values_at (wire->params, i);
         params[i].type = wire->types.len ? wire->types.data[i] : TXC_TEXT;
         if (params[i].type > TXC_TYPE_LAST)
             return TXC_ECORRUPT;
     }
+
     *statement = (statement_t){.sql = sql,
                                .size = length,
                                .n_params = (uint32_t) n_params,

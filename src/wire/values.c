@@ -6,7 +6,8 @@
 
 #include "base/txc_codes.h"
 
-/* Grows an array to at least need elements.  NULL, with the old one as it was: no memory. */
+/* Grows an array to at least `need` elements.  Without memory, it returns NULL and leaves the array as it is.
+ */
 static void *s_grow (void *array, size_t need, size_t *max, size_t element)
 {
     if (need <= *max)
@@ -35,7 +36,7 @@ int values_add (values_buffer_t *self, const char *data, size_t size)
         return TXC_OK;
     }
 
-    uint8_t *bytes = s_grow (self->data, self->size + size + 1, &self->room, 1);
+    uint8_t *bytes = s_grow (self->data, self->size + size + 1, &self->capacity, 1);
     if (!bytes)
         return TXC_ENOMEM;
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * values.h - values of SQL as `Values` of txcoord.proto has them.
+ * values.h - lists of SQL values, in the form of the message `Values` of txcoord.proto.
  *
- * For statement.c and rows.c: parameters and rows travel alike.
+ * The parameters of statements (statement.c) and the rows of results (rows.c) both use this form.  `data` has
+ * all values in a row, each followed by a NUL.  `sizes` has the size of each, with its NUL, or 0 for SQL's
+ * NULL.
  */
 #ifndef WIRE_VALUES_H
 #define WIRE_VALUES_H
@@ -19,7 +21,7 @@ typedef struct values_buffer {
     uint32_t *sizes;
     size_t n_sizes, max_sizes;
     uint8_t *data;
-    size_t size, room;
+    size_t size, capacity;
 } values_buffer_t;
 
 /* Adds a value (data NULL: SQL's NULL).  TXC_OK, TXC_ENOMEM; TXC_ELIMIT: it would take 2^32 bytes. */

@@ -13,7 +13,8 @@
 
 EMBED_FILE (bundle_install_script, "src/txctl/apply/install.sh");
 
-/* install.sh explains the variables and the function that follow it. */
+/* Adds a machine's script: install.sh, followed by the variables and the function `unpack` that it explains.
+ */
 static void s_add_script (rendering_t *self, const layout_principal_t *host)
 {
     text_t text;

@@ -107,6 +107,7 @@ const char *description_settings (description_t *self, const char *path, int dep
     return text_keep (&text, &self->region);
 }
 
+/* Returns a principal with these names, whose other texts are empty. */
 static layout_principal_t s_principal (principal_kind_t kind, const char *name, const char *directory,
                                        const char *stem)
 {
@@ -153,12 +154,14 @@ static void s_add_on_host (description_t *self, principal_kind_t kind, const cha
 
 static bool s_read_host (description_t *self, const char *host)
 {
-    /* The address also becomes a word in the commands that are printed. */
+    /* The address is checked as part of an endpoint.  It must not begin with a hyphen, because it also
+     * becomes a word in the commands that are printed. */
     layout_principal_t probe = {.address = description_text (self, "hosts", host, "address"), .port = 65535};
     if (*probe.address == '-' || net_check_endpoint (principal_endpoint (&probe, &self->region), false, NULL))
         return ctl_refuse (
             "\"%s\" cannot be a host: write its name or its IP address, without brackets or a port",
             probe.address);
+
     const char *log = description_text (self, "hosts", host, "log");
     if (*log && (*log != '/' || strpbrk (log, " \t\"'\\#$%")))
         return ctl_refuse ("hosts/%s/log must be an absolute path, without blanks, quotes, \\, #, $ and %%",
@@ -207,13 +210,15 @@ static bool s_add_pods (description_t *self, principal_kind_t kind, const char *
                 [PRINCIPAL_AGENT] = {AGENT_PORT, "kubernetes/agents", "kubernetes/agent_key"},
                 [PRINCIPAL_HOST] = {GATEWAY_PORT, "kubernetes/gates", "kubernetes/monitor_key"}};
     region_t *region = &self->region;
+
     char *set = region_alloc (region, 1, TEXT_MAX);
     snprintf (set, TEXT_MAX, "%s%s", s_text (self, "kubernetes/name"), suffix);
+    /* The name of a database can have '_', which Kubernetes does not allow. */
     for (char *at = set + strlen (set) - strlen (suffix); (at = strchr (at, '_')) != NULL;)
         *at = '-';
-
     if (!s_check_label (set))
         return false;
+
     for (int i = 0; i < config_int (self->config, keys[kind].count); i++) {
         layout_principal_t pod = s_principal (kind, region_printf (region, "%s-%d", prefix, i), set,
                                               region_printf (region, "%s-%d", set, i));
@@ -222,6 +227,7 @@ static bool s_add_pods (description_t *self, principal_kind_t kind, const char *
                            s_text (self, "kubernetes/domain"));
         pod.port = keys[kind].port;
         pod.version = (uint64_t) config_int (self->config, keys[kind].version);
+
         errinfo_t error;
         if (net_check_endpoint (principal_endpoint (&pod, region), false, &error))
             return ctl_refuse ("%s: choose shorter names, and check kubernetes/domain", error.text);
@@ -322,6 +328,7 @@ static bool s_read_database (description_t *self, const char *name)
         .settings =
             description_settings (self, region_printf (&self->region, "databases/%s/settings", name), 2),
         .version = s_number (self, "databases", name, "password")};
+
     if (self->wanted.databases.n == RMS_MAX)
         return ctl_refuse ("a description can have at most %d databases", RMS_MAX);
     if (!s_check_url (self, &database) || !s_choose_agents (self, &database))
@@ -338,11 +345,13 @@ static bool s_read_database (description_t *self, const char *name)
 
 /* --- applications, operators and monitors -------------------------------------------------------- */
 
+/* Reads what an application or an operator may use: its databases, and the attributes of its key. */
 static bool s_read_grants (description_t *self, const char *section, layout_principal_t *principal)
 {
     static const char *const attributes[] = {"names", "read", "quota", "connections", "branches", "timeout"};
     region_t *region = &self->region;
     const char *list = description_text (self, section, principal->name, "databases");
+
     DATABASES_EACH (&self->wanted, database)
         if (names_have (list, "*") || names_have (list, database->name))
             principal->databases = names_add (principal->databases, database->name, region);
@@ -360,11 +369,14 @@ static bool s_read_grants (description_t *self, const char *section, layout_prin
             principal->attributes =
                 region_printf (region, "%s %s=%s", principal->attributes, attributes[i], values);
     }
+
+    /* The keyring's own parser checks the attributes, in a line with a dummy key. */
     const char *wrong =
         keyring_check (region_printf (region, "%0*d client x%s", KEY_TEXT, 0, principal->attributes));
     return !wrong || ctl_refuse ("%s/%s: %s", section, principal->name, wrong);
 }
 
+/* Reads one of the sections applications, operators and monitors. */
 static bool s_read_programs (description_t *self, principal_kind_t kind)
 {
     const char *section = region_printf (&self->region, "%ss", principal_kind_names[kind]), *name;
@@ -425,6 +437,7 @@ bool description_read (description_t *self, const char *file)
     for (size_t i = 0; (name = config_child (self->config, "databases", i)) != NULL; i++)
         if (!s_read_database (self, name))
             return false;
+
     bool is_valid = self->wanted.is_kubernetes ? s_read_pods (self) : s_read_machines (self);
     for (principal_kind_t kind = PRINCIPAL_APPLICATION; is_valid && kind <= PRINCIPAL_MONITOR; kind++)
         is_valid = s_read_programs (self, kind);

@@ -22,8 +22,7 @@
 typedef enum principal_kind {
     PRINCIPAL_REPLICA,
     PRINCIPAL_AGENT,
-    PRINCIPAL_HOST, /* the monitor's key of a machine or of a gateway's pod, for txgate and for root's txctl
-                     */
+    PRINCIPAL_HOST, /* a machine or a gateway's pod, whose key is a monitor's, for txgate and root's txctl */
     PRINCIPAL_APPLICATION,
     PRINCIPAL_OPERATOR,
     PRINCIPAL_MONITOR

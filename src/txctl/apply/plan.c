@@ -11,7 +11,7 @@
 #include "plugin/url.h"
 #include "txctl/ctl.h"
 
-enum { NUMBER_MAX = 255 };
+enum { NUMBER_MAX = 255 }; /* the highest number of a replica */
 
 typedef struct planner {
     const layout_t *present, *wanted;
@@ -19,6 +19,7 @@ typedef struct planner {
     region_t *region;
 } planner_t;
 
+/* Returns a copy of the layout that has no principals and no databases yet. */
 static layout_t s_without_lists (const layout_t *layout)
 {
     layout_t copy = *layout;
@@ -55,6 +56,7 @@ layout_t plan_verified (const layout_t *present, region_t *region)
 
 /* --- databases ----------------------------------------------------------------------------------- */
 
+/* Gives each password file a new password in its first line, and keeps the present one in its second. */
 static void s_draw_passwords (described_database_t *database, region_t *region)
 {
     field_pair_t *files = region_alloc (region, database->passwords.n, sizeof *files);
@@ -70,14 +72,22 @@ static void s_draw_passwords (described_database_t *database, region_t *region)
     database->has_new_passwords = database->passwords.n > 0;
 }
 
-/* Counts the names of the list that `other` has, or lacks. */
-static unsigned s_count (const char *list, const char *other, bool has, region_t *region)
+/* True if at least one name of the list is also in `other`. */
+static bool s_overlaps (const char *list, const char *other, region_t *region)
 {
-    unsigned count = 0;
     for (const char *name; (name = names_next (&list, region)) != NULL;)
-        if (names_have (other, name) == has)
-            count++;
-    return count;
+        if (names_have (other, name))
+            return true;
+    return false;
+}
+
+/* True if all names of the list are also in `other`. */
+static bool s_is_subset (const char *list, const char *other, region_t *region)
+{
+    for (const char *name; (name = names_next (&list, region)) != NULL;)
+        if (!names_have (other, name))
+            return false;
+    return true;
 }
 
 /* Returns the part of a URL that names the database within its server. */
@@ -122,6 +132,7 @@ static bool s_check_version (const char *secret, const char *name, uint64_t pres
                        secret, name, present);
 }
 
+/* Plans a database that is both present and wanted. */
 static bool s_plan_database (planner_t *self, described_database_t database)
 {
     const described_database_t *old = layout_database (self->present, database.name);
@@ -131,7 +142,8 @@ static bool s_plan_database (planner_t *self, described_database_t database)
         layout_add_database (self->next, &database, self->region);
         return true;
     }
-    if (*old->verified_agents && s_count (old->verified_agents, database.agents, true, self->region) == 0)
+
+    if (*old->verified_agents && !s_overlaps (old->verified_agents, database.agents, self->region))
         return ctl_refuse ("%s would lose all its agents at once: first add the new host, and remove the old "
                            "one in a later change",
                            database.name);
@@ -144,10 +156,12 @@ static bool s_plan_database (planner_t *self, described_database_t database)
     if (!needs_setup)
         database.section = old->section;
     database.verified_agents = old->verified_agents;
+
     if (old->has_new_passwords || needs_setup)
         database.version = old->version; /* A further change of the passwords waits. */
     else if (database.version != old->version)
         s_draw_passwords (&database, self->region);
+
     layout_add_database (self->next, &database, self->region);
     return true;
 }
@@ -241,6 +255,7 @@ static bool s_is_untried (const layout_t *layout)
     return layout->verified_replica_keys == 0;
 }
 
+/* Plans a principal that is wanted, but not present. */
 static void s_plan_new (planner_t *self, layout_principal_t principal)
 {
     principal.key = s_draw_key (self->region);
@@ -254,6 +269,7 @@ static void s_plan_new (planner_t *self, layout_principal_t principal)
     layout_add_principal (self->next, &principal, self->region);
 }
 
+/* Plans a principal that is present, and stays. */
 static bool s_plan_staying (planner_t *self, const layout_principal_t *old, const layout_principal_t *wanted)
 {
     bool has_moved = strcmp (old->address, wanted->address) != 0 || old->port != wanted->port;
@@ -271,8 +287,9 @@ static bool s_plan_staying (planner_t *self, const layout_principal_t *old, cons
     principal.attributes = wanted->attributes;
     principal.databases =
         principal.kind == PRINCIPAL_AGENT ? s_databases_of_agent (self, principal.name) : wanted->databases;
-    if (s_count (old->databases, principal.databases, false, self->region) > 0)
+    if (!s_is_subset (old->databases, principal.databases, self->region))
         principal.loses_database = true;
+
     if (s_gets_new_key (self, old)) {
         principal.version = wanted->version;
         principal.former_key = old->key;
@@ -281,10 +298,13 @@ static bool s_plan_staying (planner_t *self, const layout_principal_t *old, cons
         principal.spare_key = s_draw_key (self->region);
         principal.is_spare_known = false;
     }
+
     layout_add_principal (self->next, &principal, self->region);
     return true;
 }
 
+/* Plans a principal that is present.  An agent that is no longer wanted stays as long as one of its databases
+ * is retiring. */
 static bool s_plan_old (planner_t *self, const layout_principal_t *old)
 {
     bool has_left = old->phase == PRINCIPAL_LEAVING;
@@ -300,6 +320,7 @@ static bool s_plan_old (planner_t *self, const layout_principal_t *old)
         layout_add_principal (self->next, &principal, self->region);
         return true;
     }
+
     if (!self->wanted->is_kubernetes && !layout_principal (self->wanted, PRINCIPAL_HOST, old->name))
         return ctl_refuse ("keep the host %s until the removal of its database is finished", old->name);
     return s_plan_staying (self, old, old);
@@ -324,6 +345,7 @@ static bool s_keeps_majority (const planner_t *self)
     return !loses_one || 2 * n_staying > n_replicas;
 }
 
+/* True if the description has other replicas than the present layout. */
 static bool s_changes_founders (const planner_t *self)
 {
     return strcmp (layout_endpoints (self->present, self->region),
@@ -360,11 +382,14 @@ bool plan_renumber (layout_t *self, const char *name, bool is_member, region_t *
     const layout_t present = *self;
     const layout_principal_t *lost = layout_principal (&present, PRINCIPAL_REPLICA, name);
     layout_principal_t successor = *lost, predecessor = *lost;
+
     successor.phase = PRINCIPAL_NEW;
     successor.number = ++self->last_number;
     successor.joins = true;
+
     predecessor.phase = PRINCIPAL_LEAVING;
     predecessor.key = predecessor.spare_key = predecessor.former_key = ""; /* The successor has its keys. */
+
     self->principals.n = 0;
     PRINCIPALS_EACH (&present, principal)
         layout_add_principal (self, principal == lost ? &successor : principal, region);

@@ -5,7 +5,7 @@
  *   change          in this revision                           after its verification
  *   new key         the keyring gets it, and its spare key     the spare key may be used
  *   revoked key     the keyring loses both
- *   replaced key    the principal gets its spare key               the former key leaves, if it has not yet
+ *   replaced key    the principal gets its spare key           the former key leaves, if it has not yet
  *   new passwords   the agents get the new and the old ones    the server gets the new ones
  *   new database    its agents get it
  *   removed one     the applications lose it                   its agents lose it

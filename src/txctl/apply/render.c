@@ -27,12 +27,14 @@ void render_put (rendering_t *self, const char *directory, const char *name, con
 
 /* --- keys ---------------------------------------------------------------------------------------- */
 
+/* Those who read a keyring decide which lines it has. */
 typedef enum reader {
-    FOR_DAEMONS,
-    FOR_APPLICATIONS, /* only the replicas */
-    FOR_TOOLS         /* also the old keys of daemons that may not have taken the revision yet */
+    FOR_DAEMONS,      /* the keys of all principals */
+    FOR_APPLICATIONS, /* only the keys of the replicas */
+    FOR_TOOLS         /* all keys, and the old ones of daemons that may not have taken the revision yet */
 } reader_t;
 
+/* Prints the line of a keyring for one secret key of a principal, or nothing if the key is "". */
 static void s_print_line (const rendering_t *self, FILE *out, const layout_principal_t *principal,
                           const char *secret)
 {
@@ -70,6 +72,7 @@ static const char *s_lines (const rendering_t *self, reader_t reader)
             continue;
         if (principal->phase == PRINCIPAL_LEAVING && !lists_old_keys)
             continue;
+
         s_print_line (self, out, principal, principal->spare_key);
         if (principal->keeps_former_key || lists_old_keys)
             s_print_line (self, out, principal, principal->former_key);
@@ -159,6 +162,7 @@ static const char *s_replica (const rendering_t *self, const layout_principal_t 
     }
 
     fprintf (out, "    join = %d\n    init = %d\n", replica->joins, self->layout->is_kubernetes);
+
     s_print_section (self, out, "txcoord", "log");
     fprintf (out, "    directory = %s\n", s_log_directory (self, replica));
     s_print_other_sections (self, out, "txcoord", "coordinator,group,log");
@@ -168,6 +172,7 @@ static const char *s_replica (const rendering_t *self, const layout_principal_t 
 static const char *s_agent (const rendering_t *self, const layout_principal_t *agent)
 {
     text_t text;
+
     FILE *out = text_open (&text);
     fputs (HEADING, out);
     s_print_section (self, out, "txagent", "agent");
@@ -180,6 +185,7 @@ static const char *s_agent (const rendering_t *self, const layout_principal_t *a
     if (id || self->layout->is_kubernetes)
         fprintf (out, "    cluster = %s\n", id ? id : "first");
     s_print_other_sections (self, out, "txagent", "agent");
+
     fputs ("rm\n", out);
     DATABASES_EACH (self->layout, database)
         if (names_have (agent->databases, database->name))
@@ -187,8 +193,9 @@ static const char *s_agent (const rendering_t *self, const layout_principal_t *a
     return text_keep (&text, self->region);
 }
 
-/* A replica's number is left out.  It changes only after the replica has lost its log, and the other pods of
- * its StatefulSet must not restart then. */
+/* Returns a digest of all that a daemon can take only by a restart.  A replica's number is left out.  It
+ * changes only after the replica has lost its log, and the other pods of its StatefulSet must not restart
+ * then. */
 static const char *s_start_digest (const rendering_t *self, const layout_principal_t *principal)
 {
     const char *settings = self->endpoints, *log = "";
@@ -254,10 +261,12 @@ static void s_put_daemon (rendering_t *self, const layout_principal_t *principal
         s_put_client (self, principal->directory, principal);
         return;
     }
+
     s_put_key (self, principal->directory, principal);
     render_put (self, principal->directory, region_printf (self->region, "%s.cfg", principal->stem),
                 principal->kind == PRINCIPAL_REPLICA ? s_replica (self, principal)
                                                      : s_agent (self, principal));
+
     DATABASES_EACH (self->layout, database)
         if (names_have (principal->databases, database->name))
             s_put_passwords (self, principal->directory,
@@ -269,6 +278,7 @@ static void s_put_daemon (rendering_t *self, const layout_principal_t *principal
         s_put_client (self, principal->directory, layout_principal (self->layout, PRINCIPAL_OPERATOR, NULL));
 }
 
+/* Returns a digest of the files of all daemons.  A change of it begins a new revision. */
 static uint64_t s_digest_daemons (const rendering_t *self)
 {
     text_t text;
@@ -287,6 +297,7 @@ static void s_put_keyrings_and_programs (rendering_t *self)
     self->replica_keys = region_printf (self->region, HEADING "%s", s_lines (self, FOR_APPLICATIONS));
     self->layout->keyring = s_digest (keyring);
     self->layout->replica_keys = s_digest (self->replica_keys);
+
     render_put (self, ".", "keyring", keyring);
     PRINCIPALS_EACH (self->layout, principal) {
         if (principal->phase == PRINCIPAL_LEAVING)
@@ -319,7 +330,9 @@ rendering_t render (description_t *description, layout_t *layout)
         layout->revision++;
         layout->is_verified = false;
     }
+
     s_put_keyrings_and_programs (&self);
+
     const char *entry = region_printf (self.region, "%016" PRIx64, layout->keyring);
     if (!names_have (layout->history, entry))
         layout->history = names_add (layout->history, entry, self.region);

@@ -141,8 +141,8 @@ static void s_print_additions (const steps_t *self)
 
 /* --- machines ------------------------------------------------------------------------------------ */
 
-/* A daemon must give up a key or a database before the other machines refuse it.  A new daemon is of use only
- * when they accept it. */
+/* The machines are installed in the order of these turns.  A daemon must give up a key or a database before
+ * the other machines refuse it.  A new daemon is of use only when they accept it. */
 typedef enum turn { TURN_NEW_KEY, TURN_LOSS, TURN_OTHER, TURN_NEW_DAEMON, TURNS } turn_t;
 
 static turn_t s_turn (const layout_t *layout, const layout_principal_t *host)
@@ -225,11 +225,13 @@ static void s_print_helm (const steps_t *self)
     PRINCIPALS_EACH (self->layout, principal)
         if (s_is_joining (principal))
             has_joining = true;
+
     printf ("    helm upgrade --install %s %s --namespace %s --create-namespace \\\n"
             "        --values %s/values.json --values %s/secrets.json%s\n",
             config_string (self->config, "kubernetes/name"), config_string (self->config, "kubernetes/helm"),
             config_string (self->config, "kubernetes/namespace"), self->directory, self->directory,
             has_joining ? "" : " --wait --timeout 10m");
+
     PRINCIPALS_EACH (self->layout, principal) {
         if (!s_is_leaving_replica (principal))
             continue;
@@ -259,6 +261,7 @@ void steps_print (description_t *description, const layout_t *layout, const char
         puts ("The steps need systemd. Otherwise see \"Without systemd\" in doc/operations/cluster.md.");
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
             layout->revision);
+
     s_print_programs_before (&self);
     s_print_removals (&self);
     if (layout->is_kubernetes)
@@ -267,6 +270,7 @@ void steps_print (description_t *description, const layout_t *layout, const char
         s_print_machines (&self);
     s_print_programs_after (&self);
     s_print_additions (&self);
+
     if (layout->is_kubernetes)
         printf ("    %s verify %016" PRIx64 " --timeout 10m &&\n        txctl apply %s --verified %016" PRIx64
                 "\n",

@@ -151,6 +151,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                     self->files.directory);
         return status;
     }
+
     if (status == CTL_FOUND)
         self->has_tasks = true;
     database->passwords = s_read_passwords (self, below);
@@ -183,6 +184,7 @@ static json_t *s_render (store_t *self)
     region_t *region = &self->description.region;
     rendering_t rendering = render (&self->description, &self->layout);
     bundle_add (&rendering);
+
     const char *directory, *name;
     json_t *all = json_object(), *files, *text;
     self->layout.paths = "";
@@ -211,6 +213,7 @@ static void s_write (store_t *self)
     const char *old_paths = self->layout.paths, *path;
     json_t *files = s_render (self), *state = fields_write (layout_fields(), &self->layout), *text;
     char *state_text = json_dumps (state, JSON_INDENT (2));
+
     files_replace (&self->files, STATE_FILE, 0600, state_text);
     json_object_foreach (files, path, text)
     {
