@@ -117,7 +117,7 @@ const char *survey_replica_state (const survey_daemon_t *daemon);
 uint64_t survey_replica_lag (const survey_t *self, const status_replica_t *replica);
 
 /* Returns the survey as `txctl status --json` prints it; the caller owns the object.  This is the first
- * answer, with the leader's lists in place of its agent_view, a line for each replica in "replicas", and the
+ * answer, with the leader's lists in place of its own, a line for each replica in "replicas", and the
  * agents' facts in "rms". */
 json_t *survey_to_json (const survey_t *self);
 

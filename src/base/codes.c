@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* codes.c - the name and the text of each code of txc_codes.h. */
 #include "base/txc_codes.h"
 
 #define CODE_CASE(name, value, text)                                                                         \

@@ -1,4 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pg.c - the driver with which X/Open TX uses PostgreSQL.
+ *
+ * tx_open makes a connection for the calling thread, which the program fetches for its own SQL.  Each
+ * transaction then enlists this connection, as a program of the C API would.
+ */
 #include "config.h"
 
 #include <stdbool.h>

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * exec.c - the public functions that run statements through an agent, and wait for their results.
+ *
+ * statement_list.c does the work: it sends the statements, and collects the answers.
+ */
 #include "config.h"
 
 #include <ctype.h>

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * result.c - txc_result_t: the rows that a statement has returned through an agent.
+ *
+ * wire/rows.h decodes them.  This file checks the application's arguments, and converts texts to numbers.
+ */
 #include "config.h"
 
 #include <ctype.h>

@@ -1,4 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * snapshot.c - the public functions for a transaction that reads several databases at one moment.
+ *
+ * The client's core runs the protocol (doc/internals/protocols.md, "Snapshots").  This file keeps its results
+ * for the application, and has the SQL with which a program's own connection takes part.
+ */
 #include "config.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* disk_posix.c - the implementation of log/disk.h for a directory of a real file system. */
 #include "config.h"
 
 #include "log/disk.h"

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * log_thread.c - the thread that writes the waiting entries as one group, and forces them to disk.
+ *
+ * log_private.h explains the two locks, and which thread does what.
+ */
 #include "config.h"
 
 #include <errno.h>

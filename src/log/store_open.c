@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* store_open.c - opens a log's files, replays their entries, and closes them. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

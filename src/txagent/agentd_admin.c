@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * agentd_admin.c - answers the commands that txctl and txgate send to an agent.
+ *
+ * The table at the end lists the commands.  The answers are structs of src/status, which are sent as JSON.
+ */
 #include "config.h"
 
 #include "txagent/agentd.h"

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * agentd_update.c - runs one step of the agent's core, and carries out its update.
+ *
+ * An update has messages to send, and work for the databases.
+ */
 #include "config.h"
 
 #include "txagent/agentd.h"

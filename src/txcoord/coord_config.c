@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* coord_config.c - the keys of txcoord.cfg, their checks, and the settings of the replica that follow from
+ * them. */
 #include "config.h"
 
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Feeds bytes of libFuzzer's to the screen of the PostgreSQL plugin.  Build and run it with tests/fuzz/run.
+ * Feeds bytes of libFuzzer's to the SQL filter of the PostgreSQL plugin.  Build and run it with tests/fuzz/run.
  */
 #include "config.h"
 
 #include "pgsql/connection/connection.h"
-#include "screen.h"
+#include "sql_filter.h"
 
 static bool s_is_refused (const char *sql, size_t size)
 {

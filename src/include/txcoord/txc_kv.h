@@ -44,7 +44,7 @@ extern "C" {
 #define TXC_EPHEMERAL 2u /* txc_entry_put: the entry is deleted when this client's session has ended */
 #define TXC_SHARED    4u /* txc_lock_acquire: other shared holders are allowed */
 
-/* Versions, positions and sequencers are places in the log: they only rise, and fit a signed BIGINT. */
+/* Versions, positions and sequencers are slots of the log: they only rise, and fit a signed BIGINT. */
 typedef struct txc_entry {
     const char *name;
     const char *data;  /* followed by a NUL byte */

@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * enlist_mysql.c - txc_tx_enlist_mysql: the binding for a program's connection of MariaDB's or MySQL's C
+ * library.
+ *
+ * script_my.c chooses the statements that begin, prepare and end the branch.  This file only runs each of
+ * these steps on the connection, and passes the server's reply back.
+ */
 #include "config.h"
 
 #include <poll.h>

@@ -1,4 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * enlist_pg.c - txc_tx_enlist_pg: the binding for a program's connection of libpq.
+ *
+ * script_pg.c chooses the statements that begin, prepare and end the branch.  This file only runs each of
+ * these steps on the connection, and passes the server's reply back.
+ */
 #include "config.h"
 
 #include <poll.h>

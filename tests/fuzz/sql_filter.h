@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * screen.h - the fuzzer of a screen of SQL.  The file that includes it defines s_is_refused.
+ * sql_filter.h - the fuzzer of an SQL filter.  The file that includes it defines s_is_refused.
  *
  * A fuzzer alone rarely builds a deep or long statement.  So one input in 2,048 is also stretched to the
  * largest size, by repeating a part of it.  Recursion then overflows the stack, and quadratic time ends in a
  * time-out.
  */
-#ifndef FUZZ_SCREEN_H
-#define FUZZ_SCREEN_H
+#ifndef FUZZ_SQL_FILTER_H
+#define FUZZ_SQL_FILTER_H
 
 #include <stdint.h>
 #include <stdlib.h>
