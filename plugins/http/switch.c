@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * switch.c - a service behind the plugin interface: a statement is a try, commit
- * is confirm, and rollback is cancel.
+ * is confirm, and rollback is cancel.  The try is also the prepare, so a branch has only one statement.
  *
  * Only an answer that names the branch and its state counts.  A status alone
  * may be that of a proxy.
@@ -350,6 +350,8 @@ static txc_rm_status_t s_identify (txc_rm_conn_t *conn, txc_rm_identity_t *ident
     const char *name = s_text (answer.body, "service");
     bool valid = answer.status == 200 && name[0];
 
+    /* An identity is never 0.  A service has no sessions that could keep a branch, so the agent lacks no
+     * right to end them. */
     *identity = (txc_rm_identity_t){.database = digest64 (0, name, strlen (name)) | 1, .ends_sessions = true};
     json_decref (answer.body);
     return valid ? TXC_RM_OK : TXC_RM_RETRY;

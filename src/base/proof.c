@@ -68,7 +68,9 @@ uint64_t proof_voucher (proof_key_t secret, const gtrid_t *gtrid, const char *rm
 
 uint64_t proof_rollback_voucher (uint64_t voucher)
 {
-    /* The lowest bit tells the two kinds apart, because a failed receipt can pass through several callers. */
+    /* A failed receipt can pass through several callers, and each of them converts its vouchers.  So a
+     * converted voucher must stay as it is.  Only an original has the lowest bit; the second bit keeps a
+     * converted one from being 0. */
     if (!(voucher & 1))
         return voucher;
     return s_digest (&voucher, 1).high << 2 | 2;

@@ -46,7 +46,9 @@ uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid);
  * same token, and no other callee can get it. */
 uint64_t proof_callee_token (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t part);
 
-/* Shows that a key with a grant for rm has asked for this branch.  It is never 0. */
+/* Returns the voucher of a callee's branch, which is never 0.  The leader gives it only to a callee that may
+ * use rm.  The callee passes it to its caller in the receipt, and the leader checks it when the caller
+ * commits. */
 uint64_t proof_voucher (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
 /* Returns a voucher that allows only a rollback, and does not reveal the original.  Such a voucher stays as

@@ -64,7 +64,9 @@ static struct {
     pthread_t thread;
     sem_t stop;
     uint64_t started_ms;
-    pid_t job; /* the program's process group at its start, which the keeper of "lock run" leaves; or 0 */
+    /* The process group in which the program has started, or 0.  txctl lock run draws the line from a child
+     * that is in another group. */
+    pid_t job;
     pthread_mutex_t mutex; /* for the terminal, and for the following members */
     uint64_t written_ms;   /* when the program wrote last */
     bool is_inside_line;   /* the program has written a part of a line, such as a question */

@@ -186,7 +186,7 @@ static int s_end_round (txc_tx_t *tx)
     const request_t *failed = s_find_failure (self);
     if (failed) {
         tx->failed_statement = s_failed_statement (self, failed);
-        return tx_take (tx, &failed->call);
+        return tx_take_result (tx, &failed->call);
     }
 
     for (int i = 0; self->results && i < self->n_requests; i++) {
@@ -223,6 +223,8 @@ static int s_finish (txc_tx_t *tx, int rc)
 int list_run_advance (txc_tx_t *tx)
 {
     const list_run_t *self = tx->list;
+
+    /* A new list counts as having answered an empty round, so this loop also begins the first one. */
     while (s_is_answered (self)) {
         int rc = s_end_round (tx);
         if (rc != TXC_OK || self->end == self->set.n)

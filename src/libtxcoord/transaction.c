@@ -111,7 +111,7 @@ bool tx_note_refused_write (txc_tx_t *self)
     return true;
 }
 
-int tx_take (txc_tx_t *self, const client_call_t *call)
+int tx_take_result (txc_tx_t *self, const client_call_t *call)
 {
     self->error = call->error;
     if (tx_note_refused_write (self) && call->code == TXC_ERM)
@@ -137,7 +137,7 @@ int tx_end_call (txc_tx_t *self)
     if (!self->call.done)
         return TX_WAITS;
     self->call.waiter = NULL;
-    return tx_take (self, &self->call);
+    return tx_take_result (self, &self->call);
 }
 
 int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
@@ -145,7 +145,7 @@ int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
     client_call_t call;
     event->tx = self->handle;
     loop_run (&self->engine->loop, event, &call, NULL);
-    int rc = tx_take (self, &call);
+    int rc = tx_take_result (self, &call);
     if (body)
         *body = blob_ref (call.body);
     blob_destroy (&call.body);

@@ -106,7 +106,7 @@ int tx_refuse (txc_tx_t *self);
 void tx_find_cause (txc_tx_t *self, bool is_commit);
 
 /* Stores the result of a call as the transaction's last error, and returns the code. */
-int tx_take (txc_tx_t *self, const client_call_t *call);
+int tx_take_result (txc_tx_t *self, const client_call_t *call);
 
 /* A refused write is retryable, as a sign of a failover.  But in a read-only transaction each try fails, so
  * this function makes the last error TXC_EREFUSED there.  True if it has done so. */
@@ -130,7 +130,7 @@ void tx_set_limit (txc_tx_t *self, uint32_t wait_ms);
 /* Begins the operation's call of the core. */
 void tx_begin_call (txc_tx_t *self, client_event_t event);
 
-/* Returns the code of that call as tx_take does, or TX_WAITS. */
+/* Returns the code of that call as tx_take_result does, or TX_WAITS. */
 int tx_end_call (txc_tx_t *self);
 
 /* Lets txc_client_ready return the transaction when it can go on, at the latest at until_ms. */

@@ -34,6 +34,8 @@ static txc_rm_branch_options_t s_options (const job_t *job)
 
 /* --- snapshots -------------------------------------------------------------- */
 
+/* A position is one row that says where a snapshot lies in the history of its database
+ * (TXC_RM_TAKE_POSITION). The plugin leaves the column POSITION_IDENTITY for the agent to fill in. */
 enum { POSITION_IDENTITY = 2, POSITION_COLUMNS = 5 };
 
 /* Receives the row of TXC_RM_TAKE_POSITION. */
@@ -47,7 +49,7 @@ static int s_position_columns (void *arg, int n, const char *const *names, const
     return rows_builder_columns (((position_t *) arg)->result, n, names, types);
 }
 
-/* Adds the database's identity, which only the recovery account may be able to read. */
+/* Fills in the database's identity, which only the recovery account may be able to read. */
 static int s_position_row (void *arg, int n, const char *const *values, const size_t *sizes)
 {
     const position_t *self = arg;
@@ -119,6 +121,9 @@ static void s_execution_init (execution_t *self, const statement_list_t *list, c
         for (const value_t *value = statement->params; value < statement->params + statement->n_params;
              value++)
             *param++ = (txc_rm_param_t){value->data, value->size, value->type};
+
+        /* A large result waits for the agent's memory, and the limit of its size counts for all results
+         * together. */
         self->results[i] = rows_builder_new (job->target->result_size);
         rows_builder_pace (self->results[i], (rows_pacer_t){job->item->reader, reader_grow, reader_expect});
         rows_builder_share (self->results[i], &self->results_size);
@@ -193,8 +198,8 @@ static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, co
             prepared = branch->prepare (job->conn, job->xid, &job->error);
         target_answer (job->target, job->item, s_prepare_answer (prepared), &job->error);
 
-        /* The statements have succeeded.  The answer of the prepare, with its error, is reported beside them.
-         */
+        /* target_answer has written the result of the prepare into done->status.  But that field is for the
+         * statements, which have succeeded, so the result moves to its own field. */
         done->prepare_status = done->status;
         done->status = WORK_OK;
     }
@@ -326,6 +331,8 @@ static txc_rm_status_t s_take_over (job_t *job)
     return connection_ops->evict (job->conn, &job->error);
 }
 
+/* Collects the findings for txctl status and txctl doctor: all of them when the agent takes a database over
+ * or an operator asks, and only those about its rights in the regular probe. */
 static void s_examine (const job_t *job)
 {
     item_t *item = job->item;

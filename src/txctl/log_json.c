@@ -231,7 +231,7 @@ json_t *tool_dump_record (const void *bytes, size_t size)
     entry_t entry;
     bool whole = entry_unpack (bytes, size, &entry);
 
-    memset (&record, 0, offsetof (rec_t, branches));
+    rec_clear (&record);
     if (!whole || (entry.size && !record_codec.decode (entry.bytes, entry.size, &record)))
         return NULL;
 

@@ -67,7 +67,7 @@ static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
     if (!shape || !shape_check (shape, &wire->base, &list_size))
         return false;
 
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     return shape_load (shape, &wire->base, record, NULL) && s_record_is_whole (record);
 }
 

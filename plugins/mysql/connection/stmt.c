@@ -6,8 +6,9 @@
  * statement costs the server memory, and counts against max_prepared_stmt_count.  A second limit, on the size
  * of the texts, protects the memory of the agent.
  *
- * A chain can execute only statements that have a name.  The session keeps a few
- * of these besides, and a new text takes the name of the oldest one.
+ * A second, small cache has the statements of SQL's PREPARE, which have a name.  Only these can be a part of
+ * a request with several statements (branch/chain.c).  A name is a small number, and a new text takes the
+ * name of the oldest one.
  */
 #include "config.h"
 

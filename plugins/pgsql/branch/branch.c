@@ -67,7 +67,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->has_untried_sql = false;
     conn->branch++;
-    conn->phase = PG_STARTED;
+    conn->phase = PG_BEGIN_PENDING;
     return TXC_RM_OK;
 }
 
@@ -285,7 +285,7 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
         pg_stream (conn, plan->sinks ? &plan->sinks[i] : NULL, &outcome->streamed, &failed, error);
     if (outcome->status == TXC_RM_OK)
         outcome->n_done++;
-    outcome->stale = pg_is_stale (conn, failed);
+    outcome->stale = pg_note_stale (conn, failed);
     if (pg_has_changed (conn, plan->entries[i], failed)) {
         outcome->stale = true;
         pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH, S_CHANGED);
@@ -302,7 +302,7 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_err
 
     if (failed) {
         outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
-        outcome.stale = pg_is_stale (conn, failed);
+        outcome.stale = pg_note_stale (conn, failed);
         PQclear (failed);
     }
 
@@ -312,7 +312,7 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_err
     if (plan->ask) {
         PGresult *asked = pg_read (conn);
         if (outcome.status == TXC_RM_OK && asked && !pg_ok (asked)) {
-            outcome.stale = pg_is_stale (conn, asked);
+            outcome.stale = pg_note_stale (conn, asked);
             outcome.escaped = pg_failure (asked) == PG_SQL_IS_NOT_BRANCH;
             outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_EBRANCH, asked);
         } else if (pg_is_true (asked, 0))
@@ -491,7 +491,7 @@ static int s_count_fitting (const txc_rm_conn_t *conn, int n, const txc_rm_state
  * first is refused. */
 static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t *plan, txc_rm_error_t *error)
 {
-    plan->first = conn->phase == PG_STARTED;
+    plan->first = conn->phase == PG_BEGIN_PENDING;
     bool writes = conn->writes;
     bool only_reads = true;
 

@@ -111,10 +111,11 @@ static void s_explain_other (PGresult *result, txc_rm_error_t *error)
                   PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
 }
 
-/* Rolls the branch back after this result, and tells why.  An error without SQLSTATE invites another try. */
+/* Rolls the branch back after this result, and tells why.  The errors that are made with pg_fail below have
+ * no SQLSTATE on purpose: the library then counts them as retryable. */
 static txc_rm_status_t s_refuse (txc_rm_conn_t *conn, PGresult *result, txc_rm_error_t *error)
 {
-    pg_is_stale (conn, result);
+    pg_note_stale (conn, result);
     txc_rm_status_t status = s_end_refused (conn, error);
     if (status != TXC_RM_ROLLED_BACK)
         return status;
@@ -164,7 +165,7 @@ static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_
 txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_status_t vote = s_read_end (conn, "PREPARE TRANSACTION", error);
-    if (vote != TXC_RM_OK || !conn->warned)
+    if (vote != TXC_RM_OK || !conn->standby_wait_failed)
         return vote;
 
     if (pg_undo_prepared (conn, error) != TXC_RM_OK)
@@ -204,7 +205,7 @@ static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
         return pg_fail (error, TXC_RM_LOST, TXC_EPROTO, "the connection has no branch");
 
     PGTransactionStatusType now = PQtransactionStatus (conn->pg);
-    if (conn->phase == PG_STARTED || (now == PQTRANS_INTRANS && !conn->doomed))
+    if (conn->phase == PG_BEGIN_PENDING || (now == PQTRANS_INTRANS && !conn->doomed))
         return TXC_RM_OK;
 
     pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, "%s",
@@ -224,7 +225,7 @@ static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool one_phase, txc_rm_err
     pg_send_sync (conn);
 
     txc_rm_status_t status = s_read_end (conn, "COMMIT", error);
-    if (status == TXC_RM_OK && conn->warned) {
+    if (status == TXC_RM_OK && conn->standby_wait_failed) {
         conn->lost = true;
         status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
                           "the synchronous standby did not confirm the commit, which a failover could lose");
@@ -242,7 +243,7 @@ txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
     if (status != TXC_RM_OK)
         return status;
 
-    if (conn->phase == PG_STARTED)
+    if (conn->phase == PG_BEGIN_PENDING)
         return TXC_RM_READ_ONLY;
     if (!conn->writes)
         status = s_ask (conn, error);

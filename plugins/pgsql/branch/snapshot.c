@@ -66,8 +66,8 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
     if (!pg_read_sync (conn))
         status = pg_fail_lost (conn, error);
     else if (!pg_ok (served))
-        status =
-            pg_fail_result (error, TXC_RM_ERROR, pg_is_stale (conn, served) ? TXC_EBRANCH : TXC_ERM, served);
+        status = pg_fail_result (error, TXC_RM_ERROR, pg_note_stale (conn, served) ? TXC_EBRANCH : TXC_ERM,
+                                 served);
     else if (!pg_is_true (served, 0))
         status = s_fail_not_served (error);
     else if (sink)

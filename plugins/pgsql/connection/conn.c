@@ -131,7 +131,7 @@ static void s_notice (void *arg, const PGresult *notice)
     const char *file = PQresultErrorField (notice, PG_DIAG_SOURCE_FILE);
     const char *severity = PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED);
     if (severity && strcmp (severity, "WARNING") == 0 && (file == NULL || strcmp (file, "syncrep.c") == 0))
-        conn->warned = true;
+        conn->standby_wait_failed = true;
     if (PQresultMemorySize (notice) > TXC_RM_LARGE_ROW)
         conn->is_bloated = true;
 }

@@ -119,8 +119,8 @@ typedef enum pg_own {
 } pg_own_t;
 
 typedef enum pg_phase {
-    PG_IDLE,    /* no branch, or a prepared one that is no longer this connection's */
-    PG_STARTED, /* BEGIN goes out with the first statement */
+    PG_IDLE,          /* no branch, or a prepared one that is no longer this connection's */
+    PG_BEGIN_PENDING, /* BEGIN goes out with the first statement */
     PG_ACTIVE
 } pg_phase_t;
 
@@ -179,7 +179,7 @@ struct txc_rm_conn {
     /* The answers that are still to be read, oldest first: */
     pg_expected_t expect[PG_EXPECT_MAX];
     uint32_t n_expect, expect_head;
-    bool warned; /* a wait for synchronous replication was given up, since last cleared */
+    bool standby_wait_failed; /* a wait for synchronous replication was given up, since last cleared */
 };
 
 /* --- conn.c --------------------------------------------------------- */
@@ -300,7 +300,7 @@ bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result);
 
 /* True if result says that the server no longer has a statement as we prepared it; the session is then
  * cleaned before its next branch. */
-bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result);
+bool pg_note_stale (txc_rm_conn_t *conn, const PGresult *result);
 
 /* True if the result says that the columns of a prepared statement have changed.  From then on, no connection
  * prepares this text. */

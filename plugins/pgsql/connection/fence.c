@@ -18,14 +18,14 @@ enum { S_SQL_SIZE = 1024, S_PAUSE_MAX_MS = 64 };
 /* A commit of our own waits until the standby has everything before it. */
 txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    conn->warned = false;
+    conn->standby_wait_failed = false;
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (
         conn, NULL, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE, 0, NULL,
         &result, error);
 
     PQclear (result);
-    if (status == TXC_RM_OK && conn->warned)
+    if (status == TXC_RM_OK && conn->standby_wait_failed)
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
     return status;
 }

@@ -247,7 +247,7 @@ PGresult *pg_read_all (txc_rm_conn_t *conn, int n)
 {
     PGresult *kept = pg_read (conn);
     while (--n > 0) {
-        conn->warned = false; /* only a warning of the last command counts */
+        conn->standby_wait_failed = false; /* only a warning of the last command counts */
         PGresult *next = pg_read (conn);
         if (pg_ok (kept)) {
             PQclear (kept);
@@ -401,7 +401,7 @@ bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result)
     return conn->lost;
 }
 
-bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result)
+bool pg_note_stale (txc_rm_conn_t *conn, const PGresult *result)
 {
     /* These states say that there is no such statement, or that its name is already taken. */
     bool stale = pg_has_state (result, "26000") || pg_has_state (result, "42P05");

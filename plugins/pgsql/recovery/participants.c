@@ -28,9 +28,9 @@ static void s_send_begin (txc_rm_conn_t *conn)
  * primary. */
 static txc_rm_status_t s_end (txc_rm_conn_t *conn, txc_rm_status_t status, txc_rm_error_t *error)
 {
-    conn->warned = false;
+    conn->standby_wait_failed = false;
     status = pg_end_own (conn, status == TXC_RM_OK, status, error);
-    if (status == TXC_RM_OK && conn->warned)
+    if (status == TXC_RM_OK && conn->standby_wait_failed)
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
     return status;
 }

@@ -8,7 +8,10 @@
 
 #include "base/check.h"
 
+/* The columns of the two queries, and their types (shared/shape.h). */
 enum { S_WAITER, S_BLOCKER, S_GID, S_WAITS_MS, S_WAITER_IS, S_BLOCKER_IS };
+#define S_SESSIONS_SHAPE  "*iiT"
+#define S_DESCRIBED_SHAPE "*iiTITT"
 
 /* pg_blocking_pids gives 0 for a prepared transaction.  A session that wants one of its rows waits for its
  * transaction id. */
@@ -19,24 +22,27 @@ static const char s_sessions[] =
 
 /* For operators, this also finds prepared transactions with other locks than those of rows.  pg_locks has
  * these locks under the virtual transaction that also holds the lock of the transaction id. */
+/* clang-format off */
 static const char s_described[] =
-    "WITH l AS MATERIALIZED (SELECT * FROM pg_locks),"
-    " a AS MATERIALIZED (SELECT pid, concat('session ', pid, ', ', usename, ', ', application_name,"
-    " ', ' || nullif(state, 'active'), ': ', query) AS text FROM pg_stat_activity),"
-    " b AS (SELECT DISTINCT w.pid, w.waitstart, x.pid AS blocker"
-    " FROM l w CROSS JOIN LATERAL unnest(pg_blocking_pids(w.pid)) x(pid) WHERE NOT w.granted)"
-    " SELECT b.pid, b.blocker, gid,"
-    " greatest(0, extract(epoch FROM clock_timestamp() - b.waitstart) * 1000)::bigint,"
-    " (SELECT text FROM a WHERE a.pid = b.pid),"
-    " coalesce((SELECT text FROM a WHERE a.pid = b.blocker), 'prepared transaction ' || p.gid)"
-    " FROM b LEFT JOIN LATERAL (SELECT DISTINCT p.gid FROM pg_prepared_xacts p"
-    " JOIN l id ON id.transactionid = p.transaction AND id.granted AND id.pid IS NULL"
-    " JOIN l h ON h.virtualtransaction = id.virtualtransaction AND h.granted AND h.pid IS NULL"
-    " JOIN l m ON m.pid = b.pid AND NOT m.granted"
-    " AND (m.locktype, m.database, m.relation, m.page, m.tuple,"
-    " m.virtualxid, m.transactionid, m.classid, m.objid, m.objsubid) IS NOT DISTINCT FROM"
-    " (h.locktype, h.database, h.relation, h.page, h.tuple,"
-    " h.virtualxid, h.transactionid, h.classid, h.objid, h.objsubid) WHERE b.blocker = 0) p ON true";
+    "WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),"
+    " sessions AS MATERIALIZED (SELECT pid, concat('session ', pid, ', ', usename, ', ', application_name,"
+    "     ', ' || nullif(state, 'active'), ': ', query) AS text FROM pg_stat_activity),"
+    " waits AS (SELECT DISTINCT pid, waitstart, blocker"
+    "     FROM locks CROSS JOIN LATERAL unnest(pg_blocking_pids(pid)) blocker WHERE NOT granted)"
+    " SELECT waits.pid, blocker, gid,"
+    "     greatest(0, extract(epoch FROM clock_timestamp() - waitstart) * 1000)::bigint,"
+    "     (SELECT text FROM sessions WHERE sessions.pid = waits.pid),"
+    "     coalesce((SELECT text FROM sessions WHERE sessions.pid = blocker), 'prepared transaction ' || gid)"
+    " FROM waits LEFT JOIN LATERAL (SELECT DISTINCT gid FROM pg_prepared_xacts xact"
+    "     JOIN locks own ON own.transactionid = xact.transaction AND own.granted AND own.pid IS NULL"
+    "     JOIN locks held ON held.virtualtransaction = own.virtualtransaction AND held.granted AND held.pid IS NULL"
+    "     JOIN locks wanted ON wanted.pid = waits.pid AND NOT wanted.granted"
+    "     AND (wanted.locktype, wanted.database, wanted.relation, wanted.page, wanted.tuple, wanted.virtualxid,"
+    "          wanted.transactionid, wanted.classid, wanted.objid, wanted.objsubid) IS NOT DISTINCT FROM"
+    "         (held.locktype, held.database, held.relation, held.page, held.tuple, held.virtualxid,"
+    "          held.transactionid, held.classid, held.objid, held.objsubid)"
+    "     WHERE blocker = 0) prepared ON true";
+/* clang-format on */
 
 uint64_t pg_session (const txc_rm_conn_t *conn)
 {
@@ -53,7 +59,7 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
                                txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, describe ? "*iiTITT" : "*iiT",
+    txc_rm_status_t status = pg_query_rows (conn, describe ? S_DESCRIBED_SHAPE : S_SESSIONS_SHAPE,
                                             describe ? s_described : s_sessions, 0, NULL, &result, error);
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_found_t prepared;
@@ -71,5 +77,8 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
     }
 
     PQclear (result);
+
+    /* If the server refuses the query, the agent's role may not see the waits, and asking again soon is
+     * useless. */
     return status == TXC_RM_RETRY ? TXC_RM_UNKNOWN : status;
 }

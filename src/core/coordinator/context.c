@@ -8,7 +8,7 @@
 rec_t *context_record (replica_context_t *self, rec_type_t type)
 {
     rec_t *record = &self->scratch;
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = (uint8_t) type;
     return record;
 }

@@ -40,7 +40,7 @@ static paxos_t *s_paxos_new (replica_t *self);
 static bool s_lock_counts (void *arg, uint32_t rm, uint64_t lock)
 {
     const replica_t *self = arg;
-    return databases_lock_counts (self->leadership->databases, self->state.rms[rm - 1].rm, lock);
+    return databases_accepts_lock (self->leadership->databases, self->state.rms[rm - 1].rm, lock);
 }
 
 static void s_apply_defaults (replica_config_t *settings)

@@ -52,7 +52,7 @@ void paxos_follow (paxos_t *self, uint32_t leader)
 
     if (self->role != PAXOS_FOLLOWER) {
         self->role = PAXOS_FOLLOWER;
-        self->members_open = 0;
+        self->proposed_members_slot = 0;
         self->transfer_to = 0;
         self->transfer_due_ms = self->heartbeat_due_ms = NEVER_MS;
         self->prior = (epoch_t){0, 0};

@@ -178,8 +178,8 @@ void paxos_advance (paxos_t *self)
         return;
 
     s_apply_chosen (self);
-    while (self->members_open && self->members_open <= self->chosen) {
-        self->members_open = 0;
+    while (self->proposed_members_slot && self->proposed_members_slot <= self->chosen) {
+        self->proposed_members_slot = 0;
         if (self->role == PAXOS_LEADING)
             paxos_release (self);
         else

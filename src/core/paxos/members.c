@@ -47,7 +47,7 @@ bool paxos_is_impostor (const paxos_t *self, const paxos_peer_t *peer)
  * from another disk.  The right replicas will answer again, or their leader will say what is chosen. */
 static void s_forget_acks (paxos_t *self)
 {
-    uint32_t own = self->voters & UINT32_C (1);
+    uint32_t own = self->voters & paxos_bit (self, &self->peers[PAXOS_SELF]);
     for (uint64_t slot = self->chosen + 1; slot <= self->last; slot++) {
         paxos_slot_t *at = paxos_slot (self, slot);
         if (at)
@@ -57,14 +57,14 @@ static void s_forget_acks (paxos_t *self)
 
 void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
 {
-    bool was_bound = self->bound;
+    bool knew_disks = self->knows_disks;
     self->n_members = record->n_members;
     memcpy (self->members, record->members, record->n_members * sizeof *record->members);
     self->members_slot = slot;
 
     bool voter = s_is_mine (self, s_find (self->members, self->n_members, self->config.id));
     self->voters = 0;
-    self->bound = true;
+    self->knows_disks = true;
     for (uint32_t i = 0; i < self->n_members; i++)
         if (self->members[i].id > self->max_member)
             self->max_member = self->members[i].id;
@@ -73,12 +73,15 @@ void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
         paxos_peer_t *peer = paxos_peer_add (self, self->members[i].id);
         ASSERT (peer != NULL);
         peer->member = self->members[i];
-        if (peer != self->peers || voter) /* a replica with the wrong disk does not even count its own vote */
+
+        /* A replica with the wrong disk does not even count its own vote. */
+        if (peer != &self->peers[PAXOS_SELF] || voter)
             self->voters |= paxos_bit (self, peer);
-        self->bound = self->bound && self->members[i].disk;
+        if (!self->members[i].disk)
+            self->knows_disks = false;
     }
 
-    if (self->bound && !was_bound)
+    if (self->knows_disks && !knew_disks)
         s_forget_acks (self);
 
     if (voter == self->voter)
@@ -127,7 +130,7 @@ static paxos_refusal_t s_check_change (const paxos_t *self)
         return PAXOS_DOES_NOT_LEAD;
     if (self->chosen < self->barrier_slot)
         return PAXOS_CHANGE_IS_RUNNING;
-    if (self->members_open || !list_is_empty (&self->held))
+    if (self->proposed_members_slot || !list_is_empty (&self->held))
         return PAXOS_CHANGE_IS_RUNNING;
     return PAXOS_ACCEPTS;
 }
@@ -152,7 +155,7 @@ int paxos_refusal_code (paxos_refusal_t refusal)
 static int s_propose (paxos_t *self, const member_t *members, uint32_t n)
 {
     rec_t *record = &self->scratch;
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_MEMBERS;
     record->epoch = self->ballot;
     record->clock = ++self->update->clock;
@@ -160,7 +163,7 @@ static int s_propose (paxos_t *self, const member_t *members, uint32_t n)
     memcpy (record->members, members, n * sizeof *members);
 
     /* If only one member changes at a time, any majority before the change overlaps any majority after it. */
-    INVARIANT (!self->members_open && list_is_empty (&self->held));
+    INVARIANT (!self->proposed_members_slot && list_is_empty (&self->held));
     INVARIANT (n > 0 && n <= self->n_members + 1 && n + 1 >= self->n_members);
     paxos_propose (self, record, true);
     return TXC_OK;
@@ -247,13 +250,13 @@ int paxos_move (paxos_t *self, const member_t *member)
 void paxos_record_disks (paxos_t *self)
 {
     member_t members[REPLICAS_MAX];
-    if (self->bound)
+    if (self->knows_disks)
         return;
 
     memcpy (members, self->members, sizeof members);
     for (uint32_t i = 0; i < self->n_members; i++) {
         const paxos_peer_t *peer = paxos_peer (self, members[i].id);
-        members[i].disk = peer == self->peers ? self->disk : peer->disk;
+        members[i].disk = peer == &self->peers[PAXOS_SELF] ? self->disk : peer->disk;
     }
     s_propose (self, members, self->n_members);
 }
@@ -271,7 +274,7 @@ void paxos_force_alone (paxos_t *self)
     self->next_slot = self->chosen + 1;
 
     rec_t *record = &self->scratch;
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_MEMBERS;
     record->n_members = 1;
     record->members[0] = (member_t){.id = self->config.id, .disk = self->disk};
@@ -282,20 +285,26 @@ void paxos_force_alone (paxos_t *self)
 
 /* --- asking to join ------------------------------------------------------------------------- */
 
+/* The disk reports progress in entries, but a replica that asks to join must report it in slots.  So the
+ * replica notes a pair: its last entry, and the slot that is chosen at this moment.  When this entry is
+ * durable, so is the slot, and the next pair is noted. */
 void paxos_note_durable_slot (paxos_t *self)
 {
-    if (self->durable < self->mark_number)
+    if (self->durable < self->noted_entry)
         return;
-    self->durable_slot = self->mark_slot;
-    self->mark_number = self->entries;
-    self->mark_slot = self->chosen;
+    self->durable_slot = self->noted_slot;
+    self->noted_entry = self->entries;
+    self->noted_slot = self->chosen;
 }
 
-/* The last slot that this replica could replay from its disk. */
+/* Returns the last slot that this replica could replay from its disk.  The entries after a checkpoint from
+ * another replica are of no use until that checkpoint is durable, too. */
 static uint64_t s_durable_slot (const paxos_t *self)
 {
-    bool based = self->installed <= self->checkpointed && self->durable_slot > self->checkpointed;
-    return based ? self->durable_slot : self->checkpointed;
+    bool awaits_checkpoint = self->installed > self->checkpointed;
+    if (awaits_checkpoint || self->durable_slot <= self->checkpointed)
+        return self->checkpointed;
+    return self->durable_slot;
 }
 
 static void s_ask (paxos_t *self, uint32_t id)
@@ -323,7 +332,7 @@ void paxos_join_tick (paxos_t *self)
     if (self->join_due_ms > self->now_ms)
         return;
 
-    if (self->disk_number > self->durable) {
+    if (self->disk_entry > self->durable) {
         /* The identity of the disk is not durable yet.  A crash could lose it, so it must not be
          * announced. */
         self->join_due_ms = self->now_ms + self->config.heartbeat_ms;
@@ -384,7 +393,7 @@ void paxos_disk_entry (paxos_t *self)
     uint8_t bytes[RECORD_MAX];
     rec_t *record = &self->scratch;
     ASSERT (self->entries == 0);
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_MEMBERS;
     record->disk.number = self->config.new_disk;
     record->disk.replica = self->config.id;
@@ -405,7 +414,7 @@ void paxos_disk_entry (paxos_t *self)
     }
 
     size_t size = self->config.codec->encode (record, bytes);
-    self->disk_number = paxos_log (self, ENTRY_DISK, true, REC_MEMBERS, bytes, size)->number;
+    self->disk_entry = paxos_log (self, ENTRY_DISK, true, REC_MEMBERS, bytes, size)->number;
     s_disk_take (self, record);
 }
 

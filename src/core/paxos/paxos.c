@@ -62,7 +62,7 @@ static void s_check (const paxos_t *self)
     bool proposes = self->role >= PAXOS_RECOVERING;
     INVARIANT (self->first <= self->chosen + 1 && self->chosen <= self->last);
     ASSERT (self->durable <= self->entries);
-    ASSERT (self->durable_slot <= self->mark_slot && self->mark_slot <= self->chosen);
+    ASSERT (self->durable_slot <= self->noted_slot && self->noted_slot <= self->chosen);
 
     /* To grant a lease is to promise. */
     INVARIANT (epoch_compare (self->granted_to, self->promised) <= 0);
@@ -73,8 +73,8 @@ static void s_check (const paxos_t *self)
     INVARIANT (self->role != PAXOS_LEADING || self->next_slot > self->last);
 
     /* Values are held behind a membership that is not chosen, and nowhere else. */
-    INVARIANT (!self->members_open || (proposes && self->members_open > self->chosen));
-    INVARIANT (self->members_open || list_is_empty (&self->held));
+    INVARIANT (!self->proposed_members_slot || (proposes && self->proposed_members_slot > self->chosen));
+    INVARIANT (self->proposed_members_slot || list_is_empty (&self->held));
 
     /* A replica that recovers or leads has no election timer.  Without heartbeats it could wait for ever. */
     INVARIANT (!proposes || paxos_is_alone (self) || self->heartbeat_due_ms != NEVER_MS);
@@ -279,7 +279,7 @@ bool paxos_is_quorum (const paxos_t *self, uint32_t bits)
     for (bits &= self->voters; bits; bits &= bits - 1)
         count++;
 
-    if (!self->bound)
+    if (!self->knows_disks)
         return count == self->n_members;
     return count > self->n_members / 2;
 }

@@ -77,7 +77,10 @@ typedef struct paxos_backlog {
     uint64_t reached_ms, took_ms; /* when a goal was last reached, and after which wait */
 } paxos_backlog_t;
 
-/* What this replica knows of a replica.  The peer with index 0 is this replica itself. */
+enum { PAXOS_SELF = 0 }; /* the index of the peer that stands for this replica itself */
+
+/* What this replica knows of a replica. */
+
 typedef struct paxos_peer {
     uint32_t id;
     member_t member; /* from the latest list of members, or from its own request to join */
@@ -146,8 +149,8 @@ struct paxos {
 
     /* the acceptor */
     uint64_t disk;
-    uint64_t disk_number; /* of the log entry that names the disk; 0: read at the start */
-    uint64_t cluster;     /* from an accepted FORMAT record; 0: none was accepted */
+    uint64_t disk_entry; /* of the log entry that names the disk; 0: read at the start */
+    uint64_t cluster;    /* from an accepted FORMAT record; 0: none was accepted */
     bool voter;
     epoch_t promised;
     /* numbers of the last log entry that was given out, and of the last durable one */
@@ -172,8 +175,8 @@ struct paxos {
     uint64_t members_slot;
     uint32_t max_member; /* the highest number that any member ever had */
     uint32_t voters;     /* the bits of the members */
-    bool bound;          /* the log names the disk of every member; false only in a new group */
-    paxos_peer_t peers[PAXOS_PEERS_MAX];
+    bool knows_disks;    /* the log names the disk of every member; false only in a new group */
+    paxos_peer_t peers[PAXOS_PEERS_MAX]; /* this replica itself has the index PAXOS_SELF */
     uint32_t n_peers;
 
     /* the proposer */
@@ -185,7 +188,8 @@ struct paxos {
     uint64_t unsent;        /* number of values that were proposed, but not sent yet */
     uint64_t unsent_due_ms; /* when they must be sent */
     bool unsent_forced;     /* somebody waits for one of them, so they are sent at once */
-    uint64_t members_open;  /* the slot of a proposed list of members that is not chosen yet; 0: none */
+    uint64_t
+        proposed_members_slot; /* the slot of a proposed list of members that is not chosen yet; 0: none */
     paxos_found_t *found;
     uint64_t found_first, n_found, found_room;
     list_t held;
@@ -229,8 +233,8 @@ struct paxos {
     uint64_t installed;    /* the slot of the last checkpoint from another replica */
     uint64_t checkpointed; /* the slot of the last durable checkpoint */
     uint64_t join_due_ms;
-    /* When the log entry mark_number is durable, all slots up to mark_slot are durable. */
-    uint64_t mark_number, mark_slot;
+    /* When the log entry noted_entry is durable, all slots up to noted_slot are durable. */
+    uint64_t noted_entry, noted_slot;
     uint64_t durable_slot; /* everything up to this slot is durable */
 };
 

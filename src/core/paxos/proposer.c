@@ -206,7 +206,7 @@ static void s_propose_nothing (paxos_t *self, uint64_t slot)
 {
     uint8_t bytes[RECORD_MAX];
     rec_t *record = &self->scratch;
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_NOOP;
     record->epoch = self->ballot;
     size_t size = self->config.codec->encode (record, bytes);
@@ -215,13 +215,13 @@ static void s_propose_nothing (paxos_t *self, uint64_t slot)
 
 static void s_propose_found (paxos_t *self, uint64_t slot)
 {
-    INVARIANT (slot > self->chosen && !self->members_open);
+    INVARIANT (slot > self->chosen && !self->proposed_members_slot);
     const paxos_found_t *found = s_found (self, slot);
     const paxos_slot_t *own = paxos_slot (self, slot);
     bool chosen = own && own->chosen;
     if (chosen || (found && found->chosen)) {
         if ((chosen ? own->kind : found->kind) == REC_MEMBERS)
-            self->members_open =
+            self->proposed_members_slot =
                 slot; /* The members of later slots are unknown until this value is applied. */
         if (!chosen)
             paxos_learn (self, slot, found->kind, found->bytes, found->size);
@@ -238,7 +238,7 @@ static void s_propose_found (paxos_t *self, uint64_t slot)
         s_propose_nothing (self, slot);
 
     if (kind == REC_MEMBERS)
-        self->members_open = slot;
+        self->proposed_members_slot = slot;
 }
 
 static bool s_is_promised (const paxos_t *self)
@@ -275,7 +275,7 @@ void paxos_recover (paxos_t *self)
 
     /* After a list of members, nothing more is proposed until it is chosen.  Then a majority of the new
      * members must have promised, too. */
-    while (!self->members_open && s_is_promised (self)) {
+    while (!self->proposed_members_slot && s_is_promised (self)) {
         if (self->role == PAXOS_PREPARING)
             s_begin_recovery (self);
 
@@ -324,12 +324,12 @@ static void s_hold (paxos_t *self, uint64_t slot, uint8_t kind, const uint8_t *b
 
 void paxos_release (paxos_t *self)
 {
-    while (!self->members_open && !list_is_empty (&self->held)) {
+    while (!self->proposed_members_slot && !list_is_empty (&self->held)) {
         paxos_held_t *held = CONTAINER (list_take_first (&self->held), paxos_held_t, link);
         INVARIANT (held->slot == self->last + 1);
         paxos_accept (self, held->slot, self->ballot, held->kind, held->bytes, held->size, held->forced);
         if (held->kind == REC_MEMBERS)
-            self->members_open = held->slot;
+            self->proposed_members_slot = held->slot;
         free (held);
     }
 }
@@ -345,12 +345,12 @@ uint64_t paxos_propose (paxos_t *self, const rec_t *record, bool forced)
     uint64_t slot = self->next_slot++;
     INVARIANT (slot > self->last);
 
-    if (self->members_open)
+    if (self->proposed_members_slot)
         s_hold (self, slot, record->type, bytes, size, forced);
     else {
         paxos_accept (self, slot, self->ballot, record->type, bytes, size, forced);
         if (record->type == REC_MEMBERS)
-            self->members_open = slot;
+            self->proposed_members_slot = slot;
     }
     return slot;
 }

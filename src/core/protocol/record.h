@@ -10,6 +10,9 @@
 #ifndef CORE_PROTOCOL_RECORD_H
 #define CORE_PROTOCOL_RECORD_H
 
+#include <stddef.h>
+#include <string.h>
+
 #include "base/id.h"
 #include "core/protocol/message.h"
 
@@ -188,6 +191,12 @@ typedef struct rec {
     member_t members[REPLICAS_MAX];
     uint8_t items[KV_ITEMS_MAX]; /* n_items bytes (protocol/kv_items.h) */
 } rec_t;
+
+/* Makes the record empty.  The arrays at its end are large, and need no zeros while their counts are 0. */
+static inline void rec_clear (rec_t *self)
+{
+    memset (self, 0, offsetof (rec_t, branches));
+}
 
 /* Converts records to bytes and back.  The caller passes it when it creates a state machine
  * (src/wire/codec.h).  Both functions have no side effects. */

@@ -141,6 +141,8 @@ int enlist_give_up (txc_tx_t *tx)
 
 static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
 {
+    /* If the application has run its own COMMIT in a branch that refuses one, the driver's last error is the
+     * only trace of that.  The next statement would overwrite it, so it is fetched below. */
     bool may_have_refused = one->script.refuses_commit && one->script.op == SCRIPT_BEGIN;
     script_start (&one->script, op, prepared);
     one->state = CONNECTION_DUE;
@@ -168,6 +170,8 @@ bool enlist_start_cleanup (txc_tx_t *tx)
 {
     bool has_started = false;
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        /* script.op is the last script that has run.  A branch stays open after its beginning, and after it
+         * has voted read-only. */
         bool is_open = one->script.op == SCRIPT_BEGIN || one->script.done.status == WORK_READ_ONLY;
         bool needs_cleanup = is_open || one->script.must_restore_role;
         if (!s_is_held (one) || !needs_cleanup)
@@ -196,7 +200,8 @@ static int s_list_due (txc_tx_t *tx, bool has_callbacks, enlisted_t *due[BRANCHE
 {
     int n = 0;
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (!s_has_step (one) || (one->driver.dialect != 0) != has_callbacks)
+        bool uses_callbacks = one->driver.dialect != 0; /* otherwise the binding fetches its steps */
+        if (!s_has_step (one) || uses_callbacks != has_callbacks)
             continue;
         memmove (due + 1, due, (size_t) n++ * sizeof *due); /* the oldest connection comes first */
         due[0] = one;
@@ -240,6 +245,8 @@ static bool s_is_last_of_commit (const txc_tx_t *tx)
 
 static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int n)
 {
+    /* is_last promises the binding that the operation succeeds if these steps do.  A script knows that for a
+     * beginning, but in a commit only the core knows whether more work follows. */
     bool may_be_last = due[0]->script.op == SCRIPT_BEGIN || s_is_last_of_commit (tx);
     for (int i = 0; i < n; i++) {
         due[i]->state = CONNECTION_HOSTED;

@@ -55,7 +55,7 @@ static void s_print_key_change (const layout_principal_t *principal, const layou
     if (*principal->former_key)
         printf ("- The %s %s gets a new key.%s\n", kind, principal->name,
                 principal->keeps_former_key
-                    ? " The old one works until this revision is verified, and a second one is installed."
+                    ? " The old one works until this revision is verified, and the next one is installed."
                     : "");
 
     if (described && described->version != principal->version)
@@ -190,7 +190,7 @@ static void s_print_stop (const steps_t *self, const layout_principal_t *host)
 {
     const char *units = "";
     PRINCIPALS_EACH (self->layout, principal) {
-        bool has_run = principal->port && principal->phase == PRINCIPAL_LEAVING;
+        bool has_run = principal->port != 0 && principal->phase == PRINCIPAL_LEAVING;
         if (has_run && strcmp (principal->directory, host->directory) == 0)
             units = region_printf (self->region, "%s %s", units, principal_programs[principal->kind]);
     }
@@ -235,6 +235,8 @@ static void s_print_helm (const steps_t *self)
     PRINCIPALS_EACH (self->layout, principal) {
         if (!s_is_leaving_replica (principal))
             continue;
+
+        /* layout_principal skips leaving principals, so it finds only a new replica that has the same pod. */
         bool has_successor = layout_principal (self->layout, PRINCIPAL_REPLICA, principal->name) != NULL;
         printf ("    %s delete %s%s\n", self->kubectl, has_successor ? "pod " : "pvc data-", principal->stem);
     }

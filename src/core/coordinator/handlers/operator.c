@@ -71,7 +71,8 @@ static bool s_resolve_unexplained (leadership_t *self, const resolution_t *reque
     return is_found;
 }
 
-/* Returns a branch of the request that has committed, or NULL. */
+/* Returns a branch that the operator has found committed, or NULL.  In an operator's request, `marked` means
+ * that the branch's marker is committed. */
 static const branch_ref_t *s_committed_branch (const resolution_t *request)
 {
     for (uint32_t i = 0; i < request->n_branches; i++)
@@ -80,9 +81,12 @@ static const branch_ref_t *s_committed_branch (const resolution_t *request)
     return NULL;
 }
 
-/* True if a commit request waits in vain, for the vote of a branch that somebody has rolled back.  The
- * operator sees neither the branch of an absent database nor the items, so a request that has these must
- * stay. */
+/* True if the operator's commit may take the place of the application's own COMMIT request.
+ *
+ * Somebody has committed one branch by hand, so its database has not accepted the log, and the leader may not
+ * abort.  If another branch was rolled back by hand, the request then waits for that vote for ever.  But the
+ * operator lists only the branches that the databases show.  So the application's request must stay if one of
+ * its databases is down, or if it also changes the key-value store (`items`). */
 static bool s_waits_in_vain (const leadership_t *self, const gtx_t *gtx)
 {
     for (uint32_t i = 0; i < gtx->n_branches; i++)
@@ -91,8 +95,10 @@ static bool s_waits_in_vain (const leadership_t *self, const gtx_t *gtx)
     return gtx->state == GTX_PREPARING && !gtx->items && !log_trust_may_abort (self->trust, gtx);
 }
 
-/* A branch that the operator has seen prepared has a marker, too.  Its agent must know that, or it would
- * report a commit if the branch has been lost since. */
+/* True if the branch has inserted a marker, which every prepared branch has unless its resource manager keeps
+ * no markers.  The Commit record must say so.  An agent takes the absence of an unmarked branch for its
+ * commit, which would hide that the branch was lost.  While no agent offers the resource manager, a marker is
+ * therefore the safe guess. */
 static bool s_has_marker (const leadership_t *self, const branch_ref_t *branch)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, branch->rm);
@@ -156,7 +162,7 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
     bool is_committing = gtx && (gtx->state == GTX_COMMITTING || gtx->state == GTX_LAST_ASKED);
     bool is_undecided =
         !state_recall (self->state, &request->gtrid, &decision) && (!gtx || gtx_is_open (gtx));
-    bool is_open =
+    bool session_may_run_it =
         request->gtrid.cluster == self->state->cluster && state_is_open (session, request->gtrid.n);
     const protocol_t *protocol = protocol_of (self, &request->gtrid);
 
@@ -197,12 +203,13 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
         return;
     }
 
-    /* No branch has committed, so an operator can only roll the transaction back. */
+    /* No branch has committed, so an operator can only roll the transaction back.  An undecided transaction
+     * that is past its votes is in one of the states of three-phase commit. */
     if (gtx && gtx->state != GTX_PREPARING) {
         s_answer (self, request, TXC_EPROTO, participants_decide);
         return;
     }
-    if (!is_open) {
+    if (!session_may_run_it) {
         s_answer (self, request, TXC_ENOTA, "this is no open transaction of this group");
         return;
     }
@@ -251,7 +258,8 @@ int operator_acknowledge (leadership_t *self, uint64_t number)
     return TXC_OK;
 }
 
-static bool s_is_chosen (const leadership_t *self, const char *name)
+/* True if the log names this agent as the one that serves some database. */
+static bool s_serves_a_database (const leadership_t *self, const char *name)
 {
     for (uint32_t i = 0; i < self->state->n_rms; i++)
         if (strcmp (self->state->rms[i].agent, name) == 0)
@@ -262,9 +270,10 @@ static bool s_is_chosen (const leadership_t *self, const char *name)
 int operator_forget_agent (leadership_t *self, const char *name)
 {
     const known_agent_t *agent = agents_find (self->agents, name);
-    if (!name[0] || (!agent && !s_is_chosen (self, name)))
+    if (!name[0] || (!agent && !s_serves_a_database (self, name)))
         return TXC_EINVAL;
 
+    /* An agent that may still run stays registered, and loses only the databases that it no longer offers. */
     bool may_be_alive =
         self->context->now_ms < (agent ? agent->heard_ms : self->context->lead_ms) + AGENT_SILENT_MS;
     if (may_be_alive)

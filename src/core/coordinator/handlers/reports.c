@@ -51,8 +51,10 @@ void reports_from_agent (leadership_t *self, const msg_t *message)
     if (epoch_compare (message->epoch, self->context->epoch) != 0)
         return;
 
+    /* Only the chosen agent looks at the right copy of the database.  That does not matter for a branch that
+     * has written nothing. */
     bool is_read_only = index >= 0 && gtx->branches[index].vote == VOTE_READ_ONLY;
-    if (!is_read_only && !databases_lock_counts (self->databases, message->rm, message->phase2_done.lock)) {
+    if (!is_read_only && !databases_accepts_lock (self->databases, message->rm, message->phase2_done.lock)) {
         context_reject (self->context, message, "the report is not from the database's accepted agent");
         return;
     }
@@ -65,8 +67,10 @@ void reports_from_agent (leadership_t *self, const msg_t *message)
     if (message->phase2_done.marked)
         branch->ref.marked = true;
 
-    /* A participant can report before this leader knows the decision.  Its marker shows that it had voted
-     * yes, so the answer to the application must wait until it reports again. */
+    /* In three-phase commit, a participant can report before this leader knows the decision, and
+     * s_acknowledged then ignores the report.  But the marker shows that the branch was prepared.  `ref.vote`
+     * notes this without counting as a vote, so that gtx_is_awaited holds the application's answer back until
+     * the next report. */
     if (protocol_of (self, &gtx->gtrid)->participants_decide && message->phase2_done.marked)
         branch->ref.vote = VOTE_YES;
     s_acknowledged (self, gtx, branch, message);
@@ -113,6 +117,7 @@ static void s_mixed_without_outcome (leadership_t *self, const state_session_t *
     if (meaning == ABSENCE_UNCHECKED || gtx_table_find (self->table, &message->gtrid))
         return;
 
+    /* An open transaction is first aborted.  The library repeats its report, which is recorded then. */
     if (meaning != ABSENCE_OPEN)
         s_record_mixed (self, message);
     else if (gtx_table_has_room_for (self->table, session->number))
@@ -147,7 +152,9 @@ void reports_mixed (leadership_t *self, const msg_t *message)
 
     int code = message->mixed_report.voucher ? callees_check_mixed_report (self, message) : TXC_OK;
     if (code != TXC_OK) {
-        if (code == TXC_EPERM) /* This answer ends the repeats.  The receipt still tells the caller. */
+        /* The library takes TXC_EFOREIGN as final, and stops repeating its report.  The callee's receipt
+         * still tells the caller of the mixed outcome. */
+        if (code == TXC_EPERM)
             replies_answer (self, message->route, gtrid, TXC_EFOREIGN, NULL);
         context_reject (self->context, message, "the callee's voucher is wrong, or cannot be checked yet");
         return;

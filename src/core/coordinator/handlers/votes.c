@@ -45,7 +45,8 @@ static bool s_passed_vote_counts (const leadership_t *self, const branch_ref_t *
     bool is_current = epoch_compare (ref->vote_epoch, self->context->epoch) == 0;
     if (ref->vote == VOTE_READ_ONLY)
         return is_enlisted || (is_current && databases_server_of (self->databases, ref->rm));
-    return ref->vote == VOTE_YES && is_current && databases_lock_counts (self->databases, ref->rm, ref->lock);
+    return ref->vote == VOTE_YES && is_current &&
+           databases_accepts_lock (self->databases, ref->rm, ref->lock);
 }
 
 void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *message)
@@ -82,7 +83,7 @@ static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg
     bool is_from_memory = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
     if (is_from_memory && gtx->state != GTX_LAST_ASKED)
         return databases_server_of (self->databases, message->rm) != NULL;
-    return databases_lock_counts (self->databases, message->rm, message->vote.lock) &&
+    return databases_accepts_lock (self->databases, message->rm, message->vote.lock) &&
            !s_is_held_back (self, gtx, message->rm);
 }
 

@@ -54,6 +54,8 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
     if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
         bool commit = type == MSG_PHASE2_COMMIT;
         msg_t *message = orders_end (self, agent->route, &gtx->gtrid, ref->rm, ref->token, commit);
+
+        /* After a change of leader, only the log's record knows that a branch has only read. */
         message->phase2.read_only = branch->vote == VOTE_READ_ONLY || ref->read_only;
         message->phase2.marked = ref->marked;
         message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
@@ -86,7 +88,9 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
         return branch->done || branch->heur ? MSG_NONE : MSG_PHASE2_COMMIT;
     case GTX_ABORTING:
         return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
-    case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
+    case GTX_TOLD:
+        /* All branches have voted read-only, so they can end.  This order is sent once, and has no answer.
+         * The library ends the branches on its own connections itself. */
         if (branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.with_library)
             return MSG_PHASE2_COMMIT;
         return MSG_NONE;
@@ -99,6 +103,8 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
 
 void orders_send_due (leadership_t *self, gtx_t *gtx)
 {
+    /* Apart from the repeats, the timer serves the time-out of the votes, or later the election of
+     * three-phase commit. */
     uint64_t next = gtx->state == GTX_PREPARING ? gtx->deadline_ms : gtx->elect_ms;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];

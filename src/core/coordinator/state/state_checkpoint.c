@@ -40,7 +40,7 @@ static void s_save (const checkpoint_t *self, uint64_t slot, const rec_t *record
 
 static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
     record->gtrid = outcome->gtrid;
     record->time_ms = outcome->time_ms;
@@ -52,7 +52,7 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         if (outcome->heur[i] == HEUR_NONE)
             continue;
-        memset (record, 0, offsetof (rec_t, branches));
+        rec_clear (record);
         record->type = REC_HEURISTIC;
         record->gtrid = outcome->gtrid;
         record->heuristic.heur = outcome->heur[i];
@@ -63,7 +63,7 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
     }
 
     if (outcome->commit && outcome->ended) { /* An Abort has ended without a record. */
-        memset (record, 0, offsetof (rec_t, branches));
+        rec_clear (record);
         record->type = REC_END;
         record->end.slot = outcome->end_slot;
         record->gtrid = outcome->gtrid;
@@ -73,7 +73,7 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
 
 static void s_save_session (const checkpoint_t *to, const state_session_t *session, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_SESSION_OPEN;
     record->session_open.nonce = session->nonce;
     record->session_open.principal = session->principal;
@@ -85,7 +85,7 @@ static void s_save_session (const checkpoint_t *to, const state_session_t *sessi
         s_save (to, 0, record);
     }
 
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_LOW_WATER;
     record->session = session->number;
     record->low_water.low = session->sure;
@@ -103,7 +103,7 @@ static void s_save_session (const checkpoint_t *to, const state_session_t *sessi
 
 static void s_save_closed (const checkpoint_t *to, const state_session_t *session, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_SESSION_CLOSE;
     record->session = session->number;
     record->session_close.slot = session->closed_slot;
@@ -112,7 +112,7 @@ static void s_save_closed (const checkpoint_t *to, const state_session_t *sessio
 
 static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_AGENT;
     record->agent.database = rm->database;
     record->agent.slot = rm->replaced_slot;
@@ -131,7 +131,7 @@ static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *reco
 
 static void s_save_barrier (const checkpoint_t *to, const state_barrier_t *barrier, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_BARRIER;
     record->epoch = barrier->epoch;
     record->time_ms = barrier->before_ms;
@@ -144,7 +144,7 @@ static void s_save_barrier (const checkpoint_t *to, const state_barrier_t *barri
 
 static void s_save_witnesses (const checkpoint_t *to, const witnesses_t *witnesses, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_WITNESS;
     for (uint32_t i = WITNESSES_MAX; i-- > 0;) {
         record->witness.nonce = witnesses->runs[i];

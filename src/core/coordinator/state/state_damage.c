@@ -130,7 +130,7 @@ bool state_damage_has_copy (const state_t *self, const state_rm_t *rm)
 /* The record's `number` is the kind.  The entry's own number travels as the record's slot. */
 void state_damage_record (const damage_t *damage, rec_t *record)
 {
-    memset (record, 0, offsetof (rec_t, branches));
+    rec_clear (record);
     record->type = REC_DAMAGE;
     record->time_ms = damage->time_ms;
     record->gtrid = damage->gtrid;

@@ -298,7 +298,7 @@ bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock
            databases_known (self, state_rm (self->state, rm))->lock == lock;
 }
 
-bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock)
+bool databases_accepts_lock (const databases_t *self, const char *rm, uint64_t lock)
 {
     return databases_server_of (self, rm) && databases_known (self, state_rm (self->state, rm))->lock == lock;
 }

@@ -100,7 +100,7 @@ const known_agent_t *databases_server_of (const databases_t *self, const char *r
 bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock);
 
 /* True if the database's answers under this lock count. */
-bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock);
+bool databases_accepts_lock (const databases_t *self, const char *rm, uint64_t lock);
 
 /* True if the history keeps too many entries for the sweep of this database. */
 bool databases_is_overdue (const databases_t *self, const char *name);

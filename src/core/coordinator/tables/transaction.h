@@ -41,6 +41,8 @@ typedef enum gtx_state { GTX_MAP (GTX_ENUM) GTX_STATES } gtx_state_t;
 #undef GTX_ENUM
 
 typedef struct gtx_branch {
+    /* The branch as the library or the log has named it.  `ref.vote` is hearsay: it shows that the branch was
+     * prepared, but only `vote` counts for the decision. */
     branch_ref_t ref;
     uint8_t vote; /* vote_t, cast in the leader's epoch */
     /* The heuristic end that the agent has reported.  Once it is recorded, it counts as the
