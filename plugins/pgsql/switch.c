@@ -123,6 +123,8 @@ static bool s_read_conninfo (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, 
         rm->recovery_user = mem_strdup (name);
     }
 
+    /* Without recovery_user, the recovery role is named after libpq's user, which is then the work role.  A
+     * service file may name a user, too. */
     rm->has_work_account = s_names_user (rm->conninfo) || service || !config (arg, "recovery_user");
     if (!database && !service)
         rm->database = s_copy (user);
@@ -281,7 +283,9 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .markers = &markers,
         .sessions = &sessions,
         .setup = pg_setup,
-        .use_loop = waiting_use_loop, /* libpq clears OpenSSL's errors itself */
+        /* Coroutines share the thread's queue of OpenSSL errors.  That is safe here, because libpq clears it
+         * before each call. */
+        .use_loop = waiting_use_loop,
     };
     return &table;
 }

@@ -93,6 +93,8 @@ account_t *accounts_add (accounts_t *self, const char *name, const char *host, c
 
     while (account->kind < ACCOUNT_KINDS && strcmp (account_kind_name (account->kind), kind) != 0)
         account->kind++;
+
+    /* An unknown word is the label of a later version.  Without a label, the caller's state stays. */
     if (account->kind == ACCOUNT_KINDS && *kind)
         account->state = ACCOUNT_FOREIGN;
     return account;
@@ -261,6 +263,10 @@ static account_t *s_choose_recovery (const s_choice_t *self)
     char name[ACCOUNT_NAME_SIZE];
     snprintf (name, sizeof name, "%.255s_recovery", work->name);
     const account_t *partner = s_find (self->accounts, name, work->host);
+
+    /* The cases are, in this order: WORK_recovery is this database's recovery account already; it joins from
+     * another database together with the work account; the database has another recovery account; or a free
+     * name is chosen. */
     if (partner && account_is_among (partner, FOR_RECOVERY))
         return s_take (self, ACCOUNT_RECOVERY, name, work->state == ACCOUNT_NEW ? work->host : NULL);
     if (partner && work->state == ACCOUNT_JOINING)

@@ -4,7 +4,7 @@
  *
  * ASSERT     a condition that the code relies on; a failure is a bug here.
  * INVARIANT  a protocol invariant (doc/internals/protocols.md); a failure means that
- *                going on could break a transaction's atomicity, so the process stops.
+ *            going on could break a transaction's atomicity, so the process stops.
  * NEVER      a place that cannot be reached.
  *
  * Conditions have no side effects.  A failure that a peer, a file or a user can cause is never asserted, but

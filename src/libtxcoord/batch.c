@@ -180,17 +180,16 @@ int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batc
     return n;
 }
 
-/*
- * The callers of this batch often call again at once.  If the next batch waits for
- * them, it is about twice as large, which saves a third of the processor time.
- * That is no gain if the next batch is full anyway, or if the time goes to slow
- * disks or networks.
- */
+/* True if the next batch may start before this one has committed.  Usually it should wait, because the
+ * callers of this batch often call again at once.  The next batch is then about twice as large, which saves a
+ * third of the processor time.  That is no gain if it is full anyway, or if the time goes to slow disks or
+ * networks. */
 bool batch_may_overlap (const batch_call_t *leader, uint64_t now_ms)
 {
     const lane_t *lane = leader->lane;
 
-    /* A batch with a snapshot would fail on each row that the batch before it has not committed yet. */
+    /* At REPEATABLE READ and above, the next batch would fix its view before this one commits, and fail on
+     * each common row. */
     if (!lane || leader->options->isolation >= TXC_ISOLATION_REPEATABLE_READ)
         return false;
     return s_has_waiting (lane, BATCH_CALLS) || leader->is_alone || now_ms >= lane->since_ms + BATCH_SLOW_MS;

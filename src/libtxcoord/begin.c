@@ -70,6 +70,9 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     }
 
     int rc = client_run (client, &event, answer, &engine, error);
+
+    /* The session is still opening, or has too many transactions above its low-water mark.  This waits until
+     * a begin can succeed. */
     client_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
     while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
         rc = client_run (client, &event, answer, &engine, error);
@@ -144,7 +147,7 @@ void txc_tx_destroy (txc_tx_t **self_p)
     int guest_state = guest_enter();
 
     /* In a forked child, the running calls belong to the parent, as the engine does. */
-    if (!engine_is_foreign (self->engine))
+    if (!engine_is_inherited (self->engine))
         s_leave_core (self);
 
     MAGIC_CLEAR (self, TX_MAGIC);

@@ -118,7 +118,7 @@ engine_t *client_acquire (txc_client_t *self, errinfo_t *error)
     fork_lock();
     engine_t *foreign = NULL, *engine = NULL;
 
-    if (self->engine && engine_is_foreign (self->engine)) {
+    if (self->engine && engine_is_inherited (self->engine)) {
         foreign = self->engine;
         self->engine = NULL;
     }
@@ -134,7 +134,7 @@ engine_t *client_engine (txc_client_t *self)
 {
     MAGIC_CHECK (self, CLIENT_MAGIC);
     fork_lock();
-    engine_t *engine = self->engine && !engine_is_foreign (self->engine) ? engine_ref (self->engine) : NULL;
+    engine_t *engine = self->engine && !engine_is_inherited (self->engine) ? engine_ref (self->engine) : NULL;
     fork_unlock();
     return engine;
 }
@@ -238,7 +238,7 @@ void txc_client_destroy (txc_client_t **self_p)
     *self_p = NULL;
     MAGIC_CLEAR (self, CLIENT_MAGIC);
 
-    if (self->engine && !engine_is_foreign (self->engine))
+    if (self->engine && !engine_is_inherited (self->engine))
         engine_close (self->engine, self->options.connect_timeout_ms);
     engine_unref (&self->engine);
 

@@ -6,6 +6,8 @@
 
 static int s_enter_commit (txc_tx_t *self)
 {
+    /* A transaction is suspended after a commit that has returned TXC_UNKNOWN. Only another commit continues
+     * it. */
     return tx_is_in (self, TX_STATE_SUSPENDED) ? TXC_OK : tx_enter (self);
 }
 
@@ -32,7 +34,9 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
     }
 
     if (self->state == TX_STATE_OPEN)
-        tx_find_cause (self, true);
+        /* If an enlisted connection has had a temporary error, such as a deadlock, that error becomes the
+         * reason of a rollback. */
+        tx_adopt_connection_error (self, true);
     tx_set_limit (self, wait_ms);
     self->state = TX_STATE_COMMITTING;
     return TXC_OK;
@@ -54,7 +58,7 @@ int txc_tx_commit (txc_tx_t *self)
 
 int txc_tx_progress (txc_tx_t *self, const char *rm)
 {
-    if (!self || !rm || engine_is_foreign (self->engine))
+    if (!self || !rm || engine_is_inherited (self->engine))
         return TXC_UNKNOWN;
 
     int progress = client_progress (loop_lock (&self->engine->loop), self->handle, rm);
@@ -70,7 +74,7 @@ int txc_tx_rollback_start (txc_tx_t *self)
     if (rc != TXC_OK)
         return rc;
 
-    tx_find_cause (self, false);
+    tx_adopt_connection_error (self, false);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_ROLLING_BACK;
     return TXC_OK;

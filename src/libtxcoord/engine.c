@@ -134,7 +134,7 @@ void engine_unref (engine_t **self_p)
     MAGIC_CHECK (self, ENGINE_MAGIC);
     *self_p = NULL;
 
-    if (engine_is_foreign (self)) {
+    if (engine_is_inherited (self)) {
         fork_abandon (self);
         return;
     }
@@ -173,7 +173,7 @@ void engine_close (engine_t *self, uint32_t timeout_ms)
     engine_run (self, &event, NULL, &error);
 }
 
-bool engine_is_foreign (const engine_t *self)
+bool engine_is_inherited (const engine_t *self)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
     return self->generation != fork_generation();

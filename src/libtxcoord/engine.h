@@ -53,6 +53,6 @@ typedef struct engine_answer {
 int engine_run (engine_t *self, client_event_t *event, engine_answer_t *answer, errinfo_t *error);
 
 /* True if this process has inherited the engine through fork. */
-bool engine_is_foreign (const engine_t *self);
+bool engine_is_inherited (const engine_t *self);
 
 #endif

@@ -152,6 +152,8 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
     errinfo_t error;
     int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error);
     if (rc == TXC_OK)
+        /* s_run only checks that the caller's pointer for the result is not NULL. This call has none, so any
+         * address will do. */
         rc = s_run (client, &event, &answer, &answer, NULL);
     else
         client_set_last_error (&error);
@@ -265,7 +267,7 @@ int txc_lock_release (txc_lock_t **self_p)
 
     client_event_t event = {.op = OP_LOCK_RELEASE, .lock = self->handle};
     errinfo_t error;
-    int rc = engine_is_foreign (self->engine) ? TXC_OK : engine_run (self->engine, &event, NULL, &error);
+    int rc = engine_is_inherited (self->engine) ? TXC_OK : engine_run (self->engine, &event, NULL, &error);
     engine_unref (&self->engine);
     free (self);
     return rc == TXC_OK ? rc : s_fail (&error);
@@ -283,7 +285,7 @@ static bool s_is_usable (const txc_lock_t *self)
 {
     if (self)
         MAGIC_CHECK (self, LOCK_MAGIC);
-    return self && !engine_is_foreign (self->engine);
+    return self && !engine_is_inherited (self->engine);
 }
 
 txc_lock_state_t txc_lock_state (txc_lock_t *self)

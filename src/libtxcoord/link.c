@@ -113,6 +113,8 @@ static const char *s_nth (const void *core, uint32_t i)
 void link_send (link_t *self, const char *endpoint, const msg_t *message)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
+
+    /* replica_links_route tells a lack of memory only by errno. */
     errno = 0;
     uint64_t route;
     if (message->route == ROUTE_LEADER)

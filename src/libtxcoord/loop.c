@@ -15,7 +15,7 @@
 
 enum {
     POLL_FDS = 1 + 16 + AGENTS_MAX * 4, /* the eventfd, the coordinators, the agents */
-    BATCH_MAX = 16,                     /* messages that may be left for an arriving thread to send */
+    UNSENT_MAX = 16,                    /* messages that may be left for an arriving thread to send */
     REFUSED_MS = 2, /* how often sockets are tried while the system refuses to wait for them */
     NAP_MS = 20     /* how long the background thread leaves the polling to the callers */
 };
@@ -141,11 +141,11 @@ static void s_turn (loop_t *self)
 
 /* Finishes the work of the thread that has the lock.  When threads queue at the lock, the last of them sends
  * for all. */
-static void s_settle (loop_t *self)
+static void s_finish_locked_work (loop_t *self)
 {
     s_announce (self);
     unsigned unsent = self->shell.unsent;
-    if (unsent >= BATCH_MAX || (unsent > 0 && self->arriving == 0))
+    if (unsent >= UNSENT_MAX || (unsent > 0 && self->arriving == 0))
         s_turn (self);
 }
 
@@ -210,7 +210,7 @@ const client_t *loop_lock (loop_t *self)
 void loop_unlock (loop_t *self)
 {
     int guest_state = self->guest_state;
-    s_settle (self);
+    s_finish_locked_work (self);
     s_leave (self);
     guest_leave (guest_state);
 }
@@ -298,7 +298,7 @@ static bool s_sleep (loop_t *self, waiter_t *waiter)
 static void s_wait (loop_t *self, waiter_t *waiter)
 {
     int guest_state = self->guest_state;
-    s_settle (self);
+    s_finish_locked_work (self);
 
     while (!waiter->is_woken) {
         /* A thread that was woken to poll and is not awake yet gives way to a thread that is. */

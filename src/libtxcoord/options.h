@@ -12,7 +12,8 @@
 /* Copies and checks the program's options, which have size bytes, and fills in the defaults. */
 int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t size, errinfo_t *error);
 
-/* Returns OP_BEGIN for these options, whose name must be a label. */
+/* Returns OP_BEGIN for these options.  Their name must already be the transaction's label, which includes its
+ * traceparent. */
 client_event_t options_begin_event (const txc_tx_options_t *options);
 
 /* Returns OP_COMMIT, which waits until limit_ms. */

@@ -99,7 +99,7 @@ int txc_tx_detach_start (txc_tx_t *self)
     if (self->role != TX_CALLEE)
         return tx_fail (self, TXC_EPROTO, "only a called service detaches: commit this transaction");
 
-    tx_find_cause (self, true);
+    tx_adopt_connection_error (self, true);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_DETACHING;
     return TXC_OK;

@@ -43,6 +43,9 @@ static void s_note_discards (const txc_tx_t *tx)
 {
     for (const enlisted_t *one = tx->enlisted; one && s_discards.n < BRANCHES_MAX; one = one->next) {
         uint32_t i = s_find_discard (one->script.rm);
+
+        /* The list lasts over all tries.  The latest one decides, because the program may have replaced the
+         * connection. */
         if (i < s_discards.n)
             memmove (s_discards.rms[i], s_discards.rms[--s_discards.n], sizeof *s_discards.rms);
         if (txc_tx_must_discard (tx, one->script.rm))
@@ -63,7 +66,7 @@ static int s_end_work (txc_tx_t *tx, int code)
     if (code == TXC_OK)
         return txc_tx_commit (tx);
 
-    tx_find_cause (tx, false);
+    tx_adopt_connection_error (tx, false);
     errinfo_t reason = tx->error;
 
     /* The core keeps an earlier reason, such as a deadlock. */
@@ -82,7 +85,10 @@ static int s_end_work (txc_tx_t *tx, int code)
 
     /* The rollback is not confirmed yet, but nobody has requested a commit. */
     tx->error = reason;
-    if (tx->role == TX_ROOT) /* A receipt may be missing, so another try is not known to be safe. */
+
+    /* The transaction has called services, and a call without a receipt may have committed by itself.  So the
+     * error must not be retryable. */
+    if (tx->role == TX_ROOT)
         tx->error.code = TXC_ECALL;
     return TXC_ROLLED_BACK;
 }

@@ -264,7 +264,8 @@ static void s_execute (run_t *run)
 {
     const shot_t *leader = run->shots[0];
 
-    /* The calls of a failed batch often need the same rows. */
+    /* The calls of a failed batch run again at about the same time, and often need the same rows.  So they
+     * visit the databases one by one, in sorted order, which avoids a deadlock. */
     bool is_ordered = !leader->options.parallel || leader->batch.is_alone;
     while (run->n_sent < leader->set.n_rms && s_send_next (run))
         if (is_ordered)
@@ -324,6 +325,9 @@ static int s_launch (shots_t *self, shot_t *leader)
 {
     /* Shots that pile up at a stopped database must leave some of the client's transactions to the others. */
     uint8_t databases = s_databases (&leader->set);
+
+    /* Transactions with the same databases count a quarter more.  So they take at most four fifths of the
+     * limit, and leave room for others. */
     if (self->n_runs + self->n_runs_of[databases] / 4 >= self->max_transactions)
         return error_set (&leader->error, TXC_ELIMIT,
                           "%u one-shot transactions already wait for these databases: raise "

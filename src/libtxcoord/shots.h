@@ -24,7 +24,9 @@
 
 typedef enum shot_state { SHOT_NEW, SHOT_AWAITS_BATCH, SHOT_RUNS, SHOT_DONE } shot_state_t;
 
-enum { SHOT_NOT_RUN = 201 }; /* as the answer's code: no statement of the shot has taken effect */
+/* The code of a shot of which no statement has taken effect.  It lies outside of txc_code_t, beside
+ * TX_WAITS. */
+enum { SHOT_NOT_RUN = 201 };
 
 typedef struct shot {
     /* The caller allocates a shot with calloc, and sets these. */

@@ -47,7 +47,9 @@ void tx_snapshot_destroy (tx_snapshot_t **self_p)
     free (self);
 }
 
-/* Copies the facts of the latest attempt.  Positions exist only after the last one. */
+/* Copies the core's facts.  A snapshot can need several attempts.  With the option `during`, each of them
+ * returns TXC_PENDING, so that the program can act while commits pause.  Positions exist only after the
+ * attempt that succeeds. */
 static int s_describe (txc_tx_t *tx)
 {
     if (!tx->snapshot)

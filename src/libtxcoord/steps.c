@@ -204,7 +204,8 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
         tx_set_limit (self, CANCEL_MS);
 
     while (s_run_steps (self, wait) == TXC_OK) {
-        /* After TXC_ENOTREADY the agent may have a new lock, so the core waits for the next directory. */
+        /* TXC_ENOTREADY means that the database did not have the agent's lock.  The core is then called again
+         * with this lock, and answers when the leader has named a new one. */
         if (script->over && script->done.error.code != TXC_ENOTREADY) {
             self->error = script->done.error;
             return script->done.status == WORK_OK ? enlist_succeed (self) : enlist_give_up (self);
@@ -236,7 +237,8 @@ static int s_advance_end (txc_tx_t *self, wait_t *wait)
             continue;
         }
 
-        /* After a cleanup, the core repeats the outcome. */
+        /* The cleanup rolls back enlisted branches that are still open, and restores their roles.  The next
+         * round of the loop runs these steps, and gets the same outcome from the core. */
         if (!self->enlisted || !s_is_final (self, rc) || !enlist_start_cleanup (self))
             return rc;
     }
@@ -375,7 +377,7 @@ int tx_operate (txc_tx_t *self, tx_state_t state)
 
 bool tx_is_in (const txc_tx_t *self, tx_state_t state)
 {
-    return self && !engine_is_foreign (self->engine) && self->state == state;
+    return self && !engine_is_inherited (self->engine) && self->state == state;
 }
 
 /* Returns TXC_OK if an operation was started, and has not given its result yet. */
@@ -385,7 +387,7 @@ static int s_check_pending (txc_tx_t *self)
         return tx_fail (self, TXC_EPROTO, "no call is pending");
 
     /* tx_enter has the right error for each other state. */
-    bool is_usable = self && !engine_is_foreign (self->engine);
+    bool is_usable = self && !engine_is_inherited (self->engine);
     return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
 }
 
@@ -526,7 +528,11 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
         return tx_refuse (self);
 
     uint64_t session = driver->session ? driver->session (arg) : 0;
-    if (session) /* The upper half is the server's pid, which must stay. */
+
+    /* The session's number is the key of the session cache.  The address of the connection object keeps two
+     * objects apart whose drivers report the same number.  Only the lower half changes, because script_pg.c
+     * compares the upper one with the server's pid. */
+    if (session)
         session ^= (uint32_t) digest64 (0, &arg, sizeof arg);
     txc_connection_t connection = {.dialect = driver->dialect,
                                    .in_transaction = driver->in_transaction && driver->in_transaction (arg),

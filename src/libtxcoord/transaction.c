@@ -46,7 +46,7 @@ int txc_tx_is_rollback_only (const txc_tx_t *self)
     if (!self)
         return 0;
     MAGIC_CHECK (self, TX_MAGIC);
-    if (engine_is_foreign (self->engine))
+    if (engine_is_inherited (self->engine))
         return 0;
 
     const client_t *core = loop_lock (&self->engine->loop);
@@ -74,7 +74,7 @@ int tx_enter_oneshot (txc_tx_t *self)
         return TXC_EINVAL;
     MAGIC_CHECK (self, TX_MAGIC);
     memset (&self->error, 0, sizeof self->error);
-    if (engine_is_foreign (self->engine))
+    if (engine_is_inherited (self->engine))
         return tx_fail (self, TXC_EFORKED, "the transaction belongs to the parent process");
     if (self->state == TX_STATE_OVER)
         return tx_fail (self, TXC_EPROTO, "the transaction has already ended");
@@ -95,7 +95,8 @@ int tx_enter (txc_tx_t *self)
     int rc = tx_enter_oneshot (self);
     if (rc != TXC_OK || !self->options.batch)
         return rc;
-    /* The refused call may be a guard or a rollback, so the transaction must not run without it. */
+    /* The refused call may be txc_tx_guard or a rollback.  A program that overlooks the refusal must not
+     * commit without it. */
     tx_fail (self, TXC_EPROTO, "a transaction with the option batch can only be run with txc_tx_oneshot");
     return tx_refuse (self);
 }
@@ -205,10 +206,11 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
         tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
 }
 
-void tx_find_cause (txc_tx_t *self, bool is_commit)
+void tx_adopt_connection_error (txc_tx_t *self, bool is_commit)
 {
     errinfo_t kept = self->error;
     for (const enlisted_t *one = self->enlisted; one; one = one->next) {
+        /* If the last script was the beginning, only the program's own SQL has run since. */
         bool is_open = one->state == CONNECTION_IDLE && one->script.op == SCRIPT_BEGIN;
         if (is_open && one->driver.last_error)
             s_take_temporary_error (self, one, is_commit);
@@ -222,7 +224,7 @@ int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
     if (rc != TXC_OK)
         return rc;
 
-    tx_find_cause (self, false);
+    tx_adopt_connection_error (self, false);
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
                reason ? reason : "the program has set the transaction to rollback-only");
@@ -235,7 +237,7 @@ int txc_tx_cancel (txc_tx_t *self)
     if (!self)
         return TXC_EINVAL;
     MAGIC_CHECK (self, TX_MAGIC);
-    if (engine_is_foreign (self->engine))
+    if (engine_is_inherited (self->engine))
         return TXC_EFORKED;
 
     int saved = errno;

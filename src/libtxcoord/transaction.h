@@ -52,7 +52,10 @@ struct txc_tx {
     unsigned magic;
     tx_state_t state;
     engine_t *engine;
-    uint64_t handle;          /* the core's; 0 with the option batch, where shots.c begins the transaction */
+
+    /* The core's handle.  It is 0 with the option `batch`, with which the one shots of several threads share
+     * a transaction that shots.c begins. */
+    uint64_t handle;
     txc_tx_options_t options; /* its name is `label`, which includes the traceparent */
     char label[LABEL_MAX + 1];
     char gtrid[GTRID_MAX + 1];
@@ -103,7 +106,7 @@ int tx_refuse (txc_tx_t *self);
 
 /* The program gives the transaction up, or commits it.  If a deadlock or a lost session on one of its own
  * connections has caused that, this becomes the reason, so that txc_run tries again. */
-void tx_find_cause (txc_tx_t *self, bool is_commit);
+void tx_adopt_connection_error (txc_tx_t *self, bool is_commit);
 
 /* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take_result (txc_tx_t *self, const client_call_t *call);

@@ -21,6 +21,9 @@
  *
  * Checksums are CRC-32C and begin with the log's random id.  So bytes that a
  * client has sent can never look like a group.
+ *
+ * In this directory, a "record" is only the frame around an entry on the disk, and a "group" is one write.
+ * Neither is the record of the replicated log, or the group of replicas.
  */
 #ifndef LOG_FORMAT_H
 #define LOG_FORMAT_H

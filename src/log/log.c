@@ -58,7 +58,8 @@ void log_flush (log_t *self)
     s_announce (self, urgent);
 }
 
-/* Reserves space for an entry.  Padding makes a full group at most 1/32 larger. */
+/* Reserves space for an entry.  The header and the padding of a full group are less than 1/32 of it.  Those
+ * of the last group, which is not full, are in BATCH_COST. */
 static int s_claim (log_t *self, size_t size)
 {
     int failed = atomic_load (&self->failed);
@@ -114,7 +115,7 @@ int log_write_out (log_t *self)
     log_publish (self);
 
     /* The thread must make a new segment ready before the present one is full. */
-    if (store_wants_reserve (self->store))
+    if (store_wants_next_segment (self->store))
         urgent = true;
     log_unlock (&self->store_lock);
 

@@ -47,8 +47,8 @@ static void s_publish_space (log_t *self)
 {
     uint64_t bytes = store_free_bytes (self->store), spare = store_spare (self->store);
 
-    /* One slice stays spare, because a step of a checkpoint may use it after the producer has read this
-     * number. */
+    /* The spare bytes do not count as free, because a step of a checkpoint may use them after the producer
+     * has read this number. */
     atomic_store (&self->free_bytes, bytes > spare ? bytes - spare : 0);
 }
 

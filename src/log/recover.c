@@ -121,7 +121,9 @@ static int s_walk_group (s_walk_t *self, const group_t *group, errinfo_t *error)
     return TXC_OK;
 }
 
-/* There are missing groups before this one, so the valid part of the log begins here. */
+/* Groups are missing before this one.  That is normal if their segments were recycled, so the walk starts
+ * anew here.  s_check refuses the log later, unless a complete checkpoint follows, with all entries that it
+ * needs. */
 static void s_walk_gap (s_walk_t *self, const group_t *group, const bad_place_t *bad)
 {
     recovery_t *recovery = self->recovery;
@@ -161,8 +163,9 @@ static int s_walk (s_walk_t *self, size_t first, errinfo_t *error)
     return rc;
 }
 
-/* Laps must have no gap.  (Between free segments there can be one: a removed file can come back after a
- * crash.) Without this check, a missing last segment would look like an incomplete end. */
+/* The laps of the needed segments must have no gap.  The last segment with groups is followed by an empty
+ * one, so this check also finds its loss, which would otherwise look like an incomplete end.  Free segments
+ * can have a gap, because a removed file can come back after a crash. */
 static int s_check_laps (const s_walk_t *self, errinfo_t *error)
 {
     const segments_t *segments = self->segments;

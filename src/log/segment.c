@@ -57,7 +57,7 @@ segment_t *segments_shift (segments_t *self)
     return segment;
 }
 
-uint32_t segments_free_slot (const segments_t *self)
+uint32_t segments_free_file_number (const segments_t *self)
 {
     bool used[SEGMENTS_MAX] = {false};
     for (size_t i = 0; i < self->count; i++)
@@ -129,6 +129,10 @@ static int s_load_one (segments_t *self, segment_t *segment, disk_t *disk, disk_
     int rc = disk->open (disk, segment->name, mode, &segment->file);
     if (rc < 0)
         return disk_error (disk, "open", segment->name, rc, error);
+
+    /* Recovery takes all that it reads as durable.  But a killed process may have left groups only in the
+     * kernel's cache, so the file is forced first.  After a failed fdatasync, the cache can have data that
+     * never reached the disk, so it is dropped, too. */
     if (mode == DISK_WRITE) {
         rc = disk->sync (disk, segment->file);
         if (rc == 0)

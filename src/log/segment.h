@@ -47,7 +47,7 @@ int segments_load (segments_t *self, disk_t *disk, disk_mode_t mode, errinfo_t *
 void segments_close (segments_t *self, disk_t *disk);
 
 /* Returns the lowest free file number, or SEGMENTS_MAX if there is none. */
-uint32_t segments_free_slot (const segments_t *self);
+uint32_t segments_free_file_number (const segments_t *self);
 
 /* Appends a new segment, which then belongs to the table. */
 void segments_add (segments_t *self, segment_t *segment);

@@ -82,7 +82,9 @@ static int s_find_space (store_t *self, size_t size)
     while (store_free_bytes (self) < needed) {
         int rc = store_prepare (self, false);
         if (rc == TXC_OK)
-            return store_has_reserve (self) ? TXC_OK : TXC_ENOSPACE;
+            /* store_prepare readies only one segment ahead, so no more bytes can become free now.  With this
+             * segment, the chunk certainly fits. */
+            return store_has_next_segment (self) ? TXC_OK : TXC_ENOSPACE;
         if (rc != TXC_PENDING)
             return rc;
     }

@@ -105,7 +105,7 @@ static inline uint64_t store_room (const store_t *self)
     return store_segment (self)->size - self->offset;
 }
 
-static inline bool store_has_reserve (const store_t *self)
+static inline bool store_has_next_segment (const store_t *self)
 {
     return self->current + 1 < self->segments.count;
 }

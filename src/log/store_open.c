@@ -110,7 +110,8 @@ int store_replay (store_t *self, log_visit_t *visit, void *arg, errinfo_t *error
     MAGIC_CHECK (self, STORE_MAGIC);
     ASSERT (self->recovery->next_lsn == self->next_lsn); /* allowed only before the first append */
 
-    /* The segments may have moved, because free ones were used again. */
+    /* recovery->needed is an index into the list of segments, which has shifted if free ones were used again.
+     * `live` began with the same value, and has followed these shifts. */
     self->recovery->needed = self->live;
     int rc = recover_replay (self->disk, &self->segments, self->recovery, visit, arg, &self->stats.replayed,
                              error);
@@ -141,7 +142,7 @@ void store_abandon (store_t **self_p)
 }
 
 /* Writes a group without records, which reports all earlier groups as durable.  Does nothing if there is no
- * space, or if the last group already says so. */
+ * space, or if no group was written since the store was opened. */
 static int s_vouch (store_t *self)
 {
     if (self->number == self->recovery->last + 1 || store_room (self) == 0)

@@ -41,6 +41,9 @@ static int s_make_failed (store_t *self, const char *what, const char *name, int
     if (rc != -ENOSPC && rc != -EDQUOT && rc != -EMFILE && rc != -ENFILE)
         return store_fail (self, what, name, rc);
     store_drop_making (self);
+
+    /* `low` says that there is no next segment.  no_space adds that creating one has failed, so that the next
+     * try waits for a second. */
     self->no_space = self->low = true;
     return TXC_OK;
 }
@@ -49,7 +52,7 @@ static int s_make_begin (store_t *self)
 {
     char name[SEGMENT_NAME];
     segment_t *segment = mem_calloc (1, sizeof *segment);
-    segment_set_name (segment, segments_free_slot (&self->segments));
+    segment_set_name (segment, segments_free_file_number (&self->segments));
     segment_temporary_name (segment->file_number, name);
     int rc = self->disk->open (self->disk, name, DISK_CREATE, &segment->file);
     if (rc < 0) {
@@ -148,7 +151,7 @@ int store_prepare (store_t *self, bool retry)
     if (self->making.segment)
         return self->making.filled < self->making.segment->size ? s_make_fill (self) : s_make_end (self);
 
-    if (self->segments.count > 0 && store_has_reserve (self)) {
+    if (self->segments.count > 0 && store_has_next_segment (self)) {
         bool surplus = self->segments.count > self->options.max_segments && self->live > 0;
         return surplus ? s_remove_surplus (self) : TXC_OK;
     }
@@ -168,11 +171,11 @@ int store_prepare (store_t *self, bool retry)
 
 int store_switch (store_t *self)
 {
-    while (!store_has_reserve (self)) {
+    while (!store_has_next_segment (self)) {
         int rc = store_prepare (self, false);
         if (rc != TXC_OK && rc != TXC_PENDING)
             return rc;
-        if (rc == TXC_OK && !store_has_reserve (self))
+        if (rc == TXC_OK && !store_has_next_segment (self))
             return TXC_ENOSPACE;
     }
 
@@ -187,10 +190,10 @@ void store_cut (store_t *self, size_t live)
     self->live = live;
 }
 
-bool store_wants_reserve (const store_t *self)
+bool store_wants_next_segment (const store_t *self)
 {
     MAGIC_CHECK (self, STORE_MAGIC);
-    return !self->low && !store_has_reserve (self);
+    return !self->low && !store_has_next_segment (self);
 }
 
 bool store_is_low (const store_t *self)

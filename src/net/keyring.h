@@ -41,8 +41,9 @@ typedef struct principal {
     uint64_t id;     /* digest of role and name, so it is the same for all keys of this principal; never 0 */
     char *rms;       /* separated by commas; "": none */
     char *endpoints; /* the endpoints of a replica or an agent, separated by commas */
-    char *names;     /* prefixes of the entries and locks that it may use, separated by commas */
-    char *readable;  /* prefixes of further entries that the key may only read, separated by commas */
+    /* The prefixes of the names in the key-value store that it may use, separated by commas. */
+    char *names;
+    char *readable; /* prefixes of further entries that the key may only read, separated by commas */
     uint32_t max_connections; /* to one daemon, for all keys of this principal together */
     uint32_t gates;           /* the number of txgates with this key that txctl verify expects */
     key_grant_t grant;
@@ -54,8 +55,9 @@ typedef struct keyring keyring_t;
 keyring_t *keyring_load (const char *file, errinfo_t *error);
 void keyring_destroy (keyring_t **self_p);
 
-/* Returns the lines of all agents, as the body of AGENT_KEYS.  The caller owns the blob.  Only for daemons,
- * because a lack of memory ends the process. */
+/* Returns the lines of all agents, which the leader sends to clients in AGENT_KEYS. So a client reaches a new
+ * agent without a new file.  The caller owns the blob.  Only for daemons, because a lack of memory ends the
+ * process. */
 blob_t *keyring_export_agents (const keyring_t *self);
 
 /* Replaces all agents by those in the body of AGENT_KEYS.  False: the body is not valid, or memory is

@@ -274,6 +274,9 @@ static void s_look_at_hosts (net_t *self, uint64_t now_ms)
     self->hosts_due_ms = UINT64_MAX;
     for (size_t i = 0; i < self->n_links; i++) {
         host_t *host = self->links[i]->host;
+
+        /* host_look needs real time for its own timers, and returns a duration.  The result is in the
+         * caller's clock. */
         uint64_t due_ms = host ? now_ms + host_look (host, net_now_ms()) : UINT64_MAX;
         if (due_ms < self->hosts_due_ms)
             self->hosts_due_ms = due_ms;
@@ -397,6 +400,9 @@ static void s_visit_message (void *arg, const msg_t *message)
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;
     routed.grant = sender ? sender->grant : (key_grant_t){0};
+
+    /* A message that names an entry or a lock without the right to it is still delivered.  Only the core
+     * knows whether an earlier copy was carried out, so the core must answer. */
     routed.denied = sender && role_denies_names (sender, message);
     if (routed.denied)
         s_report_refusal (self->net, sender, message,

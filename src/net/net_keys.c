@@ -163,7 +163,9 @@ static void s_reconnect (net_t *self, route_t *route)
     route->socket = socket;
     if (route->host) {
         if (!net_awaits_handshake (route))
-            net_drop_frame (self, route); /* this frame stood in for the old socket's queue */
+            /* For a host name, messages wait in the route's frame, and not in ZeroMQ's queue.  That queue
+             * ends with its socket, so the frame is dropped, too. */
+            net_drop_frame (self, route);
         host_use (route->host, principal ? socket : NULL);
         self->hosts_due_ms = 0;
     }
@@ -222,6 +224,9 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
 bool net_awaits_handshake (const route_t *route)
 {
     const outgoing_t *outgoing = route->outgoing;
+
+    /* If the keyring has several keys for the endpoint, the chosen one is a guess.  A failed handshake would
+     * lose the socket's queue, so the messages wait in the frame. */
     if (!outgoing || route->is_fresh || !outgoing->is_guess)
         return false;
     if (!outgoing->monitor) /* Nothing would report the end of the handshake. */

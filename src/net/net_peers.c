@@ -39,8 +39,8 @@ void net_draw_ids (net_t *self)
     s_random (self->id_prefix, sizeof self->id_prefix);
     self->id_prefix[0] |= 1; /* ids that begin with a zero byte are libzmq's */
 
-    /* A new socket takes the start of its counter from rand, and libzmq 4.3.4 aborts if the counter reaches
-     * an id that a peer has chosen. */
+    /* A new socket takes the start of its routing ids from rand, and libzmq 4.3.4 aborts if its counter
+     * reaches an id that a peer has chosen.  Without a random seed, a peer could predict these ids. */
     unsigned seed;
     s_random (&seed, sizeof seed);
     srand (seed);

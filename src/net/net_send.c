@@ -105,6 +105,9 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *o
         s_set_fresh (socket);
     if (principal) {
         outgoing->monitor = secure_connect (self->secure, self->context, socket, principal->key);
+
+        /* keyring_at goes round the keys of an endpoint, so the next turn differs only if there are
+         * several. */
         outgoing->is_guess = keyring_at (self->secure->keyring, endpoint, outgoing->turn + 1) != principal;
         outgoing->began_ms = net_now_ms();
     }

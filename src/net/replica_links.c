@@ -31,7 +31,7 @@ const char *replica_links_endpoint (const replica_links_t *self, uint64_t route)
     return NULL;
 }
 
-static bool s_is_named (const char *endpoint, replica_links_nth_fn *nth, const void *arg)
+static bool s_is_listed (const char *endpoint, replica_links_nth_fn *nth, const void *arg)
 {
     const char *name;
     for (uint32_t i = 0; (name = nth (arg, i)) != NULL; i++)
@@ -44,7 +44,7 @@ void replica_links_close_others (replica_links_t *self, net_t *net, replica_link
                                  const void *arg)
 {
     for (uint32_t i = self->n; i-- > 0;) {
-        if (s_is_named (self->items[i].endpoint, nth, arg) && !net_is_blocked (net, self->items[i].route))
+        if (s_is_listed (self->items[i].endpoint, nth, arg) && !net_is_blocked (net, self->items[i].route))
             continue;
         net_disconnect (net, self->items[i].route);
         self->items[i] = self->items[--self->n];

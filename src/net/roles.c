@@ -103,6 +103,7 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
 
     switch (rule) {
     case GRANTED_RM:
+        /* A called service first sends JOIN without a resource manager, only to have its ticket checked. */
         if (message->type == MSG_JOIN && !message->rm[0])
             return NULL;
         return principal_has_rm (sender, message->rm)
@@ -157,7 +158,8 @@ static bool s_allows_item (const principal_t *sender, const kv_item_t *item, boo
     if (is_change && item->kind == KV_ITEM_UNLOCK && *sender->names)
         return true;
 
-    /* Caching needs a right to some name, because every cache makes a new leader wait. */
+    /* A new leader holds changes back until all caches of the key-value store have answered or expired.  A
+     * key that may use no name must not be able to cause this delay. */
     if (is_change && item->kind == KV_ITEM_CACHE)
         return *sender->names || *sender->readable;
 
@@ -172,7 +174,8 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
     if (message->type != MSG_KV_CHANGE && message->type != MSG_COMMIT)
         return false;
 
-    bool change = message->type == MSG_KV_CHANGE; /* a commit compares the name of every item */
+    /* Only KV_CHANGE has items that need no right to their name.  In a COMMIT, every name is checked. */
+    bool change = message->type == MSG_KV_CHANGE;
     kv_items_t items = kv_items_of (message->body);
     for (kv_item_t item; kv_items_next (&items, &item);)
         if (!s_allows_item (sender, &item, change))

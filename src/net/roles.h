@@ -4,7 +4,7 @@
  * machines.
  *
  * One more rule needs state, and is in core: a session belongs to the client that
- * has opened it (sessions_is_foreign at the leader, and principals_check at an agent).
+ * has opened it (sessions_is_of_other_principal at the leader, and principals_check at an agent).
  */
 #ifndef NET_ROLES_H
 #define NET_ROLES_H

@@ -7,6 +7,9 @@
  * dropped them.  A peer may have as much waiting as it leaves free for others.
  *
  * Threads: like net.h; ZeroMQ's threads only give back.
+ *
+ * To be exact, a large frame is accepted while the peer has fewer bytes waiting than the quota has left. So
+ * one peer that does not read gets about half of the quota, the next one half of the rest, and so on.
  */
 #ifndef NET_SEND_QUOTA_H
 #define NET_SEND_QUOTA_H

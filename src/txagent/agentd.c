@@ -35,7 +35,8 @@ enum {
     OWN_FILES = 128     /* descriptors for connections to replicas and other agents */
 };
 
-/* The default key file is this path plus ".key". */
+/* The default key file is this path plus ".key".  The default key file has this name, and the extension
+ * ".key".  The agent has no journal; the name is historical. */
 #define DEFAULT_KEY_STEM "/var/lib/txagent/journal"
 
 /* --- setting up ------------------------------------------------------------------------ */
@@ -418,8 +419,9 @@ static void s_tell_stop (const agentd_t *self)
 
 /* --- a turn ---------------------------------------------------------------------------------------- */
 
-/* Removes a branch that this agent is ending from the suspects of a scan.  MariaDB lists a branch until its
- * end is on disk, but releases its marker earlier, so such a branch can look forged. */
+/* A suspect is a prepared transaction that has the XID of a branch, but not its marker, so that somebody else
+ * may have prepared it.  This function removes a branch that the agent is just ending from the suspects of a
+ * scan.  MariaDB lists such a branch until its end is on disk, but unlocks its marker earlier. */
 static bool s_clear_suspect (void *arg, const branch_view_t *view)
 {
     item_t *scan = arg;
@@ -562,7 +564,7 @@ static void s_run_timers (agentd_t *self)
     if (agent_next_ms (self->agent) <= self->now_ms) {
         agent_event_t event = {.type = AGENT_TICK};
         agentd_step (self, &event);
-        agentd_close_others (self); /* often enough, because every heartbeat is a tick */
+        agentd_close_forgotten (self); /* often enough, because every heartbeat is a tick */
     }
 
     for (uint32_t i = 0; i < self->served.n; i++)

@@ -38,8 +38,10 @@ typedef struct agentd {
     activity_t *activity; /* for the console */
     scheduler_t *scheduler;
     budget_t *budget;
-    bool reads_large;    /* a large result is being read */
-    uint64_t readers_ms; /* when the core is next told of paused readers; 0: it knows that there are none */
+    bool reads_large; /* a large result is being read */
+    /* When the core is next told of the workers that have paused in a large result, for lack of memory
+     * (budget.h). 0: it knows that there are none. */
+    uint64_t readers_ms;
     int signals;
     uint64_t now_ms; /* of this turn */
     bool unfinished; /* the loop's last turn has left work, so the loop must not wait */
@@ -84,7 +86,7 @@ bool agentd_is_peer (const agentd_t *self, uint64_t route);
 void agentd_received (void *arg, const msg_t *message);
 
 /* Closes the connections to coordinators and agents that the core has forgotten.  Not during net_receive. */
-void agentd_close_others (agentd_t *self);
+void agentd_close_forgotten (agentd_t *self);
 
 /* Answers an ADMIN message. */
 void agentd_admin (agentd_t *self, const msg_t *message);

@@ -202,6 +202,9 @@ static const status_restore_t *s_restore (const marker_t *note, region_t *region
     if (!note->kind)
         return NULL;
     status_restore_t *restore = region_alloc (region, 1, sizeof *restore);
+
+    /* txagent --restored-to leaves its note in the form of a marker, whose n and token are two times in
+     * seconds. */
     *restore = (status_restore_t){.point = s_time (note->n, region), .time = s_time (note->token, region)};
     return restore;
 }

@@ -19,8 +19,8 @@
 #define KILO 1024
 #define MEGA (1024 * 1024)
 
-/* These connections do the work that must not wait behind statements.  plugins/shared/findings.c leaves room
- * for them in the server. */
+/* The service workers (worker.h) do the short work that must not wait behind statements, such as settling a
+ * branch.  OWN_CONNECTIONS in plugins/shared/findings.c includes their number. */
 enum { SERVICE_CONNECTIONS = 4 };
 
 /* clang-format off */
@@ -253,6 +253,9 @@ static void s_read_limits (served_t *self, const section_t *section)
     target->connections = (uint32_t) s_int (section, "connections");
     target->service_connections = SERVICE_CONNECTIONS;
     target->shares_connections = !s_is_given (section, "connections");
+
+    /* Without the key, a branch is prepared early unless readers of the database's own log would take its
+     * prepared rows for committed ones. */
     self->early_prepare = EARLY_PREPARE_UNLESS_LOGGED;
     if (s_is_given (section, "early_prepare"))
         self->early_prepare = s_int (section, "early_prepare") ? EARLY_PREPARE_ALWAYS : EARLY_PREPARE_NEVER;

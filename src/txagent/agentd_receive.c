@@ -20,8 +20,9 @@ static bool s_is_of_participant (msg_type_t type)
     return (msg_receivers (type) & PROCESS_AGENT) && (msg_senders (type) & PROCESS_AGENT);
 }
 
-/* True if the sender may send this message.  Among participants, only the leader has an epoch.  Another agent
- * to which this one has connected may send only the messages of participants. */
+/* True if this connection may bring this message.  The leader and other agents send the same messages of
+ * three-phase commit, and only the leader's have an epoch.  So a message with an epoch must come from a
+ * coordinator, and one without must not. */
 static bool s_is_allowed (const agentd_t *self, const msg_t *message, bool is_from_coordinator)
 {
     msg_type_t type = (msg_type_t) message->type;

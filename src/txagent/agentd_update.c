@@ -182,7 +182,7 @@ static bool s_core_knows_peer (const agentd_t *self, const char *endpoint)
     return false;
 }
 
-void agentd_close_others (agentd_t *self)
+void agentd_close_forgotten (agentd_t *self)
 {
     peer_t *peers = ARRAY_OF (peer_t, self->peers);
     replica_links_close_others (&self->coordinators, self->net, s_nth, self->agent);

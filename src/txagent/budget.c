@@ -157,9 +157,10 @@ static usage_t s_usage (const reader_t *self)
     return usage;
 }
 
-/* True if the finished results leave room for this one.  The bytes for its own client count twice, so a
- * client that does not read leaves room for the others.  The connection with the largest buffer does not wait
- * for those of others, because they wait for it. */
+/* True if the finished results leave room for this one.  The bytes for its own client are a part of the
+ * total, and are added once more.  So a client that does not read stops at half of the room.  The large
+ * buffers of other connections count, too, except for the reader with the largest one, because all others
+ * wait for that reader. */
 static bool s_has_room (const reader_t *reader, const usage_t *usage)
 {
     const budget_t *budget = reader->budget;
@@ -180,6 +181,7 @@ static const reader_t *s_blocker (const reader_t *self)
     const budget_t *budget = self->budget;
     usage_t usage = s_usage (self);
     if (!s_has_room (self, &usage)) {
+        /* With itself as the widest reader, the buffers of the others do not count. */
         bool lacks_room_only_for_buffers = usage.widest && s_has_room (self, &(usage_t){.widest = self});
         return lacks_room_only_for_buffers ? usage.widest : self;
     }
@@ -294,6 +296,8 @@ int reader_expect (void *arg, int wait_ms)
     reader_t *self = arg;
     pthread_mutex_lock (&self->budget->lock);
     size_t before = self->reading;
+
+    /* One byte keeps the reader in the list while it waits. */
     s_set_reading (self, before + 1);
     bool goes_on = s_await_turn (self, wait_ms < 0 ? UINT64_MAX : clock_ms() + (uint64_t) wait_ms);
     s_set_reading (self, goes_on ? self->budget->result_size : before);

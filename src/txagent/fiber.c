@@ -326,8 +326,9 @@ static int s_add_awaited (scheduler_t *self, uint64_t until_ms)
     return until_ms - now_ms < POLL_MS ? (int) (until_ms - now_ms) : POLL_MS;
 }
 
-/* Makes the fibers ready whose waits are over.  polled_ms is the time before the poll, so that an answer that
- * came while the agent was stopped is not overlooked. */
+/* Makes the fibers ready whose waits are over.  polled_ms is the time before the poll, so a wait expires only
+ * if a poll after its deadline has found nothing.  With a later time, a process that was suspended right
+ * after the poll would overlook the answers that came meanwhile. */
 static void s_end_waits (scheduler_t *self, const struct pollfd *awaited, uint64_t polled_ms)
 {
     LIST_EACH (&self->waiting, node) {

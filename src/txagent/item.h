@@ -34,7 +34,8 @@ typedef struct listed {
     char rm[RM_NAME_MAX + 1];
 } listed_t;
 
-/* A prepared transaction that has the name of a branch, but not its marker. */
+/* A prepared transaction that has the XID of a branch.  At first the list has all of them.  A scan then moves
+ * out those whose marker proves that they are branches. */
 typedef struct suspect {
     found_t found;
     char remedy[2 * TEXT_MAX]; /* see txc_rm_found_t */
@@ -84,8 +85,9 @@ typedef struct item {
     work_t work;      /* the item owns work.body */
     work_done_t done; /* the item owns done.body until the core takes it */
 
-    /* Before the run: the lost connection of this branch, whose session must be ended first.  After the run:
-     * the same if that has failed, or the connection that was lost during the run. */
+    /* A connection that the agent has lost, but whose session may still prepare or commit the branch.  The
+     * worker first "fences" it: it ends that session from another connection, and clears this field.  If the
+     * field is set after the run, the pool must fence that connection. */
     txc_rm_conn_t *dead;
 
     /* The identity that the recovery worker has read last, for the position of a snapshot. */

@@ -28,6 +28,8 @@ static void s_add_row (void *arg, const txc_rm_participant_t *found)
                              .state = {.elected = found->state.elected,
                                        .attempt = found->state.attempt,
                                        .readers = found->state.readers,
+                                       /* The core writes the direction of an attempt as a vote: yes for
+                                        * commit, and no for abort. */
                                        .kind = s_vote_of (found->state.attempted),
                                        .outcome = s_vote_of (found->state.outcome),
                                        .refused = found->state.outcome == TXC_RM_REFUSED},

@@ -146,7 +146,7 @@ static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_
 }
 
 /* Takes a branch worker out of service, because the limit was lowered.  If the worker has a connection, it
- * first closes that; after that item, s_release connection_ops this function again. */
+ * first closes that; after that item, s_release calls this function again. */
 static void s_retire (pool_t *self, worker_t *worker)
 {
     if (worker->conn) {
@@ -591,6 +591,7 @@ static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
         return;
     }
 
+    /* This item has run on another worker than the branch's own, whose connection is still intact. */
     if (s_pinned (self, item->work.branch))
         item->done.connection_lost = false; /* the item has used another connection than its branch */
     s_release (self, worker);
@@ -657,7 +658,8 @@ static bool s_take_back (pool_t *self, item_t *item)
 }
 
 /* Passes an item for which the server had no room to the recovery worker.  Returns false for any other item.
- * After other failures to connect, the connection with the lock might lead to a former primary. */
+ * After other failures to connect, the database may have failed over, and that worker's old connection could
+ * give the answer of a former primary. */
 static bool s_pass_to_recovery_worker (pool_t *self, item_t *item)
 {
     if (!item->done.is_server_full || item->worker->kind != WORKER_SERVICE)

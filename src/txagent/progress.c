@@ -109,8 +109,9 @@ static bool s_shows_timeout (const item_t *item)
     return item->canceled_ms >= item->began_ms + LONG_MS && item->lock_wait_ms == 0;
 }
 
-/* A working connection disproves earlier failures of connections, but not those of writes.  Failures that go
- * on can be those of another account. */
+/* Takes a probe that has succeeded.  It disproves earlier failures of connections, but not those of writes.
+ * Failures that go on although the probe connects may be those of a client's own account, so they are cleared
+ * only after a quiet time. */
 static void s_note_connection (progress_t *self, uint64_t now_ms)
 {
     bool was_connection = self->failure.code == TXC_EOVERLOAD || self->failure.code == TXC_ERMFAIL;

@@ -116,10 +116,11 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     return status;
 }
 
-/* Settles a branch whose name a prepared transaction has.  That transaction is the branch only if the marker
- * is held.  Maintenance may wait for this very branch, so a marker that cannot be read counts as held, but
- * not for a vote.  TXC_RM_ABSENT: the branch has been rolled back since it was listed, or the transaction is
- * a stranger's. */
+/* Settles a branch whose XID a prepared transaction has.  That transaction is the branch only if it has the
+ * marker locked.  If a foreign session has locked the whole table, it may itself wait for this branch.  So an
+ * unreadable marker counts as locked, and the branch can be ended; but done.marked stays false, so the core
+ * casts no vote.  TXC_RM_ABSENT: the branch has been rolled back since it was listed, or the transaction is a
+ * forgery. */
 static txc_rm_status_t s_settle_prepared (job_t *job)
 {
     item_t *item = job->item;
@@ -142,7 +143,8 @@ static txc_rm_status_t s_settle_quickly (job_t *job)
     status = s_is_prepared (job->item) ? s_settle_prepared (job) : s_ask_marker (job, false);
 
     /* When requests to settle pile up, most of their branches have ended, and their markers are swept.  If
-     * that case were the most costly one, the agent would never catch up. */
+     * that case were the most costly one, the agent would never catch up.  Where a branch inserts its marker
+     * when it begins, a missing marker proves that no session has the branch. */
     const txc_rm_sessions_t *sessions = job->target->plugin->sessions;
     bool marker_tells_all = sessions && sessions->marks_at_begin && !job->item->work.refuse;
     if (status == TXC_RM_ABSENT && marker_tells_all)
@@ -276,8 +278,9 @@ static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const c
     return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
 }
 
-/* True if another suspect has the same token, and that token was made for its gtrid (token_fits).  The marker
- * then belongs to that one, and this one is a forgery. */
+/* The key of a marker lacks the last letter of the gtrid.  So anybody can prepare a transaction with another
+ * letter, for which the real branch's marker seems to vouch.  But the token repeats the letter (token_fits).
+ * True if another suspect has the same token and the right letter, so that this one is a forgery. */
 static bool s_is_twin (const item_t *item, const found_t *found)
 {
     if (token_fits (&found->gtrid, found->token))

@@ -14,7 +14,10 @@
 
 typedef struct s_point {
     uint64_t cluster;
-    uint64_t slot;   /* no database was swept beyond it at the point, and each one was soon afterwards */
+
+    /* At the point, no database's cursor was beyond this slot, and soon afterwards all were.  So a restored
+     * database with a later cursor is newer than the point. */
+    uint64_t slot;
     uint64_t time_s; /* since 1970 */
     json_t *databases;
 } s_point_t;
@@ -131,6 +134,8 @@ static int s_roll_back (const target_t *target, const s_point_t *point, txc_rm_c
 {
     txc_rm_error_t why = {0};
     buffer_t list = {0};
+
+    /* Only the point of txctl restore-point has positions.  That of txctl dump has none. */
     bool is_dump = !json_object_get (json_object_get (point->databases, target->name), "position");
     txc_rm_status_t status = target->plugin->recovery->list_prepared (conn, s_add_found, &list, &why);
     for (uint32_t i = 0; status == TXC_RM_OK && i < ARRAY_COUNT (txc_rm_found_t, list); i++) {
@@ -166,8 +171,9 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *marker)
         notes->has_losses = true;
 }
 
-/* Stores a note from which txctl lost learns that the restore explains the lost commits.  A backup that has
- * earlier losses therefore gets none.  The note is swept like a commit: it has no marker, and so the plugin
+/* Stores a note from which txctl lost learns that the restore explains all lost commits.  That would be false
+ * for a backup with earlier losses, which therefore gets none.  The note has the form of a marker of session
+ * 0, with the two times as n and token.  It is swept like a commit, and since it is missing, the plugin
  * stores it as a row "lost". */
 static int s_leave_note (const target_t *target, const s_point_t *point, txc_rm_conn_t *conn,
                          errinfo_t *error)

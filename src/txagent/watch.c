@@ -113,7 +113,8 @@ static void s_scanned (watch_t *self, item_t *item)
                      self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
     self->is_locked_out = false;
 
-    /* A scan that cannot read the markers may not know which branches of the server are in this database. */
+    /* A scan that cannot read the markers cannot tell which of the server's branches are in this database,
+     * and drops them.  So its empty list proves nothing. */
     if (!item->done.is_blocked || item->foreign.size > 0) {
         s_tell_foreign (self, &item->foreign);
         array_move (&self->foreign, &item->foreign);

@@ -314,16 +314,16 @@ static void s_run (worker_t *self, item_t *item)
     const target_t *target = self->group->target;
     const work_t *work = &item->work;
     txc_rm_error_t error = {0};
-    bool has_branch = self->branch && !work->first;
+    bool is_branch_open = self->branch && !work->first;
     if (item->purpose == ITEM_CLOSE) {
         s_drop_connection (self);
         return;
     }
-    if (!has_branch && work->lock == 0) {
+    if (!is_branch_open && work->lock == 0) {
         s_lose (self, item, "the agent does not hold its lock in this database");
         return;
     }
-    if (!has_branch && !s_have_connection (self, work, &error)) {
+    if (!is_branch_open && !s_have_connection (self, work, &error)) {
         target_answer (target, item, TXC_RM_LOST, &error);
         item->unconnected = true;
         item->done.is_server_full = error.code == TXC_EOVERLOAD;
@@ -394,6 +394,8 @@ static void s_recover (worker_t *self, item_t *item)
         return;
     }
 
+    /* The former connection's session may still hold the lock, so perform ends it first.  If that fails, the
+     * worker takes the connection back for its next try. */
     item->dead = self->recovery_worker.lost;
     s_call (self, (plugin_call_t){.function = PERFORM});
     self->recovery_worker.lost = item->dead;
@@ -407,7 +409,8 @@ static void s_recover (worker_t *self, item_t *item)
         s_set_outage (&group->outages[i], "");
 }
 
-/* The result of a service worker's item says nothing about the lock, unless the connection was lost. */
+/* On a full server, the recovery worker also runs the items of service workers.  Their failure does not make
+ * it give up the lock, unless its connection was lost. */
 static void s_after_service (worker_t *self, item_t *item)
 {
     if (!self->conn || s_connection_ops (self)->is_alive (self->conn))

@@ -163,7 +163,7 @@ int coord_config_check (const config_t *config, errinfo_t *error);
 void coord_config_replica (const config_t *config, replica_config_t *replica);
 
 /* Returns a digest of the settings that must be equal on all replicas of a group. */
-uint64_t coord_config_settings (const replica_config_t *replica);
+uint64_t coord_config_lease_digest (const replica_config_t *replica);
 
 /* Calls own_key_use for the replica, if it uses TCP.  TXC_OK, or an error with a text for the
  * operator. */
@@ -226,9 +226,9 @@ void coord_report_state (coord_t *self, const replica_status_t *status);
 
 /* --- coord_loop.c */
 
-/* Runs the replica until a signal or an error stops it.  With `once`, returns as soon as a new log is
+/* Runs the replica until a signal or an error stops it.  With `only_formats`, returns as soon as a new log is
  * formatted.  Returns TXC_OK, or an error with its text. */
-int coord_loop_run (coord_t *self, bool once, errinfo_t *error);
+int coord_loop_run (coord_t *self, bool only_formats, errinfo_t *error);
 
 /* --- coord_step.c */
 

@@ -13,8 +13,8 @@
 #include "os/system.h"
 #include "txcoord/coord.h"
 
-/* A Commit record whose guard or condition fails is applied as an Abort.  The core shows that only after the
- * record's step. */
+/* A Commit record can have conditions on the key-value store (`items`), and is applied as an Abort if one
+ * fails.  The core shows that only after the record's step, so such a record is counted later. */
 static void s_count_conditional (coord_t *self)
 {
     coord_activity_t *own = &self->activity;

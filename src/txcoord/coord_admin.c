@@ -394,6 +394,8 @@ static answer_lock_state_t s_lock_state (const acquisition_view_t *view)
 {
     if (view->released)
         return ACQUISITION_RELEASED;
+
+    /* An acquisition gets its sequencer when it is granted. */
     return view->sequencer ? ACQUISITION_HOLDS : ACQUISITION_WAITS;
 }
 
@@ -493,8 +495,9 @@ static const char *s_why_not_broken (int rc)
     }
 }
 
-/* The answers tell the lock's state, not its cause: the transactions can end before the record is applied,
- * and a request is repeated after a change of leader. */
+/* The answers say that the lock no longer waits, and not that this request has broken it.  The guarded
+ * transactions can have ended by themselves, or a former leader can have applied an earlier copy of the
+ * request. */
 static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
 {
     const char *lock = json_string_value (json_object_get (request, "lock"));
@@ -634,6 +637,8 @@ static void s_run (coord_t *self, uint64_t route, const char *name, const json_t
     replica_status (self->replica, &status);
     if (!command->name)
         coord_answer (self, route, s_unknown_command());
+    /* A single replica that does not lead is only starting, and has no leader to name.  The core refuses its
+     * changes. */
     else if (!command->on_followers && !status.leading && status.n_members != 1)
         coord_answer (self, route, coord_answer_not_leader (&status));
     else if (command->read)

@@ -116,7 +116,7 @@ void coord_answer_hold_transfer (coord_t *self, uint64_t route, uint32_t success
 }
 
 /* Returns the replica that is known to have won an election, or 0.  A leader that hands over names its
- * successor at once, but still has the promise to itself until the successor campaigns. */
+ * successor at once.  But its highest promise stays its own ballot until the successor has campaigned. */
 static uint32_t s_elected (const replica_status_t *status)
 {
     return status->leader == status->promised.replica ? status->leader : 0;

@@ -194,7 +194,8 @@ int coord_config_check (const config_t *config, errinfo_t *error)
     if (endpoint_check_group (config_string (config, "coordinator/socket_group"), error))
         return TXC_ECONFIG;
 
-    /* Two checkpoints and what comes between them have to find room, or the log runs full. */
+    /* A checkpoint begins when the log has reached checkpoint_size.  It needs two more segments, or the log
+     * runs full. */
     int64_t room = config_int (config, "log/segment_size") * (config_int (config, "log/max_segments") - 2);
     if (config_int (config, "log/checkpoint_size") > room)
         return error_set (
@@ -220,9 +221,10 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
     settings->max_history = (fifth < most ? fifth : most) / sizeof (past_t);
 }
 
-/* The length of a lease follows from these two settings.  If a follower granted a shorter lease than the
- * leader assumes, two leaders could answer at the same time. */
-uint64_t coord_config_settings (const replica_config_t *replica)
+/* Returns a digest of the two settings from which the length of the leader's lease follows.  Replicas compare
+ * it in each message.  If a follower granted a shorter lease than the leader assumes, two leaders could
+ * answer at the same time. */
+uint64_t coord_config_lease_digest (const replica_config_t *replica)
 {
     const uint32_t alike[] = {replica->election_ms, replica->clock_skew};
     return digest64 (0, alike, sizeof alike) | 1; /* never 0 */

@@ -186,8 +186,8 @@ static json_int_t s_request_id (const json_t *request)
 }
 
 /* Answers a request that the core has refused with this code.  That is a success if the group is already as
- * the request wants it, and the operator expects so.  The core tells about the members only while no change
- * is running, so such a success never comes before the change is chosen. */
+ * the request wants it, and the request is a repetition or has "if_needed".  While a change is running, the
+ * core refuses for that reason, so such a success never comes before the change is chosen. */
 static json_t *s_answer_refused (const coord_t *self, const json_t *request, const event_t *event, int code)
 {
     paxos_refusal_t refusal = replica_group_refusal (self->replica, event->type, event->replica);

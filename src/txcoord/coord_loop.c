@@ -272,7 +272,7 @@ static const char *s_label (const gtrid_t *gtrid)
     return replica_label (s_running->replica, gtrid);
 }
 
-int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
+int coord_loop_run (coord_t *self, bool only_formats, errinfo_t *error)
 {
     replica_status_t status;
     s_running = self;
@@ -281,7 +281,7 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
     self->watches_keyring = config_bool (self->config, "coordinator/watch_keyring");
 
     replica_status (self->replica, &status);
-    if (!once)
+    if (!only_formats)
         coord_peers_update (self, &status);
     coord_step (self, &(event_t){.type = EVENT_START});
     log_flush (self->log);
@@ -291,9 +291,9 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
         if (rc)
             return rc;
         replica_status (self->replica, &status);
-        if (once && s_is_formatted (self, &status))
+        if (only_formats && s_is_formatted (self, &status))
             return TXC_OK;
-        if (!once) {
+        if (!only_formats) {
             coord_peers_update (self, &status);
             s_advertise (self, &status);
         }

@@ -152,6 +152,9 @@ static bool s_is_from_own_group (const coord_t *self, const msg_t *message)
             message->paxos.replica, message->paxos.cluster);
         return false;
     }
+
+    /* A new log knows no cluster yet, so the test above cannot protect it.  But if the sender's group has
+     * recorded another log under this replica's number, this one was wiped. */
     if (!self->cluster && message->paxos.your_disk && message->paxos.your_disk != self->disk) {
         report_limited (&other_disk, REPORT_ERROR, NULL,
                         "replica %u belongs to group %016" PRIx64

@@ -156,7 +156,8 @@ void coord_report_state (coord_t *self, const replica_status_t *status)
     s_report_leader (self, status);
 
     /* A replica of a group reports readiness without waiting for a leader, because the other replicas may be
-     * started only after this one is ready. */
+     * started only after this one is ready.  The configuration can name a group, and so can the log of a
+     * single coordinator that others have joined. */
     if (!self->ready && (status->leading || self->group.n_members > 0 || status->n_members > 1)) {
         self->ready = true;
         notify ("READY=1");

@@ -29,6 +29,9 @@ void coord_carry_out (coord_t *self)
             continue; /* coord_admin.c has taken this message out of the update */
         coord_report_message (message);
         coord_activity_sent (self, message);
+
+        /* The client needs the agents' public keys to use the directory, and only the shell has the
+         * keyring. */
         if (message->type == MSG_DIRECTORY_REPLY) {
             crash_send (msg_name (MSG_AGENT_KEYS));
             net_send_agent_keys (self->net, message->route);
@@ -40,6 +43,8 @@ void coord_carry_out (coord_t *self)
             net_send (self->net, message->route, message);
     }
 
+    /* The core asks for a checkpoint only after it has installed one from another replica, which is only in
+     * memory. */
     if (update->checkpoint) {
         self->checkpoint_wanted = true;
         report_line (REPORT_NOTICE, NULL,

@@ -91,7 +91,7 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
                                      .applied_arg = self,
                                      .lock_lost = s_lock_lost};
     coord_config_replica (self->config, &self->group);
-    self->settings = coord_config_settings (&self->group);
+    self->settings = coord_config_lease_digest (&self->group);
     self->activity.recent = activity_new (clock_wall_ms());
     self->replica = replica_new (&self->group);
 
@@ -108,6 +108,8 @@ static void s_checkpoint (coord_t *self)
         rc = coord_log_checkpoint (self); /* TXC_PENDING: an earlier checkpoint must end first */
         while (log_is_checkpointing (self->log) && clock_ms() < end_ms) {
             net_poll (self->net, &fd, NULL, 1, 10);
+
+            /* This call also clears the log's eventfd. */
             log_durable (self->log);
         }
     } while (rc == TXC_PENDING && clock_ms() < end_ms);
@@ -189,6 +191,7 @@ static const char *s_last_words (const coord_t *self, bool init, bool force)
     if (!init)
         return "stopped";
 
+    /* A replica that joins a group has drawn no cluster id of its own. */
     bool has_peers = self->group.n_members > 1 || !self->group.new_cluster;
     return has_peers ? "created the log of this replica; now start txcoord without --init"
                      : "created a new log; now start txcoord without --init";

@@ -183,7 +183,7 @@ static bool s_may_be_pending (const sim_t *sim, const sim_tx_t *tx)
 /* Outcomes are linearizable: a question that is asked after an outcome was told is not answered "pending". */
 static void s_pending (sim_t *sim, const sim_coordinator_t *replica, const sim_tx_t *tx)
 {
-    if (replica->awaited || !replica_is_accepted (replica->core)) {
+    if (replica->awaited || !replica_log_is_whole (replica->core)) {
         sim->awaited_at = sim->now; /* nothing is presumed before every database has accepted the log */
         return;
     }

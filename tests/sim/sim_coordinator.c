@@ -77,7 +77,7 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
 {
     event->now_ms = sim_proc_ms (sim, &self->proc);
     event->wall_ms = 1700000000000 + sim->now / SIM_MS + self->wall_ahead_ms;
-    self->awaited = !replica_is_accepted (self->core);
+    self->awaited = !replica_log_is_whole (self->core);
     uint64_t waiting = sim->names ? sim_kv_waiting (self) : 0;
     int rc = replica_step (self->core, event, &self->update);
     sim_group_stepped (sim, self);

@@ -232,7 +232,8 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
     uint64_t number;
     txc_rm_status_t status = s_read_identity (checking, &number);
 
-    /* In an empty table, the marker of one branch can lock out all others.  So one row is permanent. */
+    /* MariaDB can lock an empty table as a whole for one INSERT, so that one branch would block all others.
+     * Therefore one row is permanent. */
     if (status == TXC_RM_OK)
         status = s_read_row (checking, "SELECT COUNT(*) FROM txcoord_branch WHERE rm = 0",
                              "the permanent row of txcoord_branch", &number);
@@ -245,8 +246,8 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
     if (status == TXC_RM_OK)
         status = s_setup_status (checking, my_read_secret (checking->conn, checking->error));
 
-    /* Maintenance may wait for a branch that only this agent can end.  The check "rights" repeats these
-     * tests. */
+    /* An ALTER TABLE may wait for a prepared branch, and these tests behind it.  Only this agent can end the
+     * branch, so it must start nevertheless.  my_examine_rights repeats the tests. */
     return status == TXC_RM_RETRY && checking->error->native == MY_LOCK_WAIT_TIMEOUT ? TXC_RM_OK : status;
 }
 
@@ -320,9 +321,10 @@ static txc_rm_status_t s_take_over_work (const s_checking_t *checking, uint64_t 
     return status == TXC_RM_OK ? my_end_other_agents (checking->conn, checking->error) : status;
 }
 
-/* On a full server, the agent must end branches with one connection.  The recovery account must then find the
- * work sessions of earlier agents.  It sees all sessions if it sees one of another account.  A right that the
- * work account lacks only makes branches fail, and the check "rights" reports it later. */
+/* True if the agent can go on although the full server has refused its work connection.  That connection
+ * would have ended the work sessions of earlier agents, so the recovery account must see these.  It has
+ * PROCESS if it sees a session of any other account.  A right that the work account lacks only makes branches
+ * fail, and my_examine_rights reports it later. */
 static bool s_can_go_on_alone (txc_rm_conn_t *conn)
 {
     static const char sql[] = "SELECT COUNT(DISTINCT USER) > 1 FROM information_schema.PROCESSLIST";

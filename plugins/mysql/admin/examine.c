@@ -75,8 +75,9 @@ static const struct {
       .text = "the binary log is on, and sync_binlog is not 1",
       .consequence = "a crash of the machine can lose prepared branches",
       .remedy = "SET GLOBAL sync_binlog = 1, and set it in the server's configuration"}},
-    /* The log has the statements of a branch at its prepare, and so in another order than they have run.
-     * Sessions keep the format with which they began. */
+    /* The binary log gets a branch's statements at its prepare, and its commit later.  A replica that runs
+     * them as statements can need a lock of a branch whose commit comes only later in the log, and then
+     * stops.  The session's format counts, too, because the agent's older connections keep theirs. */
     {"@@log_bin AND (@@GLOBAL.binlog_format <> 'ROW' OR @@SESSION.binlog_format <> 'ROW')",
      "the binary log is off, or binlog_format is ROW",
      {.check = "binlog_format",

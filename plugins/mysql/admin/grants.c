@@ -127,6 +127,9 @@ static void s_grant_or_tell (administrator_t *self, const my_right_t *right, boo
             continue;
 
         bool is_global = right->level == MY_ON_SERVER || right->level == MY_ON_PERFORMANCE;
+
+        /* An account that joins from another database has got its global rights there, so missing ones may
+         * have been revoked on purpose. */
         bool is_account_new = is_global ? account->state == ACCOUNT_NEW : account_is_arriving (account);
         if (is_object_new || is_account_new)
             s_grant (self, account, right);
@@ -212,8 +215,8 @@ static void s_tell_idle_limit (administrator_t *self, const char *right, const a
             recovery->sql);
 }
 
-/* The agent must end the session of an application that has stopped, or of a key, before it can end the
- * branch. */
+/* Before the agent can end a branch, it must end the session that has it.  That session can belong to an
+ * application that has stopped, or to an account that a former agent has used for one client. */
 static void s_grant_ending (administrator_t *self, const account_t *recovery)
 {
     const txc_rm_setup_t *request = self->request;

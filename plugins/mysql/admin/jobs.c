@@ -97,8 +97,8 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
     int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",
                              "no online schema change is running", s_schema_change, error);
 
-    /* InnoDB generates this index for a table that has no unique key without NULLs.  A sequence of MariaDB
-     * has it, too, but also has the flags of a table without transactions. */
+    /* InnoDB generates the index GEN_CLUST_INDEX for a table that has no unique key without NULLs.  A
+     * sequence of MariaDB has it, too, and is left out by its flags NO_ROLLBACK (0x3000). */
     if (rc != 0)
         return rc;
     return s_judge_tables (conn, findings, "@@log_bin AND i.NAME = 'GEN_CLUST_INDEX' AND t.FLAG & 0x3000 = 0",

@@ -138,6 +138,7 @@ static void s_make_login (administrator_t *self, const account_t *account)
     const txc_rm_setup_t *request = self->request;
     bool is_new = account->state == ACCOUNT_NEW;
     const char *password =
+        /* The kinds of accounts that can log in have the values of txc_rm_account_t. */
         request->login (request->arg, (txc_rm_account_t) account->kind, account->name, is_new, self->error);
     if (password && (is_new || request->sets_passwords))
         s_set_password (self, account, is_new, password);

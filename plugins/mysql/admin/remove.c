@@ -77,7 +77,8 @@ static bool s_has_branch (administrator_t *self)
     return is_locked;
 }
 
-/* The marker of a one-phase commit concerns no other database. */
+/* True if the tables have a row that recovery or an operator may still need.  The marker of a one-phase
+ * commit is no such row, because no other database has to agree with it. */
 static bool s_has_evidence (administrator_t *self)
 {
     return s_finds (self, "txcoord_branch", "state IN ('committed', 'lost', 'unsure')") ||

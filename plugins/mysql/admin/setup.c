@@ -90,8 +90,9 @@ static void s_note_three_phase (void *arg, const txc_rm_found_t *branch)
         *is_prepared = true;
 }
 
-/* A new table would lack the row with the vote of a prepared three-phase commit, so the agent would refuse
- * this branch falsely.  The server does not say in which database a branch is, so any such branch counts. */
+/* Fails if txcoord_participant was dropped while a three-phase commit is prepared.  In a new, empty table the
+ * agent would miss the branch's vote, and roll it back although the others may have committed.  The server
+ * does not say in which database a branch is, so any such branch counts. */
 static void s_refuse_branches_without_rows (administrator_t *self)
 {
     bool is_prepared = false;

@@ -227,8 +227,8 @@ static void s_explain_denial (txc_rm_error_t *error)
 }
 
 /* Updates the branch's state with the outcome of a statement. */
-static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
-                                 txc_rm_error_t *error)
+static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
+                                          txc_rm_error_t *error)
 {
     if (conn->lost || outcome->rc == MY_LOST)
         return TXC_RM_LOST;
@@ -239,6 +239,8 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
         my_note_writes (conn, MY_WROTE_ROWS);
     if (outcome->rows)
         conn->awaits_report = true;
+
+    /* The next client could read this id with LAST_INSERT_ID(), and the server does not report it. */
     if (mysql_insert_id (conn->my) != 0)
         my_note_dirt (conn, MY_MAYBE_DIRTY);
     if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
@@ -334,7 +336,7 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
                                : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
 
     my_session_note (conn, statement, verdict.kind);
-    txc_rm_status_t status = s_settle (conn, verdict.kind, &outcome, error);
+    txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, error);
     if (status == TXC_RM_OK)
         work->n_done++;
     return status;
@@ -360,13 +362,12 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
 
 /* --- chains -------------------------------------------------------------------------------------- */
 
-/* True if the chain for the next n statements may also prepare the branch.  The server stops at its own
- * errors, but only the plugin refuses a write to a table without transactions.  So each text must have
- * succeeded before, and no earlier statement may have hidden the server's report.
- *
- * A table can still lose its transactions between two uses of a text.  If the answer is lost too, the branch
- * stays prepared, like any branch whose answer is lost.  That is safe: the server has run every statement, so
- * a commit would be complete, and no rollback could have undone that write. */
+/* True if the chain for the next n statements may also prepare the branch.  A write to a table without
+ * transactions, such as one of MyISAM, must fail the branch.  The plugin learns of it only from the server's
+ * report, and by then such a chain has prepared.  So each text must have passed before, and no report may be
+ * missing.  An ALTER TABLE can still change the engine between two uses of a text.  If the answer is then
+ * lost, too, the branch stays prepared.  That is safe: the server has run every statement, so a commit would
+ * be complete, and no rollback could have undone that write. */
 static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int n)
 {
     bool is_last_chain = work->n_done + n == work->n;
@@ -448,7 +449,7 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
         if (rc == S_WRONG_ARGUMENTS)
             s_explain_arguments (conn, statement, error);
         my_outcome_t outcome = rc == 0 ? my_result_chained (conn, statement, s_sink (work)) : s_failed (rc);
-        txc_rm_status_t status = s_settle (conn, MY_WRITES, &outcome, error);
+        txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, error);
         if (status != TXC_RM_OK)
             return rc == 0 ? s_skip_rest (conn, chain, i, steps) : status;
     }
@@ -473,7 +474,7 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
     for (int i = 0; i < chain->n; i++)
         my_session_note (conn, &work->statements[work->n_done + i], MY_WRITES);
     if (rc != 0)
-        return s_settle (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, error);
+        return s_after_statement (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, error);
 
     txc_rm_status_t status = s_read_statements (conn, work, chain, &steps, error);
     if (status == TXC_RM_OK && steps.n > 0) {

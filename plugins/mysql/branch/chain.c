@@ -39,9 +39,10 @@ int my_allow_chains (txc_rm_conn_t *conn, bool allow, txc_rm_error_t *error)
     return 0;
 }
 
-/* Only statements without rows qualify: the server would send the rows as text, whose numbers can differ from
- * those of a prepared statement.  Without parameters, a question mark must stay a syntax error.  A
- * PREPARE in the chain, and my_allow_chains before it, would reset ROW_COUNT(). */
+/* True if the statement behaves in a chain as it does alone.  It must return no rows, because a chain sends
+ * them as text, whose numbers can differ from those of a prepared statement.  A text without parameters must
+ * have no question mark, which EXECUTE IMMEDIATE would take for a placeholder.  And it must not read
+ * ROW_COUNT(), which the plugin's own PREPARE resets. */
 static bool s_qualifies (const txc_rm_statement_t *statement)
 {
     const char *sql = statement->sql;
@@ -94,6 +95,7 @@ bool my_chain_add (txc_rm_conn_t *conn, my_chain_t *chain, const txc_rm_statemen
     bool fits = s_print_values (&values, statement) &&
                 chain->sql.size + 2 * statement->size + values.size < S_CHAIN_MAX;
     if (fits) {
+        /* An empty statement only appends the separator. */
         my_chain_add_own (chain, "");
         chain->prepares[chain->n++] = s_add_execute (conn, &chain->sql, statement);
         if (values.size > 0)

@@ -142,6 +142,7 @@ typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
  * functions can write too.  If the server does not say, the branch counts as changed. */
 static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
+    /* In a READ ONLY transaction, the server refuses writes to ordinary tables, so it need not be asked. */
     if (conn->refuses_writes && conn->writes < MY_WROTE_ROWS)
         return S_UNCHANGED;
     if (conn->writes >= MY_WROTE_MAYBE)
@@ -205,9 +206,10 @@ static void s_ignore_report_of_marker (txc_rm_conn_t *conn, bool was_clean)
         conn->dirt = MY_CLEAN;
 }
 
-/* Fills ending->sqls.  The server would end the branch even after the marker has failed.  So in MariaDB all
- * steps become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.
- * Returns 0, the marker's error number, or MY_LOST. */
+/* Fills ending->sqls.  The steps are the marker, if the branch has written, and two XA statements.  In a
+ * pipeline, these two would run even after the marker has failed, and give a commit without a marker.  So in
+ * MariaDB all steps become one block, which stops at an error.  In MySQL the marker runs now.  Returns 0, the
+ * marker's error number, or MY_LOST. */
 static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *error)
 {
     const my_steps_t *steps = &ending->steps;
@@ -422,6 +424,8 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
 
     if (s_drop_if_active (conn))
         return TXC_RM_ROLLED_BACK;
+
+    /* If the first statement has failed, the branch may still be active, and needs another XA END. */
     if (s_is_rolled_back (conn, rcs[0] != 0)) {
         s_over (conn);
         return TXC_RM_ROLLED_BACK;

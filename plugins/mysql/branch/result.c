@@ -127,9 +127,10 @@ static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_e
     my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 
-/* Asks the sink for memory before the first row, if that row may be large.  The client library reads a row as
- * a whole, and only the types of the columns tell how large it can be.  Most such rows are small, so the
- * function waits without a limit only if the row's bytes pile up in the socket. */
+/* Reserves some of the agent's memory before the first row, if the types of the columns allow a large one.
+ * The client library reads a row as a whole.  Most such rows are small nevertheless.  So if the memory is not
+ * granted soon, and few bytes are in the socket, the row is read without it.  Otherwise the function waits
+ * without a limit. */
 static void s_expect_first (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink_t *sink)
 {
     enum { ARRIVAL_MS = 100, MUCH = 16 << 10 };
@@ -220,7 +221,7 @@ static void s_text_result (txc_rm_conn_t *conn, const my_verdict_t *verdict, con
                            my_outcome_t *outcome, txc_rm_error_t *error)
 {
     my_note_state (conn);
-    txc_rm_error_t late;
+    txc_rm_error_t ignored;
     MYSQL_RES *rows = mysql_use_result (conn->my);
     if (rows) {
         if (outcome->rows && !outcome->refused)
@@ -230,7 +231,7 @@ static void s_text_result (txc_rm_conn_t *conn, const my_verdict_t *verdict, con
     }
 
     if (mysql_errno (conn->my) != 0) {
-        outcome->rc = my_error (conn, "", outcome->refused ? &late : error);
+        outcome->rc = my_error (conn, "", outcome->refused ? &ignored : error);
     } else if (!rows && mysql_affected_rows (conn->my) != UINT64_MAX) {
         s_count (conn, verdict, mysql_affected_rows (conn->my), outcome);
         outcome->insert_id = mysql_insert_id (conn->my);
@@ -244,7 +245,7 @@ my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, c
                              txc_rm_error_t *error)
 {
     my_outcome_t outcome = {0};
-    txc_rm_error_t late;
+    txc_rm_error_t ignored;
     if (mysql_read_query_result (conn->my) != 0) {
         outcome.rc = my_error (conn, "", error);
         return outcome;
@@ -259,7 +260,7 @@ my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, c
     } while (next == 0);
 
     if (next > 0)
-        outcome.rc = my_error (conn, "", outcome.refused ? &late : error);
+        outcome.rc = my_error (conn, "", outcome.refused ? &ignored : error);
 
     s_done (sink, verdict->kind, &outcome, tag);
     return outcome;
@@ -355,7 +356,7 @@ static int s_stmt_error (txc_rm_conn_t *conn, MYSQL_STMT *stmt, txc_rm_error_t *
 static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *columns,
                              const txc_rm_sink_t *sink, my_outcome_t *outcome, txc_rm_error_t *error)
 {
-    txc_rm_error_t late;
+    txc_rm_error_t ignored;
     s_row_t row;
     s_row_init (&row, mysql_num_fields (columns));
     if (!outcome->refused && s_columns (sink, mysql_fetch_fields (columns), row.n) != 0)
@@ -376,7 +377,7 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
     }
 
     if (rc != MYSQL_NO_DATA)
-        outcome->rc = s_stmt_error (conn, stmt, outcome->refused ? &late : error);
+        outcome->rc = s_stmt_error (conn, stmt, outcome->refused ? &ignored : error);
     s_row_fini (&row);
 }
 
@@ -427,7 +428,7 @@ my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my
                                  txc_rm_error_t *error)
 {
     my_outcome_t outcome = {.rc = s_execute (conn, stmt, statement, error)};
-    txc_rm_error_t late;
+    txc_rm_error_t ignored;
     int next = outcome.rc == 0 ? 0 : -1;
     while (next == 0) {
         s_prepared_result (conn, stmt, verdict, sink, &outcome, error);
@@ -435,7 +436,7 @@ my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my
     }
 
     if (next > 0)
-        outcome.rc = s_stmt_error (conn, stmt, outcome.refused ? &late : error);
+        outcome.rc = s_stmt_error (conn, stmt, outcome.refused ? &ignored : error);
 
     s_done (sink, verdict->kind, &outcome, "");
     return outcome;

@@ -54,6 +54,8 @@ static int s_isolate (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 static txc_rm_status_t s_reserve (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
+    /* A reservation needs only the checks and the options of my_start.  The take calls it again, which needs
+     * an idle connection. */
     conn->phase = MY_IDLE;
     my_session_renew (conn);
     int rc = my_session_set (conn, false, conn->wanted_lock_timeout_s, error);

@@ -311,6 +311,8 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     }
 
     MYSQL *my = s_log_in (rm, account, password, read_timeout_ms, error);
+
+    /* While a password is being changed, its file has the old one in a further line. */
     for (unsigned n_refused = 1; !my && error->native == ACCESS_DENIED; n_refused++) {
         if (!secret_next_password (file, n_refused, password))
             break;
@@ -371,9 +373,11 @@ void my_name_schema (char schema[SCHEMA_MAX + 1], const char *database)
     snprintf (schema, SCHEMA_MAX + 1, "txcoord_%s", sodium_bin2hex (hex, sizeof hex, digest, sizeof hex / 2));
 }
 
-/* The recovery account never waits for a row; MySQL raises this time-out to one second.  With binlog_format =
- * STATEMENT, InnoDB refuses to write at a lower level of isolation.  READ WRITE lets the account end
- * prepared branches after an administrator has made new transactions read-only. */
+/* These are the settings of the recovery account.  It never waits for a row, although MySQL raises a time-out
+ * of 0 to one second.  It uses REPEATABLE READ, because with binlog_format = STATEMENT InnoDB refuses to
+ * write at lower levels.  READ WRITE lets it end prepared branches after an administrator has made new
+ * transactions read-only.  The other settings undo defaults of the server that would cut its queries
+ * short. */
 static int s_recovery_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     int rc = my_run (conn, error,
@@ -515,7 +519,9 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
     txc_rm_error_t error;
     MYSQL *my = s_dial (conn->rm, account, conn->rm->connect_timeout_ms, &error);
     if (!my)
-        return error.code != TXC_ECONFIG; /* with true, the statement runs on until its own time-out */
+        /* If this account was refused, the recovery account may do better.  After any other failure, the
+         * statement runs on until its own time-out. */
+        return error.code != TXC_ECONFIG;
 
     uint64_t start; /* after a restart of the server, the session's id can belong to another client */
     if (s_number (my, s_server_start_sql (conn->mariadb), &start) && start == conn->server_start) {

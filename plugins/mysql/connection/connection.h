@@ -210,7 +210,8 @@ struct txc_rm_conn {
     bool allows_chains;        /* the server accepts several statements in one request */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
-    /* the locks; see lock.c */
+    /* `scope` and `tag` are the names of user locks.  `lock` is the random number in the names of the agent's
+     * lock (lock.c). */
     char scope[MY_LOCK_NAME_SIZE]; /* the name of the lock that keeps other agents away */
     char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
     uint64_t lock;                 /* the number of the agent's lock, from ping or check */
@@ -239,8 +240,8 @@ struct txc_rm_conn {
     uint32_t wanted_lock_timeout_s;
     my_writes_t writes;
     bool failed; /* a statement has failed, so the branch votes no */
-    /* An answer with rows carries no report of the session's state.  So after such an answer, `dirt` and
-     * `writes` are out of date until the next report. */
+    /* The server appends a report of the session's state to each OK packet, but not to an answer with rows.
+     * So after rows, `dirt` and `writes` are out of date until a later answer brings the next report. */
     bool awaits_report;
 };
 
@@ -444,7 +445,8 @@ bool my_print_param (buffer_t *sql, const txc_rm_param_t *param);
 
 /* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
  * nine times as much, because each query of it creates a temporary table on disk. */
-#define MY_LIST_SESSIONS  "SHOW PROCESSLIST"
+#define MY_LIST_SESSIONS "SHOW PROCESSLIST"
+/* The types of the columns, in the notation of shared/shape.h. */
 #define MY_SESSIONS_SHAPE "*iTTTTTTT"
 enum { MY_SESSION_SECONDS = 5, MY_SESSION_STATE, MY_SESSION_STATEMENT }; /* further columns */
 

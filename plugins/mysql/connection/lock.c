@@ -106,7 +106,9 @@ static void s_append_session (void *arg, char **values, const unsigned long *siz
                    (int64_t) digest64 (0, values[DATABASE], sizes[DATABASE]));
 }
 
-/* MY_AGENTS would need only one query, but MariaDB writes that list to a temporary table on disk. */
+/* The sessions of SHOW PROCESSLIST go back to the server as constants, so that it tests their locks, and
+ * counts the databases that have an agent.  MY_AGENTS would need only one query, but MariaDB writes that list
+ * to a temporary table on disk. */
 int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n_agents,
                      txc_rm_error_t *error)
 {
@@ -137,8 +139,8 @@ txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return status == TXC_RM_ABSENT ? TXC_RM_OK : status;
 }
 
-/* The session takes its tag before it tests the lock.  So either the next agent finds the tag, or the test
- * fails. */
+/* A new agent takes the lock, and then ends all sessions that have a tag.  So a session takes its tag before
+ * it tests its own agent's lock.  Either the new agent finds the tag, or the test fails. */
 txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
     char name[96], sql[384], held[8];

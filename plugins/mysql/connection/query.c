@@ -243,8 +243,9 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
 
-    /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can
-     * succeed. */
+    /* The server's error has the general SQLSTATE HY000, and only its text says that the server is read-only.
+     * s_explain replaces that text.  So the error gets the standard code for "read-only SQL transaction",
+     * which is retryable. */
     if (s_is_branch_control (context) && s_is_read_only (number, text))
         sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
@@ -377,8 +378,9 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
     if (mysql_read_query_result (conn->my) != 0)
         return my_error (conn, context, error);
 
-    /* The marker's procedure is in another database, so the server reports its call as a change of the
-     * session.  The report is ignored, unless it can also be about an earlier statement. */
+    /* The marker's procedure is in another database, to which the server switches for the call.  It reports
+     * that as a change of the session.  The report is ignored, unless an earlier answer with rows has
+     * withheld its own, which this one then includes. */
     bool is_only_about_marker = !conn->awaits_report && strstr (context, "CALL txcoord_");
     if (!is_only_about_marker)
         s_note_session_change (conn);

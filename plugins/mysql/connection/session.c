@@ -200,7 +200,9 @@ void my_session_renew (txc_rm_conn_t *conn)
     my_session_enter (conn, MY_SESSION_READY);
     conn->n_texts = 0;
     if (conn->dirt == MY_MAYBE_DIRTY)
-        conn->dirt = MY_CLEAN; /* The cleaning query has found nothing. */
+        /* my_session_enter has read the answer of the cleaning query, and would have set MY_DIRTY if that had
+         * found something. */
+        conn->dirt = MY_CLEAN;
 
     /* Without pipelining, the cleaning query is never sent, so each branch is followed by a reset. */
     if ((conn->dirt == MY_DIRTY || !MY_PIPELINE) && !conn->lost)

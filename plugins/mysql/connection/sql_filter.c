@@ -359,8 +359,8 @@ my_verdict_t my_sql_filter (const char *sql, size_t size)
     return s_is (&token, "SET") ? s_set (rest) : s_classify (scan);
 }
 
-/* The server itself refuses FOR UPDATE in a transaction that only reads.  Ambiguous text could hide a clause.
- * A parameter has the same type of token, but hides nothing. */
+/* The server itself refuses FOR UPDATE in a transaction that only reads.  A token of the type '?' is either
+ * ambiguous text, which could hide such a clause, or a placeholder, which hides nothing. */
 bool my_fits_snapshot (const char *sql, size_t size)
 {
     s_scan_t scan = {sql, sql + size};

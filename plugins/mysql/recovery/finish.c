@@ -187,6 +187,9 @@ static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, b
         return s_verify_by_procedure (conn, xid, commit, error);
 
     txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
+
+    /* my_settle answers OK if the marker is committed.  This test finds an outcome that is the opposite of
+     * the order. */
     if (status == (commit ? TXC_RM_ABSENT : TXC_RM_OK))
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA,
                         "the prepared transaction of this name was not the branch");
@@ -249,13 +252,14 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     char text[MY_XID_SIZE];
     my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, text);
     bool own = conn->phase == MY_PREPARED && strcmp (conn->xid, text) == 0;
-    bool is_foreign = !own;
+    bool was_prepared_elsewhere = !own;
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
-    if (ready == TXC_RM_OK && is_foreign && !conn->detaches_on_prepare)
+    if (ready == TXC_RM_OK && was_prepared_elsewhere && !conn->detaches_on_prepare)
         ready = s_reads_markers (conn) ? s_check_holder (conn, xid, error) : s_await_ending (conn, error);
 
-    /* Maintenance of the markers' table may itself wait for this branch, so the branch is ended without a
-     * look at its marker.  s_verify checks the result in any case. */
+    /* An ALTER TABLE on the markers may wait for this very branch, and the query has timed out behind it.
+     * Another try would never succeed, so the branch is ended without a look at its marker.  s_verify checks
+     * the result in any case. */
     if (ready == TXC_RM_BLOCKED)
         ready = s_await_ending (conn, error);
     if (ready != TXC_RM_OK)
@@ -276,7 +280,7 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
 
     /* Only MariaDB keeps a prepared branch attached, so that nobody else can have ended it. */
-    if (!is_foreign && conn->mariadb)
+    if (!was_prepared_elsewhere && conn->mariadb)
         return TXC_RM_OK;
     return s_verify (conn, xid, commit, error);
 }

@@ -21,9 +21,9 @@
 enum {
     S_BELOW_MAX = 400, /* for each of two readings; MariaDB turns a list of 1,000 values into a join */
 
-    /* A procedure draws its stamp a moment before it inserts the marker.  So a stamp becomes the floor only
-     * after some time.  The server must also have answered several times meanwhile, because a paused server
-     * makes no progress in any time. */
+    /* A procedure draws its stamp a moment before it inserts the marker.  If the floor passed the stamp
+     * meanwhile, no query would ever find that marker.  So a stamp becomes the floor only after some time.
+     * The server must also have answered several times, because time passes for a frozen server, too. */
     S_ROUND_MS = 900,
     S_ROUNDS = 4,
     S_SLOW_INSERT_S = 2

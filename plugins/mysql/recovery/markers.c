@@ -95,8 +95,8 @@ static int s_read_state (txc_rm_conn_t *conn, const txc_rm_key_t *key, s_state_t
 
 /* InnoDB shows a commit to other sessions before the commit is on disk.  A crash would bring a prepared
  * branch back, but would lose a commit in one phase.  InnoDB writes its log in order, so this function
- * commits a change of the table's permanent row, and thereby waits for all earlier commits.  OK, RETRY,
- * LOST. */
+ * commits a change, and thereby waits for all earlier commits.  It raises a counter in the one row that the
+ * table always has.  OK, RETRY, LOST. */
 static txc_rm_status_t s_await_disk (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     int rc = my_run (conn, error,
@@ -420,7 +420,8 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
             error, TXC_RM_RETRY, TXC_ERM,
             "the sweep has met a lock: a committed branch is still prepared, or a backup locks the tables");
 
-    /* The core does not report a RETRY of a sweep, so any other failure must be an ERROR. */
+    /* The core repeats a RETRY in silence, which is right only for the two cases above.  Any other failure
+     * must be an ERROR, so that the operator hears of it. */
     txc_rm_status_t status = my_status (conn, rc, error);
     return status == TXC_RM_RETRY ? TXC_RM_ERROR : status;
 }

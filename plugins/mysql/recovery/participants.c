@@ -72,8 +72,9 @@ static void s_report_row (void *arg, char **values, const unsigned long *sizes)
         reading->found (reading->arg, &row);
 }
 
-/* The function increments the column `readings`, so that its commit is a real write.  The server would write
- * nothing for an UPDATE that changes no value. */
+/* A row can be visible before it is on disk and on the synchronous replicas, and three-phase commit must not
+ * act on such a row.  So the reader writes each row again, and its commit waits.  It increments the column
+ * `readings`, because the server writes nothing for an UPDATE that changes no value. */
 txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
                                       txc_rm_error_t *error)
 {
@@ -175,6 +176,8 @@ txc_rm_status_t my_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
     for (txc_rm_change_kind_t kind = TXC_RM_INSERT; kind <= TXC_RM_DELETE && status == TXC_RM_OK; kind++)
         status = s_write (conn, kind, n, changes, error);
     if (status == TXC_RM_OK)
+        /* An agent that has lost its lock must not change these rows, so the lock is tested just before the
+         * commit. */
         status = my_test_lock (conn, conn->lock, error);
     return s_end (conn, status == TXC_RM_ERROR ? TXC_RM_RETRY : status, error);
 }

@@ -56,7 +56,8 @@ static void s_secret_row (void *arg, char **values, const unsigned long *sizes)
     shared_secret_set (arg, strtoull (values[0], NULL, 10), strtoull (values[1], NULL, 10));
 }
 
-/* No branch locks this table, so maintenance that waits for a branch does not keep the agent from it. */
+/* The secret is not in txcoord_branch.  An ALTER TABLE can wait there for a prepared branch, and block all
+ * readers, while the agent needs the secret to end that very branch. */
 int my_read_row_secret (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     return my_query (conn, "SELECT secret_0, secret_1 FROM txcoord_database WHERE one = TRUE", "1ii",

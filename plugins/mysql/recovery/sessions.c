@@ -27,7 +27,8 @@
 /* --- uncommitted markers ------------------------------------------------------------------ */
 
 /* The condition for the markers that this run of the server has inserted so far.  It is a format for the
- * second of the server's start.  The query must also read from S_RUN, which calls UUID_SHORT only once. */
+ * second of the server's start.  The query must also read from S_RUN, which calls UUID_SHORT only once.
+ * UUID_SHORT has the server's id above bit 56, the second of its start above bit 24, and a counter below. */
 #define S_OF_THIS_RUN "stamp BETWEEN (run.now >> 56 << 56) + (%" PRIu64 " << 24) AND run.now"
 #define S_RUN         "(SELECT UUID_SHORT() AS now) run"
 
@@ -237,6 +238,7 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
 
     status = my_kill (conn, holder, error);
     if (status == TXC_RM_OK)
+        /* On success, the text names the session that was ended. */
         return my_fail (error, TXC_RM_OK, TXC_OK, "connection %lu", holder);
 
     /* A session has the privileges that its account had when it began.  So after a refusal, the connection
@@ -254,8 +256,8 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
         return status;
 
-    /* In MySQL, the session that has prepared a branch may have released it, and have another transaction
-     * now.  Only the answer HELD of finish shows that it has not. */
+    /* `prepared` says that finish has just answered HELD. Without this proof, the session of a prepared
+     * branch is left alone.  In MySQL it may have released the branch, and have another transaction now. */
     bool listed = status == TXC_RM_OK;
     if (listed && !prepared)
         return s_none_ended (error);

@@ -21,9 +21,9 @@ enum {
     S_READ_ONLY,
     S_NO_SYNC_COMMIT,
     S_IDLE_TIMEOUT,
-    S_RECOVERABLE,
+    S_RECOVERY_IS_MEMBER,
     S_MAY_MARK,
-    S_MAY_RECOVER,
+    S_HAS_RECOVERY_RIGHTS,
     S_IGNORES_FREEZE
 };
 
@@ -74,7 +74,7 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                         "the statements of applications would run as the recovery role: create two roles "
                         "with txctl setup, and correct conninfo or recovery_user");
-    if (!pg_is_true (settings, S_RECOVERABLE))
+    if (!pg_is_true (settings, S_RECOVERY_IS_MEMBER))
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "the recovery role could not finish the branches of the work role: run GRANT \"%s\" TO \"%s\"",
@@ -127,7 +127,7 @@ static void s_examine_role (const txc_rm_conn_t *work, const PGresult *settings,
               "role \"%s\" is a superuser or a member of the recovery role, or owns the database",
               work->user);
 
-    findings_judge (findings, pg_is_true (settings, S_MAY_RECOVER), fine,
+    findings_judge (findings, pg_is_true (settings, S_HAS_RECOVERY_RIGHTS), fine,
                     &(txc_rm_finding_t){.check = "work_account",
                                         .result = TXC_RM_WARNING,
                                         .text = wrong,
@@ -270,7 +270,8 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     pg_prefer_host (conn);
     txc_rm_status_t status = s_check_rights (conn, error);
 
-    /* On a full server, the agent must end branches with this one connection. */
+    /* A full server has refused the second session, for the work role.  The agent takes its lock
+     * nevertheless, so that it can end prepared branches.  Each later work connection is checked instead. */
     bool is_full = status == TXC_RM_RETRY && error->code == TXC_EOVERLOAD;
     atomic_store (&conn->rm->is_work_unchecked, is_full);
     if (status == TXC_RM_OK || is_full)
@@ -357,6 +358,9 @@ static const char s_forgers[] =
     "      AND (has_any_column_privilege(oid, to_regclass('txcoord.secret'), 'SELECT')"
     "           OR pg_has_role(oid, 'pg_read_all_stats', 'MEMBER'))))";
 
+/* The five parts of the query find: needless grants on txcoord's schema and tables; roles that may mark, but
+ * whose branches no recovery role can end; other roles than txcoord's that a recovery role can take; a
+ * recovery role that is a superuser; and triggers on txcoord's tables that run a stranger's code. */
 const char pg_excess_sql[] =
     "WITH grants (object, owner, acl, allowed) AS ("
     " SELECT oid::regclass::text, relowner, relacl, CASE relkind WHEN 'v' THEN '{SELECT,INSERT}' ELSE '{SELECT}' END"

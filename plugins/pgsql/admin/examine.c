@@ -24,7 +24,7 @@ enum {
     S_HIDDEN,
     S_CONFIRMING,
     S_CONFIRMING_OTHERS,
-    S_SLOTS,
+    S_IDLE_REPLICATION_SLOTS,
     S_MAX_CONNECTIONS,
     S_SERVED
 };
@@ -58,17 +58,17 @@ static uint64_t s_connections (const txc_rm_t *rm, uint64_t max_connections, uin
 
 /* Each connection of an agent can hold one prepared branch, and the setting counts for the whole server.  The
  * agents of the other databases are assumed to have as many connections as this agent. */
-static uint64_t s_slots_needed (const txc_rm_t *rm, const PGresult *settings)
+static uint64_t s_prepared_needed (const txc_rm_t *rm, const PGresult *settings)
 {
     uint64_t n_served = pg_get_int8 (settings, 0, S_SERVED);
     uint64_t each = s_connections (rm, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS), n_served);
     return n_served > 1 ? n_served * each : each;
 }
 
-static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
+static void s_examine_max_prepared (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
 {
     char fine[64], wrong[160], remedy[128];
-    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED), needed = s_slots_needed (rm, settings);
+    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED), needed = s_prepared_needed (rm, settings);
 
     snprintf (fine, sizeof fine, "max_prepared_transactions is %" PRIu64, slots);
     snprintf (wrong, sizeof wrong,
@@ -170,7 +170,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
                 "A synchronous standby is missing, and a failover to a standby that is not synchronous "
                 "can lose prepared and committed branches."};
 
-    if (pg_get_int8 (settings, 0, S_STANDBYS) + pg_get_int8 (settings, 0, S_SLOTS) > 0)
+    if (pg_get_int8 (settings, 0, S_STANDBYS) + pg_get_int8 (settings, 0, S_IDLE_REPLICATION_SLOTS) > 0)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
             .text = "the server has standbys, but synchronous_standby_names is empty",
@@ -202,7 +202,7 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     char version[128];
     snprintf (version, sizeof version, "PostgreSQL %s", PQgetvalue (settings, 0, S_VERSION));
     findings_add (&findings, &(txc_rm_finding_t){.check = "version", .text = version});
-    s_examine_slots (conn->rm, settings, &findings);
+    s_examine_max_prepared (conn->rm, settings, &findings);
     s_examine_settings (settings, &findings);
     findings_connections (&findings, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS),
                           pg_get_int8 (settings, 0, S_SERVED));

@@ -33,6 +33,8 @@ earlier_t administrator_read_earlier (administrator_t *self)
     earlier_t earlier = {.has_schema =
                              administrator_ask (self, "SELECT to_regnamespace('txcoord') IS NOT NULL", NULL)};
 
+    /* Any role will do here, because the column PG_RIGHT_IS_UNDECIDED does not depend on it.  It is true if
+     * the object is missing or has no grants at all, so that nobody can have revoked the right on purpose. */
     PGresult *rights = s_read_rights (self, "pg_database_owner");
     for (int i = 0; i < PG_RIGHTS; i++)
         earlier.is_undecided[i] = s_is_true (rights, i, PG_RIGHT_IS_UNDECIDED);
@@ -109,7 +111,8 @@ static void s_grant_memberships (administrator_t *self, const account_t *recover
         if (!account_is_among (role, FOR_GROUP | FOR_WORK))
             continue;
 
-        /* Two roles that were both here, or both elsewhere, may have been separated on purpose. */
+        /* The membership is granted if this run brings the two roles together.  If both were here before, or
+         * both come from another database, the administrator may have revoked it on purpose. */
         if (recovery->state == ACCOUNT_NEW || recovery->state != role->state)
             administrator_change (self, "GRANT %s TO %s", role->sql, recovery->sql);
         else if (!s_is_member (self, recovery, role))

@@ -2,6 +2,8 @@
 /*
  * jobs.c - reports the administrator's jobs that txcoord's tables affect (doc/operations/dba.md).  txctl
  * setup says the same beforehand.
+ *
+ * These jobs are logical replication of all tables, and dumps by a role that cannot read txcoord's tables.
  */
 #include "pgsql/admin/admin.h"
 

@@ -15,8 +15,10 @@ enum { S_NAME_MAX = 63 }; /* The server would cut a longer name. */
 /* --- labels ----------------------------------------------------------------------------------- */
 
 /* clang-format off */
-/* The last column is true if another database had this one's name, and was renamed: the label names this database,
- * which has no trace of a setup, and the role has rights in a database that the label does not name. */
+/* Lists all roles with their labels.  Suppose that "bank" was set up and renamed, and a new "bank" was
+ * created.  The labels still name "bank", but belong to the old one.  The last column is true in this case:
+ * this database has no trace of a setup, and the role has rights in a database that its label does not name.
+ * The PG_LABEL macros need the alias r, so the subquery uses it again. */
 static const char s_roles[] =
     "SELECT rolname, " PG_LABEL_KIND ", current_database() = ANY (" PG_LABEL_DATABASES "),"
     " current_database() = ANY (" PG_LABEL_DATABASES ") AND to_regnamespace('txcoord') IS NULL"

@@ -65,7 +65,8 @@ static void s_refuse_if (administrator_t *self, bool is_refused, int code, const
         pg_fail (self->error, TXC_RM_ERROR, code, "%s", why);
 }
 
-/* The marker of a one-phase commit concerns no other database. */
+/* True if the tables have a row that recovery or an operator may still need.  The lists have the values that
+ * do not count.  For example, no other database has to agree with the marker of a one-phase commit. */
 static bool s_has_evidence (administrator_t *self)
 {
     return administrator_finds (self, "txcoord.branch", "state",

@@ -264,7 +264,8 @@ static void s_refuse_unknown_schema (administrator_t *self)
                  "this database was set up by a version before 0.5: upgrade the cluster to 0.5 first");
 }
 
-/* The script fills these tables only when it creates them, because plain SQL cannot read them safely. */
+/* Drops a table that has lost its row, so that the script creates and fills it again.  The script cannot test
+ * for the row itself, because plain SQL could run the code of the table's owner. */
 static void s_drop_if_empty (administrator_t *self, const char *table, const char *column, earlier_t *earlier)
 {
     bool is_ours = administrator_ask (self,

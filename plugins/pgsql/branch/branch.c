@@ -392,7 +392,8 @@ static s_outcome_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan, txc_r
     if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n)
         outcome.n_done--;
 
-    /* A statement that has failed has not shown that it is harmless. */
+    /* The texts that carry the branch's number count as harmless after its clean end.  A statement that has
+     * failed or was skipped has not shown that, so it loses the number. */
     for (int i = outcome.n_done; i < plan->n; i++)
         plan->entries[i]->branch = 0;
     return outcome;
@@ -549,7 +550,8 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
         return outcome.status;
     *prepare_status = outcome.status == TXC_RM_LOST ? TXC_RM_LOST : outcome.vote;
 
-    /* Without a vote so far, the branch has written, and is not prepared yet. */
+    /* TXC_RM_ERROR is the initial value, and means that there is no vote yet.  The branch has then written,
+     * and must still be prepared. */
     if (outcome.status == TXC_RM_OK && outcome.vote == TXC_RM_ERROR)
         *prepare_status = pg_prepare (conn, NULL, error);
     return outcome.status;

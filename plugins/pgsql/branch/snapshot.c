@@ -4,6 +4,9 @@
  *
  * A reservation leaves the connection idle.  A take makes the branch PG_ACTIVE, so
  * no statement is its first one: branch.c would repeat that in a new transaction.
+ *
+ * That matters because branch.c repeats a first statement after a new BEGIN if its prepared form has become
+ * stale. The repetition would silently have another snapshot.
  */
 #include "pgsql/branch/branch.h"
 
@@ -12,9 +15,10 @@
 #include "base/check.h"
 #include "shared/position.h"
 
-/* A crash can take back the insert position, and a later commit could then lie before it.  The flush position
- * is behind all commits of branches, because they wait for the disk.  The name of a WAL file begins with the
- * timeline, in hexadecimal digits. */
+/* Reads the position in the WAL that is reported with a snapshot.  It is the flush position, which all
+ * commits of branches have reached, because they wait for the disk.  The insert position would not do,
+ * because a crash can take it back.  The name of a WAL file begins with the timeline, in hexadecimal
+ * digits. */
 #define S_POSITION                                                                                           \
     "SELECT pg_catalog.current_database(), pg_catalog.left(pg_catalog.pg_walfile_name(lsn), 8), lsn"         \
     " FROM pg_catalog.pg_current_wal_flush_lsn() AS lsn"

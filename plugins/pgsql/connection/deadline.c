@@ -29,9 +29,9 @@ typedef struct arrival {
     bool has_memory; /* the agent expects a large row */
 } arrival_t;
 
-/* libpq does not tell the size of a row in advance, and one call can read all of it.  So a row may be large
- * as soon as the server has sent one full buffer.  It waits for long only if more bytes pile up in the
- * socket. */
+/* Reserves some of the agent's memory for a row that is arriving.  libpq does not tell the size of a row in
+ * advance, and one call can read all of it.  So the plugin asks for memory once the server has sent a full
+ * buffer, but waits only briefly.  It waits without a limit if many more bytes pile up in the socket. */
 static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
 {
     enum { SERVER_BUFFER = 8 << 10, MUCH = 64 << 10, ARRIVAL_MS = 20 };
@@ -57,6 +57,8 @@ static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arr
 static bool s_await_rest (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
 {
     enum { STALL_MS = 100 };
+
+    /* If the server pauses in the middle of the row, the memory is given back for other results. */
     arrival->has_memory = waiting_for (PQsocket (pg), POLLIN, STALL_MS);
     if (!arrival->has_memory)
         sink->stalled (sink->arg, arrival->size);

@@ -57,6 +57,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
                          where);
     ASSERT (size < S_SQL_SIZE);
 
+    /* On success, the text names the last session that was ended, or is empty. */
     pg_fail (error, TXC_RM_OK, TXC_OK, "%s", "");
     uint64_t until_ms = waiting_now_ms() + WAITING_FENCE_MS;
     for (uint32_t pause_ms = 1;; pause_ms = pause_ms < S_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms) {
@@ -96,7 +97,11 @@ txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error)
 txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
 {
     MAGIC_CHECK (dead, PG_CONN_MAGIC);
-    if (dead->unconfirmed) /* an administrator or a crash may have ended the session already */
+
+    /* The answer to a commit was lost, so the commit may exist only on the primary.  The counter makes
+     * s_await_ended wait for the standby, even if a crash or an administrator has ended the session
+     * already. */
+    if (dead->unconfirmed)
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
 
     const char *params[] = {dead->pid, dead->started_us};

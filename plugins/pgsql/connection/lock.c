@@ -172,6 +172,8 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
         status = pg_fail_lost (conn, error);
     else if (!pg_ok (result))
         status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, result);
+    /* The query sees only the lock of another session.  In the holder's own session, it only shows that this
+     * session lives. */
     else if (!is_holder && !pg_is_true (result, 0))
         status =
             pg_fail (error, TXC_RM_ERROR, TXC_ELOCKED,

@@ -51,6 +51,9 @@ void pg_send_clean (txc_rm_conn_t *conn, bool committed)
     const char *params[] = {seed};
 
     unsigned clean = s_choose (conn, committed);
+
+    /* From here on, the flag says whether this cleaning searches for prepared statements.  Only such a search
+     * proves the branch's texts harmless. */
     conn->has_untried_sql = clean != PG_CLEAN;
     pg_send_own (conn, clean, 1, params);
     pg_send_own (conn, PG_SEQUENCES, 0, NULL);

@@ -71,8 +71,9 @@ void pg_cancel (txc_rm_conn_t *conn)
     waiting_block (s_cancel, conn); /* a branch cancels its own statement if the result is too large */
 }
 
-/* True if the session has answered: it waits for the next statement, or has waited a minute for the agent to
- * read the result.  An answer that was sent just now can still arrive. */
+/* True if the answer for which the agent still waits was lost on the way.  The session then waits for its
+ * next statement, or has waited a minute for the agent to read.  An answer that was sent just now can still
+ * arrive. */
 #define S_HAS_ANSWERED                                                                                       \
     "SELECT (state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 s')"                      \
     " OR (state = 'active' AND wait_event = 'ClientWrite'"                                                   \

@@ -154,7 +154,8 @@ txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
 
     /* txcoord.settle inserts the marker for a moment.  A concurrent call would take that lock for the
      * branch's, so the calls take turns.  A call with `refuse` does not: it may wait for a standby, and is
-     * never about a prepared branch. */
+     * never about a prepared branch.  Tokens are odd, so without the division only half of the mutexes would
+     * be used. */
     pthread_mutex_t *turn = &conn->rm->settling[key->token / 2 % PG_SETTLING];
     if (!refuse)
         pthread_mutex_lock (turn);
@@ -360,10 +361,10 @@ static char *s_array (const txc_rm_marker_t *markers, uint32_t n, int column)
 
 enum { S_LIST_PARAMS = 1 + S_COLUMNS };
 
-/* Deletes the markers of these n entries, and notes those that are missing.  Returns as s_run_all.
- *
- * Almost always all markers are there, which one DELETE shows.  Otherwise it is undone, and the INSERT comes
- * first: so each marker that it has found is there for the DELETE, and a prepared marker stops the sweep. */
+/* Almost always all markers are there, which one DELETE shows.  Otherwise it is undone.  An INSERT then first
+ * writes "lost" or "unsure" for each missing marker, because after the DELETE all would be missing.  The
+ * marker of a prepared branch makes this INSERT time out, which stops the sweep.  The numbers in the SQL are
+ * those of txc_rm_marker_kind_t. */
 static PGresult *s_delete_listed (txc_rm_conn_t *conn, uint32_t n, const char *const *params)
 {
     static const s_command_t quickly[] = {

@@ -12,7 +12,7 @@ enum { SHARE_FACTOR = 3 }; /* A group of newcomers may have so many times the fr
 typedef struct group {
     list_t link;
     uint64_t sender;
-    bool has_holders;
+    bool is_of_holders;
     uint8_t databases;
     list_t waiting; /* oldest first */
     size_t bytes;   /* of the waiting permits */
@@ -53,7 +53,7 @@ void admission_destroy (admission_t **self_p)
 
 static bool s_is_kind_of (const group_t *group, const permit_t *permit)
 {
-    return group->sender == permit->sender && group->has_holders == permit->is_holder;
+    return group->sender == permit->sender && group->is_of_holders == permit->is_holder;
 }
 
 /* Finds or adds the group of a permit. */
@@ -67,7 +67,7 @@ static group_t *s_group (admission_t *self, const permit_t *permit)
     }
 
     group_t *group = mem_alloc (sizeof *group);
-    *group = (group_t){.sender = permit->sender, .has_holders = permit->is_holder, .databases = databases};
+    *group = (group_t){.sender = permit->sender, .is_of_holders = permit->is_holder, .databases = databases};
     list_init (&group->waiting);
     list_append (&self->groups, &group->link);
     return group;
@@ -149,7 +149,7 @@ static usage_t s_usage (const admission_t *self, const permit_t *of_key)
         if (of_key && group->sender != of_key->sender)
             continue;
         usage.n_granted += group->n_granted;
-        if (!group->has_holders)
+        if (!group->is_of_holders)
             usage.n_newcomers += group->n_granted;
         else if (!list_is_empty (&group->waiting))
             usage.has_waiting_holder = true;
@@ -162,7 +162,7 @@ static bool s_allows (const usage_t *usage, const group_t *group)
 {
     if (usage->n_granted >= usage->capacity)
         return false;
-    if (group->has_holders || usage->n_newcomers == 0)
+    if (group->is_of_holders || usage->n_newcomers == 0)
         return true;
     if (usage->n_newcomers + 1 == usage->capacity)
         return false; /* The last permit is kept for holders. */
@@ -232,7 +232,8 @@ void admission_resize (admission_t *self, uint32_t most)
 
 /* --- queries ----------------------------------------------------------------------------------- */
 
-/* The youngest holder is chosen, because holders usually have all the permits that they need. */
+/* The holder with the latest permit is chosen.  A holder already has a branch elsewhere, so it is less likely
+ * to wait for another permit, and to form a false cycle. */
 const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter)
 {
     ASSERT (waiter->is_holder && waiter->granted_ms == NEVER_MS);

@@ -223,8 +223,10 @@ static void s_vote (agent_t *self, const note_t *note)
     const branch_vote_t *cast = &note->cast;
     bool agrees = cast->vote == VOTE_YES || cast->vote == VOTE_READ_ONLY;
     if (agrees && note->id.gtrid.mode == MODE_3PC) {
-        /* The branch may have been prepared after its database's leftovers were listed.  With this vote, a
-         * former leader could commit it during a snapshot.  The new leader asks again. */
+        /* The leader has changed while the database was preparing.  The new leader's snapshots wait only for
+         * the branches that its first scan has found, and this one may be later.  With the vote, the former
+         * leader could commit it in the middle of a snapshot.  So the vote is dropped, and the new leader
+         * asks again. */
         if (epoch_compare (prepare->epoch, context->epoch) < 0)
             context_drop (context, prepare, "the leader has changed while the branch was being prepared");
         else
@@ -536,6 +538,8 @@ static void s_database_done (agent_t *self, const work_done_t *result)
     database_news_t news = database_work_done (self->databases[rm], &done);
     if (news == DATABASE_SCANNED || news == DATABASE_FIRST_SCAN)
         s_scanned (self, &done, news == DATABASE_FIRST_SCAN);
+    /* The time 0 says that there is no new list.  resolve.c still frees the branches that it has kept during
+     * the work. */
     else if (done.op != WORK_SWEEP)
         resolve_scanned (self->resolve, rm, 0);
 
@@ -700,7 +704,9 @@ static int s_repaired (agent_t *self, uint8_t rm)
     if (view.cursor.gap && search.found)
         return TXC_EPROTO;
     if (view.cursor.gap && view.swept_ms == UINT64_MAX)
-        return TXC_ENOTREADY; /* The markers behind the gap would stay, and reject the next leader's log. */
+        /* The markers have not been judged since the gap appeared.  A repair would clear the gap, but leave
+         * markers for which the log has no outcome, and these would reject the next leader's log. */
+        return TXC_ENOTREADY;
     database_repaired (self->databases[rm]);
     return TXC_OK;
 }

@@ -69,7 +69,10 @@ struct database {
     basis_t scan_basis; /* when the latest scan began */
     buffer_t leftovers; /* found_t */
 
-    /* Locks of other agents for this database, which the leader has named (databases_compare_locks): */
+    /* These three prove that a database has two writable copies.  The leader names the lock of another agent,
+     * a rival.  If a scan that began afterwards succeeds, this agent has held its own lock later than the
+     * rival held its.  If two agents report that of each other, the leader records a Copy
+     * (databases_compare_locks). */
     uint64_t rival;      /* the latest one */
     uint64_t scan_rival; /* the latest one when the last scan began */
     uint64_t outlived;   /* the same for the last complete scan */
@@ -557,8 +560,9 @@ static void s_report_markers (database_t *self, const scan_t *scan)
     s_keep_lost (&self->findings, scan);
     self->findings.truncated = scan->truncated;
 
-    /* Without the rows, a commit that the participants have decided would look like one that the log has
-     * lost. */
+    /* The participants of a three-phase commit can decide without the leader, which leaves a marker that the
+     * log does not know.  Only their rows in the database explain such a marker.  Until these are read, it
+     * would look like a commit that the log has lost. */
     if (!s_can_request (self) || !self->facts->has_rows)
         return;
     msg_t *request = s_request (self);
@@ -698,6 +702,7 @@ database_news_t database_work_done (database_t *self, const work_done_t *done)
     return s_scanned (self, done);
 }
 
+/* Returns when the last scan that has succeeded began. */
 uint64_t database_scan_began_ms (const database_t *self)
 {
     return self->scanned_ms;

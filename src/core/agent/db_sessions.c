@@ -189,8 +189,9 @@ void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg
         return;
     }
 
-    /* The application is blocked in this branch, and only the end of its database session stops the wait.
-     * The application then rolls back its other branches. */
+    /* The leader names the victim's branch that waits, and its branches that others wait for.  Only the first
+     * one blocks the application, and only the end of its database session stops that wait.  The application
+     * then rolls back its other branches itself. */
     if (message->deadlock.waits)
         context_work (context, WORK_END_SESSION, id, 0);
 }

@@ -485,6 +485,8 @@ static void s_leave_queue (open_t *self, branch_t *branch)
 static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
 {
     ASSERT (branch->state < COMMITTING);
+
+    /* If the branch has an error already, an earlier call has sent WORK_CANCEL. */
     bool is_canceled = branch->error != NULL;
     s_set_reason (self, branch, error);
 
@@ -1177,8 +1179,9 @@ bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare)
     case HANDED_OVER:
         return s_veto (self, branch, prepare);
     default:
-        /* During a one-phase commit the request is ignored, and afterwards resolve.c answers it.  Only a last
-         * resource that has committed votes from memory, and only once, since its database may fail over. */
+        /* The branch is committing in one phase, or has committed.  In the first case the request is ignored,
+         * and in the second resolve.c asks the database.  Only a last resource answers from memory, and only
+         * the first time: by the time of a repeated request, a failover may have lost its commit. */
         if (branch->vote != VOTE_YES)
             return branch->state == COMMITTING;
         branch->vote = VOTE_NONE;
@@ -1312,7 +1315,9 @@ static void s_inquire (open_t *self, branch_t *branch)
     inquiry->inquiry.swept_slot = context->rms[branch->id.rm].swept_slot;
     inquiry->inquiry.read_only = has_voted;
 
-    /* An open branch has no row of three-phase commit yet, so the leader need not ask other participants. */
+    /* An open branch has not voted, so no other participant of a three-phase commit can have decided to
+     * commit: that is what `only` tells the leader here.  `young` says that the branch began under the
+     * present leader, so that no restored log can have lost its commit. */
     inquiry->inquiry.only = !has_voted;
     inquiry->inquiry.young = epoch_compare (branch->epoch, context->epoch) == 0;
 }

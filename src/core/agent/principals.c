@@ -124,8 +124,9 @@ static void s_ask (principals_t *self, const msg_t *request)
         request->gtrid.session;
 }
 
-/* Checks that the request comes from the session's principal.  That is the digest of a role and name, or of
- * one key if the session was opened over ipc. */
+/* Checks that the request comes from the owner of the session.  The leader names the owner by the digest of
+ * its role and name, which a request has in `sender`.  If the session was opened over ipc, it names the
+ * digest of one key.  So both forms are tried. */
 static int s_compare (uint64_t principal, const msg_t *request, errinfo_t *error)
 {
     if (principal != 0 && (principal == request->sender || principal == request->grant.key))

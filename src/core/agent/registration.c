@@ -108,6 +108,9 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     memcpy (hello->agent_hello.agent, config->name, sizeof hello->agent_hello.agent);
     hello->agent_hello.incarnation = config->incarnation;
     hello->agent_hello.cluster = context->cluster;
+
+    /* The heartbeat has one bit for each replica that has answered lately.  From its own bit, a replica
+     * learns that its messages reach this agent. */
     for (unsigned bit = 0; bit < ANSWERER_BITS; bit++)
         if (context->now_ms < self->reaches_until_ms[bit])
             hello->agent_hello.answerers |= UINT64_C (1) << bit;
@@ -182,7 +185,7 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
 
     s_learn_replicas (self, message->agent_welcome.members, message->agent_welcome.n_members);
     if (self->leader.n_members > 0)
-        leader_is (&self->leader, message->epoch.replica);
+        leader_switch_to (&self->leader, message->epoch.replica);
     else if (from)
         leader_is_at (&self->leader, from);
     if (welcome != WELCOME_AGAIN)
@@ -196,7 +199,9 @@ void registration_not_leader (registration_t *self, const msg_t *message)
     const context_t *context = self->context;
     s_note_answer (self, message->not_leader.answerer);
 
-    /* A replica that knows no leader may have been removed, and then names former members. */
+    /* A replica that names a leader is a member, so its list of members is believed.  One that knows no
+     * leader may have been removed, and then names former members.  Its list is taken only if no follower has
+     * answered lately, and if the agent knows no newer member. */
     bool is_follower = message->not_leader.replica != 0;
     if (is_follower)
         self->trusted_ms = context->now_ms + 2 * (uint64_t) context->config.hello_ms;
@@ -206,10 +211,10 @@ void registration_not_leader (registration_t *self, const msg_t *message)
         s_learn_replicas (self, message->not_leader.members, message->not_leader.n_members);
 
     if (context->registered) { /* A registered agent already knows the leader, and ignores this hint. */
-        leader_is (&self->leader, context->epoch.replica);
+        leader_switch_to (&self->leader, context->epoch.replica);
         return;
     }
-    leader_is (&self->leader, message->not_leader.replica);
+    leader_switch_to (&self->leader, message->not_leader.replica);
 
     /* Each follower answers each heartbeat in this way, so an immediate heartbeat would start a storm. */
     self->hello_due_ms = earlier_ms (self->hello_due_ms, context->now_ms + context->config.hello_ms / 4 + 1);

@@ -427,8 +427,10 @@ static void s_settle (resolve_t *self, branch_t *branch)
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
 
-    /* A branch may have been prepared before its database got markers.  But a stranger's transaction may
-     * never end, so a name that the agent need not commit is tried only once. */
+    /* Any account of the database can prepare a transaction under a branch's XID, so usually only the marker
+     * proves that it is the branch.  by_name waives this proof, for a branch that was prepared before its
+     * database got markers.  But a forgery may never end.  So after a failure, which sets `obstacle`, the
+     * agent tries again only for a commit. */
     bool may_lack_marker = s_is_decided (branch) && !branch->marked && branch->id.gtrid.mode != MODE_3PC;
     bool must_commit = branch->verdict.outcome == VOTE_YES && !branch->doubt.is_unverified;
     work->by_name = may_lack_marker && (must_commit || !branch->obstacle);
@@ -439,8 +441,9 @@ static void s_finish (resolve_t *self, branch_t *branch)
     work_op_t op = branch->verdict.outcome == VOTE_YES ? WORK_COMMIT : WORK_ROLLBACK;
     work_t *work = s_work (self, branch, FINISHING, op);
 
-    /* In MariaDB, any account can end a prepared branch that has lost its connection, and take its name. Only
-     * the recovery account can tell when that connection has released the branch. */
+    /* `own` ends the branch with the account that has run it, in place of the recovery account.  That is not
+     * safe in MariaDB once the branch has lost its connection: any account can then end the branch, and take
+     * its XID. Only the recovery account can tell when the connection has released the branch. */
     const agent_rm_t *rm = s_rm (self, branch);
     bool is_exposed = branch->connection == CONNECTION_FREE && rm->markers && !rm->detaches;
 
@@ -793,7 +796,9 @@ void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found
 
     branch->seen_ms = context->now_ms;
 
-    /* An earlier scan may have listed only a stranger's spelling of the name. */
+    /* Any account of the database can prepare a transaction whose gtrid differs from the branch's only in its
+     * last letter, and gtrid_equal ignores that difference.  An earlier scan may have listed this forgery, so
+     * the id is taken from the verified one now. */
     if (!found->is_unverified) {
         branch->id = *id;
         branch->doubt.is_unverified = false;

@@ -80,6 +80,9 @@ static void s_wait_for_branches (stop_t *self, bool has_open_branches, bool has_
     context_t *context = self->context;
     uint64_t oldest_ms = s_oldest_ms (context);
     bool is_late = context->now_ms >= self->until_ms;
+
+    /* The stop always waits for open branches.  oldest_ms also covers the prepared ones, which can end only
+     * while a leader answers. */
     bool has_work = has_open_branches || (has_leader && oldest_ms != NEVER_MS);
 
     if (has_work && context->stop_state == STOP_DRAINING) {

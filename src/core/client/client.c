@@ -26,7 +26,10 @@
 
 struct client {
     uint32_t magic;
-    uint64_t clock; /* hybrid clock; it passes on the timestamps of others */
+
+    /* The highest timestamp that the client has received.  It adds no time of day, and only carries the order
+     * of events from one daemon to the next. */
+    uint64_t clock;
     client_context_t context;
     client_parts_t parts;
 };

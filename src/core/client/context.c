@@ -63,8 +63,8 @@ uint64_t context_redirect (client_context_t *self, const msg_t *message)
         return pause_ms;
     }
 
-    /* The requests already go to the replica that is named. */
-    if (!leader_is (&self->leader, message->not_leader.replica))
+    /* Nothing is left to do if the requests already go to the replica that is named. */
+    if (!leader_switch_to (&self->leader, message->not_leader.replica))
         return NEVER_MS;
 
     /* The named replica is asked before any other.  Two replicas may name each other for a moment, so a

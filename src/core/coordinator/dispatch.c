@@ -74,7 +74,7 @@ static void s_kv_request (leadership_t *self, const msg_t *message)
 
 int dispatch_message (leadership_t *self, const msg_t *message)
 {
-    if (sessions_is_foreign (self->sessions, message)) {
+    if (sessions_is_of_other_principal (self->sessions, message)) {
         context_reject (self->context, message, "the session belongs to another client");
         return TXC_EPERM;
     }

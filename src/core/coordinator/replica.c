@@ -113,6 +113,8 @@ bool replica_log_is_outdated (const replica_t *self)
 {
     MAGIC_CHECK (self, REPLICA_MAGIC);
     const state_t *state = &self->state;
+
+    /* A barrier has the version of its leader's records.  Release 0.3 wrote none. */
     return state->n_barriers > 0 && state->barriers[state->n_barriers - 1].version == 0;
 }
 
@@ -345,7 +347,8 @@ static bool s_is_too_high (epoch_t epoch)
 }
 
 /* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
- * replica leads.  So only reports, which get no answer, are served without a lease. */
+ * replica leads.  Without the leader's lease, a request therefore waits until a majority has confirmed the
+ * leader.  Only reports, which get no answer, are served at once. */
 static bool s_needs_answer (msg_type_t type)
 {
     switch (type) {

@@ -226,7 +226,7 @@ int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid);
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);
 /* True if this leader's log is known to lack no commit: witnesses vouch for it, or all databases have
  * accepted it. */
-bool replica_is_accepted (const replica_t *self);
+bool replica_log_is_whole (const replica_t *self);
 /* Lists the resource managers that are on record or that an agent offers, at most max.  Returns their number.
  * The endpoint is empty if the chosen agent was not heard since this replica started. */
 uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t max);

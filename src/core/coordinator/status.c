@@ -231,7 +231,7 @@ const char *replica_awaited (const replica_t *self, uint32_t *i)
     return leadership ? log_trust_awaited (leadership->trust, i) : NULL;
 }
 
-bool replica_is_accepted (const replica_t *self)
+bool replica_log_is_whole (const replica_t *self)
 {
     const leadership_t *leadership = s_leadership (self);
     return leadership && log_trust_is_whole (leadership->trust);

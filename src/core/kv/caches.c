@@ -140,7 +140,10 @@ static void s_invalidate (kv_server_t *self, copy_t *copy)
 
     hash_remove (&self->kept, &copy->node);
     copy->number = ++peer->invalidated;
-    copy->until_ms = peer->until_ms; /* a later renewal also delivers the invalidation */
+
+    /* The present end of the lease is enough.  The answer to a renewal lists this invalidation, so the client
+     * cannot get a longer lease without dropping its copy. */
+    copy->until_ms = peer->until_ms;
 
     list_remove (&copy->peer_link);
     list_append (&peer->invalid, &copy->peer_link);
@@ -289,6 +292,9 @@ static void s_note_renewal (kv_server_t *self, kv_peer_t *peer)
 void kv_cache_renew (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
 {
     ASSERT (message->type == MSG_KV_RENEW);
+
+    /* A client empties its cache when it hears of a new leader.  So a renewal of this epoch proves that the
+     * cache has nothing that this leader does not know. */
     if (epoch_compare (message->epoch, self->config.epoch) == 0) {
         s_note_renewal (self, peer);
         LIST_EACH (&peer->invalid, link)

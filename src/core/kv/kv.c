@@ -284,6 +284,7 @@ int kv_commit (kv_t *self, const kv_origin_t *origin, const rec_t *record)
 
 void kv_age (kv_t *self)
 {
+    /* The position is still 1 if the store was never used. */
     if (self->position == 1)
         return;
 
@@ -329,6 +330,8 @@ static int s_lock (kv_t *self, const kv_origin_t *origin, const rec_t *record, c
                    kv_user_t *user)
 {
     bool shared = item->kind == KV_ITEM_LOCK_SHARED, is_free = kv_lock_is_free (self, item->name, shared);
+
+    /* The number of a lock's item says whether the request waits, or only tries. */
     if (!is_free && !item->number)
         return TXC_ELOCKED;
     if (user->n_acquisitions == ACQUISITIONS_MAX || !s_has_room (self, origin->principal, record, 1, 1))
@@ -343,6 +346,7 @@ static int s_lock (kv_t *self, const kv_origin_t *origin, const rec_t *record, c
     return TXC_PENDING;
 }
 
+/* `number` is the request that has asked for the lock, and `own` the request for this unlock. */
 static int s_unlock (kv_t *self, uint64_t position, kv_user_t *user, uint64_t number, uint64_t own)
 {
     acquisition_t *acquisition = kv_acquisition_of (user, number);

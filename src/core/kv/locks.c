@@ -29,6 +29,9 @@ bool kv_lock_is_free (const kv_t *self, const char *name, bool shared)
 {
     const kv_lock_t *lock = s_find (self, name);
     const acquisition_t *last = lock ? CONTAINER (lock->queue.prev, acquisition_t, link) : NULL;
+
+    /* An acquisition gets its sequencer when it is granted.  A shared request passes only a queue that ends
+     * with a shared holder, so that it never overtakes an exclusive one. */
     return !last || (shared && last->shared && last->sequencer);
 }
 

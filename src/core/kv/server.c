@@ -313,6 +313,8 @@ static change_t *s_pending (const kv_peer_t *peer, uint64_t number)
 static bool s_is_overloaded (const kv_server_t *self, const kv_peer_t *peer, const kv_user_t *user,
                              const msg_t *message)
 {
+    /* The session keeps many results already, and this request would free none, because it does not raise the
+     * session's mark. */
     bool hoards = user && user->n_results > FEW_RESULTS && message->kv_change.low <= user->low;
     bool has_its_share =
         peer->n_changes == CHANGES_MAX || (self->n_changes >= ALL_CHANGES_MAX && peer->n_changes > 0);
@@ -449,9 +451,9 @@ void kv_server_message (kv_server_t *self, const msg_t *message, kv_session_t se
     } else if (message->type == MSG_KV_READ) {
         s_read (self, peer, message);
     } else {
-        uint64_t obstacles = self->n_copies + self->n_unheard;
+        uint64_t n_awaited_before = self->n_copies + self->n_unheard;
         kv_cache_renew (self, peer, message);
-        if (self->n_copies + self->n_unheard < obstacles)
+        if (self->n_copies + self->n_unheard < n_awaited_before)
             s_try_to_propose_all (self);
     }
 }

@@ -17,7 +17,8 @@
 
 /* --- entries ---------------------------------------------------------------------- */
 
-void paxos_expect (paxos_t *self, const paxos_pending_t *pending)
+/* Queues the answer that paxos_durable sends when the latest log entry is on disk. */
+void paxos_await_durable (paxos_t *self, const paxos_pending_t *pending)
 {
     ASSERT (pending->number == self->entries); /* Entries become durable in the order of the ring. */
     if (self->n_pending == self->pending_room) {
@@ -59,7 +60,7 @@ void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, c
     at->number = entry->number;
     at->acks = 0;
     at->forced = forced;
-    paxos_expect (self, &(paxos_pending_t){entry->number, slot, ballot, ENTRY_ACCEPTED});
+    paxos_await_durable (self, &(paxos_pending_t){entry->number, slot, ballot, ENTRY_ACCEPTED});
 
     if (ballot.replica == self->config.id && !paxos_is_alone (self))
         paxos_note_unsent (self, forced);
@@ -76,7 +77,7 @@ void paxos_promise (paxos_t *self, epoch_t ballot)
     self->promised = ballot;
     self->promised_number = entry->number;
     self->attempts++;
-    paxos_expect (self, &(paxos_pending_t){entry->number, 0, ballot, ENTRY_PROMISED});
+    paxos_await_durable (self, &(paxos_pending_t){entry->number, 0, ballot, ENTRY_PROMISED});
 }
 
 static void s_reject (paxos_t *self, const paxos_peer_t *to)
@@ -193,7 +194,10 @@ static bool s_accept_value (paxos_t *self, const paxos_value_t *value, epoch_t b
         return at->number <= self->durable;
 
     paxos_accept (self, value->slot, ballot, value->kind, value->bytes, value->size, value->forced);
-    paxos_mark_chosen (self, value->slot); /* the commit index has already passed this slot */
+
+    /* A value that arrives late can be below the leader's commit index already.  Otherwise this call does
+     * nothing. */
+    paxos_mark_if_chosen (self, value->slot);
     return false;
 }
 

@@ -284,6 +284,8 @@ int paxos_on_checkpoint (paxos_t *self, paxos_peer_t *from, const msg_t *message
 
 void paxos_checkpointed (paxos_t *self, uint64_t slot)
 {
+    /* No commit index is logged while a checkpoint from another replica waits for the disk.  If the members
+     * have changed meanwhile, the index that this change needs is written now. */
     bool waited = self->installed > self->checkpointed;
     ASSERT (slot <= self->chosen);
     if (slot > self->checkpointed)

@@ -87,6 +87,7 @@ int paxos_state_load (paxos_t *self, const uint64_t *slot, const void *data, siz
     if (header.members_size && !self->config.codec->decode (members, header.members_size, record))
         return TXC_ECORRUPT;
 
+    /* The record is copied, because the calls below may use `scratch`. */
     rec_t *copy = mem_alloc (sizeof *copy);
     *copy = *record;
     int rc = self->hooks.load (self->hooks.arg, header.slot, members + header.members_size,
@@ -154,6 +155,8 @@ static void s_keep (paxos_t *self, const paxos_value_t *value)
 {
     paxos_slot_t *at = paxos_slot_set (self, value->slot, value->kind, value->bytes, value->size);
     at->ballot = value->ballot;
+
+    /* The value comes from this replica's disk, so it is durable, and has this replica's own acceptance. */
     at->number = 0;
     at->acks = value->ballot.round ? 1 : 0;
     at->forced = value->forced;

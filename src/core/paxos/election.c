@@ -208,9 +208,8 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     if (order > 0 && self->voter)
         paxos_promise (self, message->epoch);
 
-    /* To grant a lease is to promise, and the promise must be on disk first.  So this replica also refuses
-     * old messages of an earlier leader (heartbeats, transfers) after a restart, when it no longer knows what
-     * it had granted. */
+    /* A grant of a lease is only in memory, so the promise must be on disk before it.  After a restart, a
+     * delayed heartbeat of an earlier leader is then below the promise, and cannot get a second lease. */
     if (self->voter && self->promised_number <= self->durable) {
         self->granted_until_ms = self->now_ms + self->config.lease_ms;
         self->granted_to = message->epoch;
@@ -290,6 +289,8 @@ int paxos_on_prevoted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_PREVOTED);
     uint64_t promised = message->paxos.prevoted.promised.round;
+
+    /* An absurdly high round is ignored, because it would leave no ballots for later leaders. */
     if (promised > self->max_round && promised < ROUND_MAX / 2)
         self->max_round = promised;
 

@@ -112,7 +112,9 @@ static paxos_peer_t *s_best (paxos_t *self)
     return best;
 }
 
-/* A leader with a stalled disk can still commit on the disks of the others, but it cannot promise. */
+/* The successor needs promises from a majority, and each promise is a forced write.  A leader with a stalled
+ * disk can still commit on the disks of the others.  It must not give way if too few disks work to elect
+ * anybody. */
 static bool s_can_elect (const paxos_t *self, paxos_condition_t own)
 {
     uint32_t bits = own.is_stalled ? 0 : paxos_bit (self, &self->peers[0]);
@@ -217,6 +219,8 @@ int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_ESTALE,
                               "no vote here, or the ballot is below the promise");
 
+    /* The acceptors have granted the old leader a lease.  With its ballot in the request, they promise
+     * nevertheless. */
     self->prior = message->epoch;
     paxos_campaign (self, 0);
     return TXC_OK;

@@ -51,7 +51,7 @@ int paxos_on_accepted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     return TXC_OK;
 }
 
-void paxos_mark_chosen (paxos_t *self, uint64_t slot)
+void paxos_mark_if_chosen (paxos_t *self, uint64_t slot)
 {
     paxos_slot_t *at = paxos_slot (self, slot);
     if (at && slot <= self->noted && epoch_compare (at->ballot, self->noted_ballot) == 0)
@@ -73,12 +73,13 @@ void paxos_note_chosen (paxos_t *self, paxos_peer_t *from, epoch_t ballot, uint6
 
     uint64_t first_new = (seen > self->chosen ? seen : self->chosen) + 1;
     for (uint64_t next = first_new; next <= self->noted && next <= self->last; next++)
-        paxos_mark_chosen (self, next);
+        paxos_mark_if_chosen (self, next);
 
     paxos_advance (self);
     if (self->chosen >= self->noted)
         return;
 
+    /* `behind` is the highest commit index that was ever received, and `noted` that of the present leader. */
     if (self->noted > self->behind)
         self->behind = self->noted;
     self->fetch_from = from->id;
@@ -149,8 +150,9 @@ static void s_apply (paxos_t *self, paxos_slot_t *at)
  * replica is not on disk yet, nothing is recorded: the log may have other values for its slots, or none. */
 void paxos_log_commit_index (paxos_t *self, bool forced)
 {
-    /* A group of one needs no record, because every durable value is chosen.  The exception is the forced
-     * record after the change to one member, which two members have chosen. */
+    /* A group of one needs no commit index, because every durable value is chosen.  The exception is the
+     * change from two members to one.  That value needed both, so after a restart the survivor could not tell
+     * alone that it is chosen. */
     bool is_needless = paxos_is_alone (self) && !forced;
     if (!self->update || is_needless || self->installed > self->checkpointed)
         return;

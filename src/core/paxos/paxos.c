@@ -82,7 +82,9 @@ static void s_check (const paxos_t *self)
     ASSERT (!self->transfer_to || self->role == PAXOS_LEADING);
 }
 
-/* The goal stays until it is reached, so that a steady stream of new work cannot hide a delay. */
+/* Measures how long the oldest outstanding work has waited.  The goal is the last entry or slot that was
+ * wanted when the wait began.  It stays until `done` reaches it, so that a steady stream of new work cannot
+ * hide a delay. */
 static void s_track (paxos_backlog_t *backlog, uint64_t done, uint64_t wanted, uint64_t now_ms)
 {
     if (backlog->goal != 0 && done >= backlog->goal) {
@@ -393,6 +395,7 @@ int paxos_message (paxos_t *self, const msg_t *message)
     if (paxos_is_impostor (self, from) && !s_is_query (message->type))
         return update_refuse (self->update, message, TXC_EFOREIGN, "its disk is not the member's");
 
+    /* An absurdly high round is ignored, because it would leave no ballots for later leaders. */
     if (message->epoch.round > self->max_round && message->epoch.round < ROUND_MAX / 2)
         self->max_round = message->epoch.round;
     switch (message->type) {

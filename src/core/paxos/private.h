@@ -260,7 +260,7 @@ bool paxos_is_alone (const paxos_t *self); /* the group has one member, which is
 entry_t *paxos_log (paxos_t *self, entry_form_t form, bool forced, uint8_t kind, const void *bytes,
                     size_t size);
 /* Notes what to do when the latest log entry becomes durable. */
-void paxos_expect (paxos_t *self, const paxos_pending_t *pending);
+void paxos_await_durable (paxos_t *self, const paxos_pending_t *pending);
 /* Accepts a value on this replica: the log entry and the slot. */
 void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
                    uint32_t size, bool forced);
@@ -286,7 +286,7 @@ void paxos_forget_held (paxos_t *self);
 int paxos_on_accepted (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_acknowledge (paxos_t *self, paxos_peer_t *peer, uint64_t slot, epoch_t ballot);
 /* A slot was accepted, and may be below the commit index. */
-void paxos_mark_chosen (paxos_t *self, uint64_t slot);
+void paxos_mark_if_chosen (paxos_t *self, uint64_t slot);
 /* Handles the commit index of a leader. */
 void paxos_note_chosen (paxos_t *self, paxos_peer_t *from, epoch_t ballot, uint64_t slot);
 /* Handles a value that is known to be chosen. */

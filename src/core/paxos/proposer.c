@@ -85,8 +85,8 @@ void paxos_campaign (paxos_t *self, uint64_t round)
         round = self->max_round;
 
     /* The step is random, because a group that was restored from an old copy must not use an epoch again that
-     * its agents already know.  It is large, because the numbers of sessions begin with the round
-     * (state_number). */
+     * its agents already know.  It is large, because a session's number is the round times 2^28 plus a slot,
+     * and the numbers of two leaderships must not overlap. */
     round += ROUND_STEP + (random_next (&self->random) & 0xffff);
     self->ballot = (epoch_t){round, self->config.id};
     INVARIANT (epoch_compare (self->ballot, self->promised) > 0);
@@ -101,7 +101,8 @@ void paxos_campaign (paxos_t *self, uint64_t round)
     }
 
     if (paxos_is_alone (self)) {
-        /* The candidate's own promise is durable before it sends anything. */
+        /* A group of one has no rival, so its promise need not be on disk.  Any other candidate sends nothing
+         * before its own promise is durable. */
         self->promised = self->ballot;
         self->promised_number = 0;
         paxos_prepare (self);
@@ -292,8 +293,9 @@ void paxos_recover (paxos_t *self)
             self->barrier_slot = self->next_slot;
             paxos_forget_found (self);
 
-            /* The group's id comes first.  Until the disks of the members are recorded, all of them must
-             * accept each value.  So every member knows its group before any other value is chosen. */
+            /* The hook proposes the cluster's id, if there is none yet.  That must come before the disks of
+             * the members are recorded, because only until then must all members accept each value.  So every
+             * member knows its cluster before any other value is chosen. */
             self->hooks.elected (self->hooks.arg, self->ballot);
             paxos_record_disks (self);
             return;

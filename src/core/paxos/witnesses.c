@@ -42,7 +42,8 @@ bool paxos_awaits_witnesses (const paxos_t *self)
     if (paxos_is_quorum (self, witnesses) || !paxos_is_quorum (self, witnesses | missing))
         return false;
 
-    /* The replicas that have promised begin an election of their own after election_ms. */
+    /* The candidate waits for promises that could complete a majority of witnesses.  It must lead before
+     * those who have promised begin an election of their own, after election_ms. */
     return self->now_ms < self->campaign_ms + self->config.election_ms / 2;
 }
 
@@ -66,8 +67,9 @@ void paxos_note_run (paxos_t *self, paxos_peer_t *from, const msg_t *grant)
         run->chosen = grant->paxos.chosen_slot;
 }
 
-/* True if a majority of witnesses has granted a heartbeat after this one.  Then no later leader can have used
- * a replica's earlier run. */
+/* True if a majority of witnesses has granted a heartbeat after this one.  A replica's earlier run may have
+ * promised a higher ballot, which a restore has erased.  That run had ended by the time of this heartbeat.
+ * So a later grant proves that no other leader was elected with its help. */
 static bool s_is_confirmed (const paxos_t *self, uint64_t beat)
 {
     uint32_t bits = s_is_named (self, self->run);

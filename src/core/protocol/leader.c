@@ -91,7 +91,7 @@ bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t
     return s_highest (self->candidates, self->n_members) > s_highest (members, n);
 }
 
-bool leader_is (leader_t *self, uint32_t id)
+bool leader_switch_to (leader_t *self, uint32_t id)
 {
     for (uint32_t i = 0; i < self->n_members; i++)
         if (self->candidates[i].id == id) {

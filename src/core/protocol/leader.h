@@ -38,7 +38,7 @@ void leader_learn (leader_t *self, const member_t *members, uint32_t n);
 bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t n);
 
 /* Records that the replica with this id leads.  Returns true if another replica was being asked until now. */
-bool leader_is (leader_t *self, uint32_t id);
+bool leader_switch_to (leader_t *self, uint32_t id);
 
 /* Records the endpoint at which a group of one has answered.  Such a replica does not name its own
  * endpoint. */

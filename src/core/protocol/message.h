@@ -172,9 +172,9 @@ void msg_destroy (msg_t **self_p);
  * original. */
 void msg_strip (msg_t *self);
 
-/* Returns the bit that stands for a branch in a set.  A new leader may list the branches in another order, so
- * the bit comes from the token, which is random and odd.  Two branches can share a bit, so a set may seem to
- * have too many. */
+/* Returns the bit that stands for a branch in Outcome.presumed_set.  A new leader may list the branches in
+ * another order, so the bit comes from the token, without its lowest bit, which is always 1.  Two branches
+ * can share a bit, so a set may seem to have too many. */
 static inline uint64_t token_bit (uint64_t token)
 {
     return UINT64_C (1) << token / 2 % 64;

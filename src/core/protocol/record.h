@@ -93,7 +93,8 @@ typedef struct rec {
 
         /* ABORT (gtrid; in a checkpoint: branches): the transaction is rolled back. */
         struct {
-            bool multi_branch; /* the transaction is known to have two or more branches */
+            /* No branch can have committed in one phase, usually because there are several. */
+            bool multi_branch;
         } abort;
 
         /* END (gtrid): every branch has acknowledged the commit, so its marker is due for the sweep. */
@@ -123,7 +124,8 @@ typedef struct rec {
             uint8_t vote;    /* PRE_DECIDED.  VOTE_YES: PreCommit, VOTE_NO: PreAbort */
         } participant;
 
-        /* AGE: a sixtieth of transaction/keep has passed. */
+        /* AGE: a sixtieth of the time has passed for which outcomes are kept.  The state may read no clock,
+         * so it counts these records. */
         struct {
             uint64_t max_history; /* how many entries the history keeps at most; 0: no limit */
         } age;

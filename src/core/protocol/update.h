@@ -7,6 +7,7 @@
  *   - It gives the `forced` entries to the log.  Their completion comes back as
  *     an event.
  *   - It starts the work items, and sends the messages.
+ *
  * Whatever depends on a durable entry is not in the same update.  It follows in
  * the step that gets the completion.
  *
@@ -25,7 +26,8 @@ typedef enum entry_form {
     ENTRY_ACCEPTED = 1, /* slot, epoch: the ballot, bytes: the value that was accepted here */
     ENTRY_PROMISED,     /* epoch: lower ballots are no longer accepted here */
     ENTRY_LEARNED,      /* slot, bytes: a value that was chosen elsewhere */
-    /* slot: everything that was accepted or learned up to here is chosen (a hint, never forced) */
+    /* slot: everything that was accepted or learned up to here is chosen.  This is a hint, which is forced
+     * only after a change of the members. */
     ENTRY_CHOSEN,
     /* bytes: the replica and disk of this log, and the first members; the first entry of a log */
     ENTRY_DISK,

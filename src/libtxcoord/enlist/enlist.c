@@ -427,7 +427,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
     error_set (&reason, TXC_ERM, "the application said that a statement of the enlisted branch had failed");
     copy_text (reason.rm, sizeof reason.rm, rm);
     if (!cause)
-        tx_find_cause (tx, false);
+        tx_adopt_connection_error (tx, false);
     else {
         reason.native = cause->native;
         copy_text (reason.sqlstate, sizeof reason.sqlstate, cause->sqlstate);

@@ -173,8 +173,9 @@ static void s_last_error (void *arg, txc_sql_reply_t *reply)
         s_error (self->conn, reply);
 }
 
-/* An idle connection is readable only if its session has ended.  The ping then renews it, and its failure
- * shows again at XA START.  A new session would hide the loss of the application's own transaction. */
+/* An idle connection is readable only if its session has ended.  With MYSQL_OPT_RECONNECT, the ping then
+ * renews it.  A failure is ignored, because it shows again at XA START. There is no ping inside the
+ * application's own transaction, whose loss a new session would hide. */
 static void s_renew (MYSQL *conn)
 {
     int guest_state = guest_enter();

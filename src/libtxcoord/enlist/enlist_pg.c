@@ -32,7 +32,8 @@ static bool s_has_field (const PGresult *notice, int field, const char *value)
     return found && strcmp (found, value) == 0;
 }
 
-/* A warning of the program's own triggers must not roll the branch back, so the source file is tested. */
+/* PostgreSQL reports a cancelled wait for a synchronous standby only as a warning from its file syncrep.c.
+ * The branch then counts as unconfirmed, which no other warning may cause. */
 void txc_pg_notice (const PGresult *notice)
 {
     bool is_warning = s_reading && s_has_field (notice, PG_DIAG_SEVERITY_NONLOCALIZED, "WARNING");
@@ -40,8 +41,8 @@ void txc_pg_notice (const PGresult *notice)
         s_reading->warned = true;
 }
 
-/* The program gets the notices of its deferred triggers, but not the warning of the library's needless
- * ROLLBACK. */
+/* The program gets the notices of its deferred triggers.  It does not get "no transaction in progress"
+ * (25P01), which the library's own ROLLBACK causes after a failed prepare. */
 static void s_receive_notice (void *unused, const PGresult *notice)
 {
     txc_pg_notice (notice);
@@ -252,7 +253,8 @@ static int s_keep_error (PGEventId event, void *info, void *unused)
     const PGEventResultCreate *made = info;
     txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
 
-    /* A refused COMMIT proves a rollback only while no other work has followed it. */
+    /* If the branch has refused the application's own COMMIT, it is rolled back.  But a later statement would
+     * commit by itself, so the kept error proves this only while none has followed. */
     if (s_is_stray_commit (kept) && strcmp (PQcmdStatus (made->result), "ROLLBACK") != 0)
         *kept = (txc_sql_reply_t){0};
     if (PQresultStatus (made->result) != PGRES_FATAL_ERROR ||

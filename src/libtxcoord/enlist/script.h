@@ -67,9 +67,10 @@ typedef struct script {
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
     branch_proof_t proof;
-    bool is_callee;      /* the connection is given back when the branch is prepared */
-    bool markers;        /* branches of this resource manager insert markers */
-    bool refuses_commit; /* see pg_sql_branch_t */
+    bool is_callee; /* the connection is given back when the branch is prepared */
+    bool markers;   /* branches of this resource manager insert markers */
+    /* The application's own COMMIT fails in this branch; see pg_sql_branch_t. */
+    bool refuses_commit;
     uint64_t began_ms;
     uint64_t left_ms; /* of the transaction's time, at began_ms */
     pg_session_t pg;

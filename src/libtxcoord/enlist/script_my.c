@@ -315,6 +315,8 @@ static void s_send_start (script_t *self)
 
 static void s_start (script_t *self)
 {
+    /* Only MariaDB and MySQL have a database for txcoord's procedures.  For any other server, this is the
+     * quoted empty name. */
     if (strcmp (self->my.schema, "``") == 0)
         script_refuse (self, TXC_EINVAL, NULL,
                        "the resource manager is no database of MariaDB or MySQL: check the name that the "
@@ -372,7 +374,9 @@ static void s_send_end (script_t *self)
     } else {
         my_sql_prepare (&steps, self->my.xid);
         if (s_is_read_only (self))
-            steps.n--; /* XA END alone shows that the branch is still the active one */
+            /* A READ ONLY branch is never prepared, so XA PREPARE is dropped.  XA END alone shows that the
+             * branch is still the active one. */
+            steps.n--;
     }
 
     s_send (self, STEP_VERB, &steps);
@@ -473,7 +477,8 @@ static void s_finish_open (script_t *self, const txc_sql_reply_t *reply)
         s_abandon (self);
 }
 
-/* Only in MariaDB does the session's hold on its branch prove that the name still belongs to the branch. */
+/* In MySQL no session holds a prepared branch, so any account can end it, and prepare another transaction
+ * under its XID. A further statement therefore checks the marker. */
 static void s_send_finish (script_t *self, bool commit)
 {
     s_send_xa (self, STEP_VERB, commit ? "COMMIT" : "ROLLBACK", "");

@@ -255,7 +255,8 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
     copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
 
-    /* Some bindings pass no row of a joined step, so only this reset corrects their habit. */
+    /* The habit predicts from the last branch whether the next one writes.  Some bindings pass no row of a
+     * step with several statements, so that it could stay wrong for ever without this reset. */
     self->pg.habit = HABIT_UNKNOWN;
     s_keep_role (self, reply->values[PG_CHECK_ROLE]);
     s_send (self, STEP_BEGIN);
@@ -323,7 +324,9 @@ static void s_lose (script_t *self, const txc_sql_reply_t *reply)
         script_lose (self, reply);
 }
 
-/* Any later statement would have committed by itself.  The script's own test then reports a hazard. */
+/* If the refusal of the application's own COMMIT is still the last error, the branch is rolled back cleanly.
+ * After any further statement, which has committed by itself, the script goes on to its usual test, and
+ * reports a hazard. */
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
 {
     if (pg_sql_failure (error->sqlstate, error->text) != PG_SQL_IS_STRAY_COMMIT)

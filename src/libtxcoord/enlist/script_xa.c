@@ -226,7 +226,8 @@ static void s_first_step (script_t *self)
         s_call (self, STEP_END);
     else if (self->prepared)
         s_call (self, self->op == WORK_COMMIT ? STEP_COMMIT : STEP_ROLL_BACK);
-    else if (self->is_reusable) /* a read-only branch has ended with its vote */
+    /* The connection is free already if the branch has ended with the vote read-only. */
+    else if (self->is_reusable)
         script_end (self, WORK_OK);
     else
         s_call (self, STEP_END_FAILED);

@@ -168,12 +168,12 @@ static void test_settings_that_must_be_alike (void **state)
     replica_config_t other = base;
     other.id = 2;
     other.heartbeat_ms = 40;
-    assert_true (coord_config_settings (&base) == coord_config_settings (&other));
+    assert_true (coord_config_lease_digest (&base) == coord_config_lease_digest (&other));
     other.election_ms = 301;
-    assert_true (coord_config_settings (&base) != coord_config_settings (&other));
+    assert_true (coord_config_lease_digest (&base) != coord_config_lease_digest (&other));
     other = base;
     other.clock_skew = 51;
-    assert_true (coord_config_settings (&base) != coord_config_settings (&other));
+    assert_true (coord_config_lease_digest (&base) != coord_config_lease_digest (&other));
 }
 
 /* --- crash points ----------------------------------------------------------------- */

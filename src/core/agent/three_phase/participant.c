@@ -224,7 +224,8 @@ static bool s_is_valid (const participant_row_t *row)
     return state->attempt <= state->elected && (state->attempt == 0) == (state->kind == VOTE_NONE);
 }
 
-/* A row that no agent can have written is skipped.  It keeps its key, so the participant stays silent. */
+/* A row that no agent can have written is skipped.  It stays in the table, where its primary key makes every
+ * later insert for this branch fail.  So the agent never votes or answers for this branch. */
 static void s_load (participants_t *self, uint8_t rm, const participant_row_t *row)
 {
     branch_id_t id = {row->gtrid, row->token, rm};
@@ -332,9 +333,9 @@ void participant_set_final (agent_participant_t *participant, bool commit)
 }
 
 /* The outcome is stored before the branch ends.  So a standby agent can tell the leader why the database has
- * a marker of which the log knows nothing.
- *
- * A refusal ends no prepared branch, because it may answer a late query about a commit that has ended. */
+ * a marker of which the log knows nothing.  A refusal ends no prepared branch, because it may answer a late
+ * query about a commit that has ended.  Such a query finds the row deleted already, and gets a new one that
+ * says "aborted". */
 void participant_conclude (participants_t *self, agent_participant_t *participant)
 {
     ASSERT (participant->final != VOTE_NONE);

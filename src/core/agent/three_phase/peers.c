@@ -58,6 +58,8 @@ uint64_t peers_route (peers_t *self, const char *endpoint, uint64_t now_ms)
 
 const char *peers_endpoint (const peers_t *self, uint64_t route)
 {
+    /* XOR removes the bit that marks the routes of peers.  Any other route becomes a number that is too
+     * large. */
     uint64_t i = route ^ ROUTE_PEER (0);
     return i < self->count ? self->agents[i].endpoint : NULL;
 }

@@ -63,8 +63,9 @@ static bool s_has_bit (uint64_t set, uint32_t index)
 }
 
 /* Sends a request to every other participant whose bit in `done` is not set.  Any agent of a database may
- * hold its lock by now, so all of them get the request.  That includes this agent, if it came after the
- * roster. */
+ * hold its lock by now, so all of them get the request.  The roster lists only the agents that the leader
+ * knew at the prepare.  If this agent is not among them, it may serve another participant's database, too, so
+ * it also sends to itself. */
 static void s_tell (participants_t *participants, const agent_participant_t *participant, msg_type_t type,
                     uint64_t done, uint8_t vote)
 {
@@ -73,7 +74,7 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
     if (!s_has_bit (done, GROUP_INDEX))
         s_send (&request, ROUTE_LEADER);
 
-    bool is_newcomer = !s_lists_endpoint (participant->roster, context->config.endpoint);
+    bool is_missing_from_roster = !s_lists_endpoint (participant->roster, context->config.endpoint);
     roster_entry_t peer = {.token = 0};
     size_t at = 0;
 
@@ -84,7 +85,7 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
         for (uint32_t i = 0; i < peer.n_endpoints; i++)
             s_send_to_agent (&request, &peer, peer.endpoints[i]);
         uint8_t rm;
-        if (is_newcomer && context_find_rm (context, peer.rm, &rm))
+        if (is_missing_from_roster && context_find_rm (context, peer.rm, &rm))
             s_send_to_agent (&request, &peer, context->config.endpoint);
     }
 }

@@ -202,9 +202,10 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
     if (three_phase_prepare (self, id, prepare, false))
         return;
 
-    /* Another agent may have voted for this branch, in an epoch that the row does not tell.  A second yes
-     * could make two leaders the first terminator.  This no is not final, and says nothing about an earlier
-     * vote: the leader treats it like a time-out. */
+    /* A leader that has all yes votes from its own epoch skips the election, and sends PreCommit under
+     * NUMBER_FIRST. Only the memory of the agent that has voted knows that epoch.  If this agent voted again
+     * in a later one, two leaders could use the same number.  So it answers a no that is not final, which the
+     * leader treats like a time-out. */
     agent_participant_t *participant = participants_find (&self->participants, id);
     if (!participant || !participant->may_vote) {
         errinfo_t error;
@@ -232,7 +233,8 @@ void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *orde
     if (participant_is_read_only (participant))
         order->phase2.read_only = true;
 
-    /* The agent that has voted knows whether the branch wrote, and every PreCommit tells it. */
+    /* The agent that has voted knows whether the branch wrote, and every PreCommit tells it.  A participant
+     * has an epoch once this agent has voted yes for it. */
     bool is_known = participant->epoch.round != 0 || participant->row.kind == VOTE_YES;
     if (is_known && !order->phase2.read_only)
         order->phase2.marked = true;

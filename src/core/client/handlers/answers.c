@@ -53,7 +53,9 @@ void answers_decision (client_parts_t *self, const msg_t *message)
 static int s_rollback_outcome (const client_tx_t *tx, int code)
 {
     switch (code) {
-    case TXC_EFOREIGN: /* this group has never received a commit request */
+    /* The group does not know the session.  The library has never sent COMMIT, so no group can have
+     * committed. */
+    case TXC_EFOREIGN:
         return TXC_ROLLED_BACK;
     case TXC_OK: /* somebody else has asked for the commit */
         return TXC_UNKNOWN;
@@ -74,8 +76,9 @@ static int s_commit_outcome (const client_tx_t *tx, int code)
     if (code != TXC_FORGOTTEN || tx->decision == TXC_PENDING)
         return code;
 
-    /* The low-water mark has passed the transaction.  All its branches have ended, but perhaps not as
-     * decided. */
+    /* The low-water mark has passed the transaction.  All its branches have ended, but the leader has
+     * forgotten how.  That is a success only for a caller that waits for nothing but the decision
+     * (`decision_logged`). */
     return tx->decision == TXC_OK && tx->decision_logged ? TXC_OK : TXC_UNKNOWN;
 }
 

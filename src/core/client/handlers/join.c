@@ -131,7 +131,11 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event)
     tx->joined = ticket;
     tx->part = context_secret_number (self->context);
     tx->deadline_ms = now_ms + (ticket->left_ms < most_ms ? ticket->left_ms : most_ms);
-    tx->overdue_ms = now_ms + ENLISTED_GRACE_MS / 2; /* The callee does not hear of the root's rollback. */
+
+    /* A callee does not hear of its caller's rollback, after which agents end the sessions of the branches.
+     * So it assumes a rollback now.  The only effect is that its connections are not used again if the work
+     * ends late. */
+    tx->overdue_ms = now_ms + ENLISTED_GRACE_MS / 2;
     tx->operation = event->operation;
 
     client_tx_move (tx, CLIENT_TX_JOINING);
@@ -160,6 +164,8 @@ void join_reply (client_parts_t *self, const msg_t *message)
 
     int code = message->join_reply.code;
     bool grants_branch = code == TXC_OK && message->rm[0] != '\0';
+
+    /* A success without a token or a voucher (base/proof.h) is malformed, and counts as a lost reply. */
     bool lacks_branch = grants_branch && (!message->token || !message->join_reply.voucher);
     if (!tx || code == TXC_ENOTREADY || lacks_branch)
         return;

@@ -8,7 +8,8 @@
  *   JOIN      The callee shows the ticket to the leader.  Its *part* of the transaction then takes enlisted
  *             branches, for each of which the leader gives a token.
  *   DETACH    The callee prepares the branches that wrote, and rolls the others back (protocols/commit.c).
- * The receipt lists the prepared branches, also those of its own callees.  The callee then forgets them.
+ *             The receipt lists the prepared branches, also those of its own callees.  The callee then
+ *             forgets them.
  *   REATTACH  The caller adds these branches to its own.  It accepts each call number once.
  *
  * A caller that lacks a receipt can only roll back.  The root's request lists all branches, and their agents

@@ -124,6 +124,8 @@ static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const clien
     if (!tx || !client_tx_is_over (tx))
         return false;
 
+    /* The process may exit right after this call, so the caller first waits until a leader has recorded a
+     * mixed outcome.  Only one call can wait. */
     if (tx->operation || !mixed_is_unreported (tx)) {
         context_complete (self->context, event->operation, tx->code, &tx->error);
         return true;

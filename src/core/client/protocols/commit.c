@@ -84,7 +84,8 @@ static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
     tx_table_remove (self->table, tx);
 }
 
-/* A call without a receipt may have committed alone, so an earlier reason must not invite another try. */
+/* A service that has sent no receipt may have ignored the ticket, and committed its work by itself.  An
+ * earlier error, such as a deadlock, could make the application run all again, so TXC_ECALL replaces it. */
 static void s_forbid_retry (client_tx_t *tx)
 {
     const errinfo_t first = tx->error;
@@ -269,6 +270,9 @@ static uint64_t s_send_to_leader (client_parts_t *self, client_tx_t *tx)
         return NEVER_MS;
 
     bool is_first = tx->retry.tries == 0 && !s_is_gathering (tx);
+
+    /* Before the first try, retry.due_ms is the end of GATHER_MS. The first request goes out earlier if
+     * nothing is left to gather. */
     if (is_first || tx->retry.due_ms <= self->context->now_ms)
         s_ask_leader (self, tx);
     return tx->retry.due_ms;
@@ -409,8 +413,9 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
     else if (!enlisted_holds (tx))
         client_tx_move (tx, CLIENT_TX_COMMITTING);
     else {
-        /* A later leader may have presumed a rollback, so the votes belong to the epoch that is known before
-         * they are cast. */
+        /* The votes get the epoch that is known before they are cast.  If the leader changes during the
+         * prepare, the new one may have had the branch rolled back.  With its own epoch on the vote, it would
+         * believe that vote, and commit without the branch. */
         for (uint32_t i = 0; i < tx->n_branches; i++)
             if (tx->branches[i].enlisted.state == ENLISTED_OPEN)
                 tx->branches[i].ref.vote_epoch = client_directory_epoch (self->directory);

@@ -219,6 +219,8 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
         return false;
     if (entry->last_resource || !entry->ends_sessions)
         return false;
+
+    /* The last try has not found this lock held in the database, so the branch waits for a new one. */
     if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
         return false;
     if (!s_find_proof (self, tx, branch, entry))
@@ -570,6 +572,7 @@ static enlisted_state_t s_after_open (const work_done_t *done)
         return ENLISTED_HEURISTIC;
 
     switch (done->op) {
+    /* For an enlisted branch, this is its beginning, which is reported only if it has failed. */
     case WORK_EXEC:
         return done->status == WORK_LOST ? ENLISTED_DISCONNECTED : ENLISTED_ROLLED_BACK;
     case WORK_PREPARE:
@@ -577,6 +580,8 @@ static enlisted_state_t s_after_open (const work_done_t *done)
             return ENLISTED_READ_ONLY;
         return done->status == WORK_OK ? ENLISTED_PREPARED : ENLISTED_IN_DOUBT;
     case WORK_COMMIT_ONE_PHASE:
+        /* WORK_ERROR means that the commit was never sent.  The branch cannot have committed, but its session
+         * may still hold locks. */
         if (done->status == WORK_ERROR)
             return ENLISTED_DISCONNECTED;
         return done->status == WORK_OK ? ENLISTED_COMMITTED : ENLISTED_IN_DOUBT;

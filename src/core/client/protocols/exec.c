@@ -15,8 +15,9 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-/* A statement takes time to reach its agent.  Without this allowance its transaction would look younger than
- * it is, and two stopping agents could each wait for a transaction that the other one has shut out. */
+/* An agent that is stopping serves only transactions that began before its stop, and computes their age from
+ * the statement.  The way to the agent takes time, so without this allowance a transaction would look younger
+ * than it is.  Two stopping agents could then each refuse a transaction for whose end the other one waits. */
 enum { TRANSIT_MS = 20 };
 
 void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
@@ -85,6 +86,8 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
                           "connections can be enlisted only in two-phase commit: begin the transaction as "
                           "2pc, or run the statement with txc_tx_exec");
 
+    /* An enlist that names a lock is a second try: the first one has not found this lock of the agent in the
+     * database. */
     bool is_retry = branch && event->lock && branch->enlisted.state == ENLISTED_OPEN;
     if (branch && !is_retry)
         return error_set (error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
@@ -460,7 +463,8 @@ static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *br
     if (!route || !is_other_process)
         return;
 
-    /* The same endpoint has had the first try, so that one does not count. */
+    /* On another route, the former agent may have run even a single copy of the statement.  On the same
+     * route, a single copy that the restarted agent refuses has reached no other agent. */
     uint32_t harmless_tries = route == branch->route ? 1 : 0;
     if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, harmless_tries)) {
         errinfo_t error;

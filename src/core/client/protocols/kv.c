@@ -249,7 +249,8 @@ bool client_kv_renewed (client_kv_t *self, const msg_t *message)
     bool is_current = s_epoch (self, message->epoch, &is_new);
     bool acknowledges = is_current && client_cache_renewed (&self->cache, message);
 
-    /* An acknowledgement that is lost is repeated, until the list of invalidations is empty. */
+    /* An acknowledgement that is lost is repeated, until the list of invalidations is empty.  Only the answer
+     * to a KV_RENEW has sent_ms.  A body lists invalidations that are not acknowledged yet. */
     if (sent_ms && !(is_current && message->body)) {
         uint32_t lease_ms =
             message->kv_renewed.lease_ms ? message->kv_renewed.lease_ms : session_lease_ms (self->session);
@@ -406,6 +407,8 @@ static void s_begin_change (client_kv_t *self, const client_event_t *event)
     const kv_item_t *item = event->item;
     bool locks = kv_item_kind_is_lock (item->kind);
     ASSERT (locks || kv_item_changes_entry (item));
+
+    /* The number of a lock's item says whether the request waits in the queue, or only tries. */
     bool waits = locks && item->number;
 
     blob_t *items = s_encode (item);
@@ -596,6 +599,8 @@ static void s_lock_reply (client_kv_t *self, request_t *lock, const msg_t *reply
     if (code == TXC_PENDING)
         return;
 
+    /* The lock is granted, but the lease has run out, so the client asks again.  It does so at once after a
+     * grant that the leader has sent unasked, because such a grant has no sent_ms, and renews no lease. */
     if (self->until_ms <= self->context->now_ms) {
         lock->retry.due_ms =
             self->context->now_ms + (reply->kv_reply.sent_ms ? self->context->config.retry_ms : 0);

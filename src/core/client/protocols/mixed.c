@@ -21,6 +21,8 @@ void mixed_take_from_callees (client_tx_t *tx)
     if (tx->callee_outcome == TXC_OK)
         return;
 
+    /* The callee reports its own mixed outcome to the leader.  Setting `outcome` keeps this process from
+     * reporting it, too, unless it has a mixed outcome of its own. */
     if (!s_is_mixed (tx->code))
         tx->outcome = tx->callee_outcome;
     if (tx->code != TXC_MIXED)

@@ -402,6 +402,9 @@ uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx)
         s_reserved (self, tx);
     if (snapshot->state == BACKING_OFF && tx->retry.due_ms <= self->context->now_ms)
         s_reserve (tx);
+
+    /* With FLAG_DURING, the caller takes snapshots on its own connections now.  It has finished when its
+     * second OP_SNAPSHOT waits. */
     if (snapshot->state == TAKING && !client_tx_is_busy (tx) && snapshot->operation)
         s_move (tx, CLOSING);
     if (client_snapshot_asks_leader (tx) && tx->retry.due_ms <= self->context->now_ms)
@@ -414,7 +417,8 @@ uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx)
     return earlier_ms (tx->retry.due_ms, snapshot->wait_ms);
 }
 
-/* Checks that the transaction can become a snapshot, or waits for the end of the caller's own snapshots. */
+/* Accepts the first OP_SNAPSHOT if the transaction can become a snapshot.  Also accepts the second one, by
+ * which a caller with FLAG_DURING says that it has taken its own snapshots. */
 static int s_check_request (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error)
 {
     if (tx->rollback_only && tx->error.code < 0) {

@@ -222,7 +222,8 @@ bool client_directory_receive (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
 
-    /* The leader announces each version to each session, with the keys of that session. */
+    /* The leader sends each version to each session, with that session's keys for the proofs.  All copies but
+     * the first count as outdated below, so their keys are taken here. */
     if (s_is_same_version (self, message))
         s_take_keys (self, message);
 

@@ -113,6 +113,8 @@ uint64_t session_next_n (session_t *self)
     return 0;
 }
 
+/* Notes the low-water mark that the leader has recorded.  It can be lower than the one that session_low_water
+ * computes. */
 void session_note_low_water (session_t *self, uint64_t number, uint64_t low)
 {
     if (number == self->number && low > self->low_water)
@@ -372,7 +374,8 @@ static int s_check_window (const session_t *self, const waiter_t *waiter, errinf
     if (self->next_n < self->low_water + WINDOW)
         return TXC_OK;
 
-    /* The waiting thread may be the one that has to end the old transaction. */
+    /* An undecided transaction of this client fills the window.  The call fails at once, because its own
+     * thread may be the one that has to end that transaction. */
     if (self->next_n >= session_low_water (self) + WINDOW)
         return error_set (error, TXC_EOVERLOAD,
                           "%d transactions have begun since the oldest open one of this client, and it gets "

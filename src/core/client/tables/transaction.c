@@ -206,7 +206,8 @@ void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)
 
     tx->holder_ms = since_ms < now_ms ? since_ms : now_ms;
 
-    /* The statements that are already on their way tell their agents by a repetition. */
+    /* The transaction has a connection now, so its waiting statements go before newcomers
+     * (agent/admission.h).  Their agents learn this from the next repetition, which is brought forward. */
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (tx->branches[i].retry.due_ms > now_ms + QUEUED_MS)
             tx->branches[i].retry.due_ms = now_ms + QUEUED_MS;
@@ -252,5 +253,8 @@ int client_tx_progress (client_tx_t *tx, const char *rm)
 
     if (branch->phase == BRANCH_ENDED || branch->enlisted.state == ENLISTED_COMMITTED)
         return TXC_OK;
+
+    /* A caller with the option decision_logged gets TXC_OK at the decision, so its TXC_OK does not prove that
+     * the branch has ended. */
     return is_committed && !tx->decision_logged ? TXC_OK : TXC_PENDING;
 }

@@ -106,6 +106,9 @@ static int s_check_voucher (const leadership_t *self, const msg_t *message, cons
         return TXC_EPERM;
 
     uint64_t right = proof_voucher (offer->secret, &message->gtrid, rm, token);
+
+    /* A callee that has failed gives its caller only a rollback voucher.  So the caller can roll the branch
+     * back, but cannot commit a part of a failed call. */
     if (message->type == MSG_ROLLBACK && voucher == proof_rollback_voucher (right))
         return TXC_OK;
     return voucher == right ? TXC_OK : TXC_EPERM;

@@ -39,9 +39,9 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
     return true;
 }
 
-/* Tells a waiting client what its commit waits for, so that the client can report this if it gives up.  The
- * message means "pending", so it is not sent if another leader may already have told more.  That is possible
- * if this leader has no lease, or has found an Abort record. */
+/* Tells a waiting client what its commit waits for, so that the client can report this if it gives up.  Such
+ * a message must not follow a final answer of another leader.  That is possible if this leader has no lease,
+ * or if it has found an Abort record from before its own rollback (`recovered`). */
 static void s_send_reason_of_delay (leadership_t *self, const gtx_t *gtx)
 {
     errinfo_t error;
@@ -279,6 +279,8 @@ static bool s_refuse_unvouched (leadership_t *self, const msg_t *message, const 
 {
     if (vouched->code == TXC_OK)
         return false;
+
+    /* A client whose time-out has passed sends 1 ms. */
     bool awaits_agent = vouched->code == TXC_ENOTREADY && message->commit.timeout_ms > 1;
     if (!awaits_agent && log_trust (self->trust, &message->gtrid) >= TRUST_ACCEPTED)
         return false;
@@ -335,7 +337,9 @@ void commit_request (leadership_t *self, const msg_t *message)
     if (message->commit.label[0])
         gtx->label = mem_strdup (message->commit.label);
     gtx_table_add (self->table, gtx);
-    gtx->multi_branch = true; /* even with one branch: it can no longer commit in one phase */
+
+    /* Even a single branch can no longer commit in one phase, so an Abort record proves its rollback. */
+    gtx->multi_branch = true;
     gtx->route = message->route;
     gtx->decision_logged = message->commit.decision_logged;
     gtx->tell_client = message->commit.tell_client;

@@ -65,6 +65,9 @@ static void s_order_takeovers (leadership_t *self, const known_agent_t *agent)
         msg_t *order = update_message (self->context->update, MSG_SWEEP, agent->route);
         order->epoch = self->context->epoch;
         memcpy (order->rm, offer->rm, sizeof order->rm);
+
+        /* With take_over, SWEEP is no sweep.  It orders a standby to end the session that holds the agent's
+         * lock, in the database that has this identity. */
         order->sweep.take_over = state_rm (self->state, offer->rm)->database;
     }
 }

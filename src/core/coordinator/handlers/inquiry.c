@@ -147,8 +147,8 @@ static bool s_cannot_commit (const leadership_t *self, const msg_t *query)
     if (state_is_passed (session, gtrid->n)) /* a commit below the low-water mark has ended everywhere */
         return true;
 
-    /* With only one branch, the group belongs to every majority.  It has granted no number, and will grant
-     * none. */
+    /* The branch is the only one, or has not voted.  In both cases no majority can commit without the group.
+     * The group has promised no ballot for this transaction, and its log will accept none any more. */
     return query->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
            !state_is_participant (self->state, gtrid);
 }
@@ -340,8 +340,9 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
     bool decided = state_recall (self->state, &message->gtrid, &decision);
     int code;
 
-    /* An operator may have committed a branch by hand.  (An earlier leader may already have answered that
-     * none was committed.) */
+    /* The answer is usually "pending" until the prepared branches have reported, because an operator may have
+     * committed one by hand.  But if the Abort is older than this rollback, an earlier leader may have given
+     * the final answer already. */
     if (gtx && gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING)
         code = gtx->recovered ? replies_result (self, gtx, false) : TXC_PENDING;
     else if (decided) {

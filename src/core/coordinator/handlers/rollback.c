@@ -34,6 +34,8 @@ static void s_note_prepared (gtx_t *gtx, const msg_t *message)
         const branch_ref_t *ref = &message->rollback.branches[i];
         int index = gtx_find (gtx, ref->rm, ref->token);
         if (index >= 0 && ref->vote == VOTE_YES)
+            /* This is no vote that counts.  It only makes the rollback wait for the report of the prepared
+             * branch. */
             gtx->branches[index].ref.vote = VOTE_YES;
     }
 }

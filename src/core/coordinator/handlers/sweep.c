@@ -209,6 +209,9 @@ static void s_question (s_sweep_t *sweep, const s_row_t *row)
     database->check = CHECK_FAILED_MARKER;
     database->unexplained = s_gtrid_of (sweep, row);
     database->token = row->marker.token;
+
+    /* The number of a session is also a position in the log, which grows even across a restore
+     * (state_number). */
     database->lacks_position = row->marker.session;
     error_set (
         &database->error, TXC_ELOGLOSS,
@@ -245,9 +248,9 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
 
         /* A participant's marker is not listed while the log can still learn its commit.  An operator could
          * delete a listed marker, and phase 2 would then miss it. */
-        bool is_reported = row->marker.kind == MARKER_PARTICIPANT &&
-                           sweep->leadership->three_phase->may_learn (sweep->leadership, &gtrid);
-        if (verdict == VERDICT_UNEXPLAINED || (verdict == VERDICT_UNLOGGED && !is_reported))
+        bool may_still_be_reported = row->marker.kind == MARKER_PARTICIPANT &&
+                                     sweep->leadership->three_phase->may_learn (sweep->leadership, &gtrid);
+        if (verdict == VERDICT_UNEXPLAINED || (verdict == VERDICT_UNLOGGED && !may_still_be_reported))
             s_add (sweep, row->marker, MARKER_UNLOGGED);
         else if (verdict == VERDICT_HEURISTIC && is_accepted && heuristics++ < HEURISTICS_MAX)
             heuristic_propose (sweep->leadership, &gtrid, sweep->rm->rm, row->marker.token, HEUR_COMMITTED,
@@ -265,6 +268,9 @@ static void s_list_one_phase (s_sweep_t *sweep)
         if (marker.kind != MARKER_ONE_PHASE)
             continue;
         const state_session_t *session = state_session (sweep->leadership->state, marker.session);
+
+        /* In the answer, such an entry is a bound: the agent may delete the session's one-phase markers below
+         * n. */
         marker.n = session && !session->closed ? session->low : UINT64_MAX;
         s_add (sweep, marker, MARKER_ONE_PHASE);
     }

@@ -57,8 +57,10 @@ marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtr
     if (has_gap && s_may_be_forgotten (log, gtrid))
         return VERDICT_UNLOGGED;
 
-    /* Only a session of an earlier leadership can reject the log.  A lost later leadership would show in the
-     * cursor, so a marker with a higher session number is forged, and no Loss would cover it. */
+    /* Only the marker of a session from an earlier leadership can reject the log, and sessions are numbered
+     * in the order of leaderships.  A session of this one has lost no record.  A later leadership would have
+     * shown in the database's cursor.  So a marker with a higher number is forged, and no Loss record could
+     * ever clear the rejection. */
     if (gtrid->session < state_first_number (log) && log_trust (self->trust, gtrid) < TRUST_CERTAIN)
         return VERDICT_UNEXPLAINED;
     return verdict_presumed (self, gtrid);

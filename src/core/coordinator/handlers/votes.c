@@ -27,8 +27,9 @@ void votes_go_on (leadership_t *self, gtx_t *gtx)
         orders_send_due (self, gtx);
 }
 
-/* True if a yes must not decide the transaction yet.  A Commit with items can be applied as an Abort, which
- * must not contradict a Commit that an older copy of the log lacks. */
+/* True if a yes must not decide the transaction yet.  A Commit with conditions on the key-value store becomes
+ * an Abort if one of them fails.  That could contradict an earlier Commit which a restored log lacks, so the
+ * vote counts only when its database has accepted the log. */
 static bool s_is_held_back (const leadership_t *self, const gtx_t *gtx, const char *rm)
 {
     return gtx->items && databases_rm_state (self->databases, rm) != RM_STATE_ACCEPTED &&
@@ -41,6 +42,8 @@ static bool s_passed_vote_counts (const leadership_t *self, const branch_ref_t *
 {
     if (ref->voucher) /* A receipt is no vote: the agent must find the branch. */
         return false;
+
+    /* `count` is the number of statements that the agent has run. */
     bool is_enlisted = ref->count == 0;
     bool is_current = epoch_compare (ref->vote_epoch, self->context->epoch) == 0;
     if (ref->vote == VOTE_READ_ONLY)

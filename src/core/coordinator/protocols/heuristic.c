@@ -14,6 +14,9 @@ void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm
     record->token = token;
     copy_text (record->rm, sizeof record->rm, rm);
     record->heuristic.heur = (uint8_t) heur;
+
+    /* An outcome is "unseen" if only an operator has stated it, and the branch's agent has not confirmed it
+     * yet. */
     record->heuristic.unseen = witness == WITNESS_OPERATOR;
     record->heuristic.marked = witness == WITNESS_MARKER;
     copy_text (record->heuristic.text, sizeof record->heuristic.text, text);
@@ -34,6 +37,8 @@ static bool s_may_lack_marker (const leadership_t *self, const msg_t *report)
 /* Returns the heuristic end that a report of phase 2 means. */
 static heur_t s_reported (const leadership_t *self, const msg_t *message)
 {
+    /* If the agent answers the order to commit with "rolled back", it has found neither the branch nor its
+     * marker. */
     bool is_missing =
         message->phase2_done.outcome == VOTE_YES && message->phase2_done.heur == HEUR_ROLLED_BACK;
     return is_missing && s_may_lack_marker (self, message) ? HEUR_HAZARD : (heur_t) message->phase2_done.heur;

@@ -10,6 +10,8 @@
 static void s_fill (const leadership_t *self, rec_t *record, const blob_t *items, uint32_t quota)
 {
     ASSERT (blob_size (items) > 0 && blob_size (items) <= sizeof record->items);
+
+    /* n_items is a size in bytes. */
     record->n_items = (uint32_t) blob_size (items);
     memcpy (record->items, blob_data (items), record->n_items);
     record->quota = quota;

@@ -15,7 +15,7 @@ static void s_propose_intent (leadership_t *self, gtx_t *gtx, int index)
     ASSERT (gtx->last < 0 && gtx->branches[index].vote == VOTE_NONE);
     gtx->last = index;
     gtx->multi_branch = true;
-    gtx_table_pass (self->table, gtx);
+    gtx_table_pass_snapshots (self->table, gtx);
     gtx_move (gtx, GTX_INTENT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
 
@@ -61,7 +61,7 @@ bool last_try (leadership_t *self, gtx_t *gtx)
         return false;
 
     gtx->branches[last].vote = VOTE_NONE;
-    if (!gtx_table_hold (self->table, gtx))
+    if (!gtx_table_hold_for_snapshot (self->table, gtx))
         s_propose_intent (self, gtx, last);
     return true;
 }
@@ -105,7 +105,7 @@ void last_resume_all (leadership_t *self)
             gtx->branches[i].vote = (int) i == gtx->last ? VOTE_NONE : VOTE_YES;
 
         gtx_table_add (self->table, gtx);
-        gtx_table_pass (self->table, gtx);
+        gtx_table_pass_snapshots (self->table, gtx);
         gtx_move (gtx, GTX_LAST_ASKED);
         orders_send_due (self, gtx);
     }

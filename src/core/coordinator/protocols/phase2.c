@@ -170,7 +170,7 @@ gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branc
 
 void phase2_propose_commit (leadership_t *self, gtx_t *gtx)
 {
-    gtx_table_pass (self->table, gtx);
+    gtx_table_pass_snapshots (self->table, gtx);
     gtx_move (gtx, GTX_COMMIT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
 
@@ -223,13 +223,16 @@ static void s_propose_end (leadership_t *self, gtx_t *gtx)
     rec_t *record = context_record (self->context, REC_END);
     record->gtrid = gtx->gtrid;
     record->end.marked = s_marked (self, gtx);
+
+    /* An End record usually need not be forced to disk.  It is forced if a lock of the key-value store waits
+     * for the end of this transaction. */
     context_propose (self->context, record,
                      kv_is_fenced (self->state->kv, &gtx->gtrid)); /* a lock waits for it */
 }
 
 static void s_committed (leadership_t *self, gtx_t *gtx)
 {
-    gtx_table_pass (self->table, gtx);
+    gtx_table_pass_snapshots (self->table, gtx);
     gtx_move (gtx, GTX_COMMITTING);
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
     s_leave_to_library (self, gtx);
@@ -272,6 +275,7 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
     }
 
     if (outcome && gtx->items)
+        /* An Abort with items is a Commit whose conditions have failed. */
         kv_records_set_reason (self, gtx, gtx->items, record->n_items > 0);
     if (!outcome) {
         errinfo_t error;

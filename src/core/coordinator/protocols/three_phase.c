@@ -195,10 +195,10 @@ static void s_acked (leadership_t *self, gtx_t *gtx, uint32_t participant)
 
 static void s_precommit (leadership_t *self, gtx_t *gtx)
 {
-    if (gtx_table_hold (self->table, gtx))
+    if (gtx_table_hold_for_snapshot (self->table, gtx))
         return;
 
-    gtx_table_pass (self->table, gtx);
+    gtx_table_pass_snapshots (self->table, gtx);
     quorum_attempt (&gtx->quorum, NUMBER_FIRST, VOTE_YES, gtx->n_branches);
     gtx_move (gtx, GTX_PRECOMMITTING);
     if (gtx->n_branches == 1) /* with one branch, the group belongs to every majority */
@@ -243,6 +243,9 @@ static void s_schedule_election (const leadership_t *self, gtx_t *gtx)
 static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
 {
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
+
+    /* Terminations count against a quota of the session.  `terminates` says that this one is counted
+     * already. */
     if (gtx->terminates || !session)
         return gtx->elections >= ELECTIONS_MAX;
     return !gtx_table_admit_termination (self->table, gtx);
@@ -252,7 +255,9 @@ static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
  * the session has too many such transactions, the function frees gtx instead. */
 static void s_terminate (leadership_t *self, gtx_t *gtx)
 {
-    /* A PreCommit is not forgotten before the log has a grant, or a repeated request could abort alone. */
+    /* Only this leader's memory knows that PreCommit was sent.  If the leader dropped the transaction now, a
+     * repeated COMMIT would look new, and the leader could abort it alone while its branches commit.  So an
+     * election comes first, whose record prevents that. */
     bool is_hopeless = log_trust (self->trust, &gtx->gtrid) < TRUST_UNCHECKED || s_is_in_vain (self, gtx);
     if (is_hopeless && gtx->state != GTX_PRECOMMITTING) {
         gtx_table_forget (self->table, gtx);
@@ -335,6 +340,8 @@ static void s_timer (leadership_t *self, gtx_t *gtx)
 
     /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
     bool group_has_acked = gtx->quorum.acked & 1;
+
+    /* The group can still accept this PreCommit if it has promised no ballot above the first one. */
     bool group_is_free = state_participant (self->state, &gtx->gtrid).elected == NUMBER_FIRST;
     if (gtx->state == GTX_PRECOMMITTING && late && !group_has_acked && group_is_free)
         s_propose_own_attempt (self, gtx);

@@ -25,7 +25,7 @@ static void s_refused (leadership_t *self, gtx_t *gtx)
 static void s_agreed (leadership_t *self, gtx_t *gtx)
 {
     if (!gtx_is_read_only (gtx) || gtx->gtrid.recorded || gtx->items) {
-        if (!gtx_table_hold (self->table, gtx))
+        if (!gtx_table_hold_for_snapshot (self->table, gtx))
             phase2_propose_commit (self, gtx);
         return;
     }

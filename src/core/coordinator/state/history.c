@@ -13,7 +13,9 @@ enum { BLOCK_FULL = 16384, BLOCK_FIRST = 64 };
 /* A group is never split between two blocks, and neither are the due entries of a slot. */
 typedef struct s_block {
     list_t link;
-    uint64_t last_slot, last_session;  /* of the latest entry */
+
+    /* The slot of the latest entry, and the highest session that the log had at that time. */
+    uint64_t last_slot, last_session;
     uint64_t min_session, max_session; /* of all entries */
     uint64_t due;                      /* s_bit of each resource manager that has a due entry here */
     uint32_t count, room;

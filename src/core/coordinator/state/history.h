@@ -6,8 +6,8 @@
  * purposes:
  *
  *   - An entry with `decides` tells how a transaction has ended.  A commit has one such entry for each
- * branch, and a rollback has a single one.  The entries of one transaction that were added in one slot form a
- * group.  A later group replaces an earlier one.
+ *     branch, and a rollback has a single one.  The entries of one transaction that were added in one slot
+ *     form a group.  A later group replaces an earlier one.
  *   - An entry with `due` tells the sweep of one database to delete a marker.
  *
  * The entries are stored in blocks, in the order of the log.  A full block is sorted and sealed.  From then
@@ -46,10 +46,11 @@ typedef struct past {
     uint64_t letter : 3;  /* gtrid_letter, counted from MODE_2PC */
     uint64_t decides : 1; /* the entry belongs to a group, so the next four fields are valid */
     uint64_t commit : 1;
-    uint64_t outcome : 2;      /* PAST_*, of the whole transaction */
-    uint64_t multi_branch : 1; /* the transaction is known to have had two or more branches */
-    uint64_t listed : 1;       /* the Commit lists this branch */
-    uint64_t due : 2;          /* DUE_* */
+    uint64_t outcome : 2; /* PAST_*, of the whole transaction */
+    /* No branch can have committed in one phase, usually because there are several. */
+    uint64_t multi_branch : 1;
+    uint64_t listed : 1; /* the Commit lists this branch */
+    uint64_t due : 2;    /* DUE_* */
     uint64_t unused : 3;
     uint64_t slot : 48; /* in which the entry was added */
     uint64_t rm : 16;   /* the number of the resource manager (state_rm_t); 0: it is not on record */

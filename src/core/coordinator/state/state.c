@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* state.c - queries to the applied state.  Only state_apply.c changes the state. */
+/* state.c - queries to the applied state.  The files state_*.c change it. */
 #include "core/coordinator/state/internal.h"
 
 #include <string.h>
@@ -67,7 +67,9 @@ uint64_t state_common_slot (const state_t *self, epoch_t epoch, uint64_t slot)
     if (followed)
         return slot < followed ? slot : followed - 1;
 
-    /* This log never had that leadership.  The last one before it may already belong to the restored copy. */
+    /* This log never had that leadership, so it is an older copy.  The last leadership before it may have
+     * been elected after the restore.  So only the slots before that one's barrier are known to be common to
+     * both logs. */
     for (uint32_t i = self->n_barriers; i-- > 0;)
         if (epoch_compare (self->barriers[i].epoch, epoch) < 0)
             return slot < self->barriers[i].slot ? slot : self->barriers[i].slot;
@@ -220,6 +222,8 @@ uint32_t state_rm_number (const state_t *self, const char *name)
 bool state_group_lists (const past_t *group, uint32_t size, uint32_t rm, uint64_t token)
 {
     for (uint32_t i = 0; i < size; i++)
+        /* An entry has rm 0 if its resource manager was not on record.  The random token alone identifies the
+         * branch then. */
         if (group[i].listed && group[i].token == token && (group[i].rm == rm || group[i].rm == 0))
             return true;
     return false;

@@ -49,7 +49,9 @@ typedef struct outcome {
     gtrid_t gtrid;
     bool commit;
     bool ended;
-    bool multi_branch;   /* the transaction is known to have two or more branches */
+
+    /* No branch can have committed in one phase, usually because there are several. */
+    bool multi_branch;
     uint64_t time_ms;    /* wall clock, for operators */
     uint64_t end_slot;   /* of the End record of a commit */
     uint32_t n_branches; /* the branches that voted yes for a commit */
@@ -87,8 +89,8 @@ typedef struct state_session {
     list_t outcomes, intents;
     uint64_t number, nonce, low;
     uint64_t principal; /* digest of the principal whose key opened it; 0: no key was needed */
-    /* Below this number, "no record" means "not committed".  It equals `low`, unless the mark has moved while
-     * a database had not accepted the log yet. */
+    /* The last low-water mark that was recorded while all databases had accepted the log.  Below it, "no
+     * record" means "not committed".  Usually it equals `low`. */
     uint64_t sure;
     uint64_t slot;        /* of its SessionOpen */
     uint64_t known;       /* outcomes below this number may have been forgotten */
@@ -105,8 +107,9 @@ typedef struct state_rm {
     uint64_t database;              /* its identity, which stays when the resource manager is removed */
     uint64_t replaced_slot;         /* at which the identity last changed to another one; 0: never */
 
-    /* Once two writable copies were seen, only one of them is served.  It is known by this lock, and later by
-     * a cursor beyond this position, because no other copy is swept any more. */
+    /* Once two writable copies were seen, only one of them is served.  At first it is known by this lock.
+     * Only this copy is swept from then on, so later it is known by a cursor beyond `floor`, the position of
+     * the Copy record.  A floor of 0 means that no second copy was seen. */
     uint64_t lock, floor;           /* floor 0: no second copy was ever seen */
     char rival[AGENT_NAME_MAX + 1]; /* the agent of the other copy, until an operator chooses a copy */
 } state_rm_t;

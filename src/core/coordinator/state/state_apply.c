@@ -163,6 +163,9 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
     outcome->gtrid = record->gtrid;
     outcome->commit = record->type == REC_COMMIT && !refused;
     outcome->ended = !outcome->commit;
+
+    /* The flag says that no branch can have committed in one phase, which also holds for a Commit with a
+     * single branch. */
     outcome->multi_branch = record->type == REC_COMMIT || record->abort.multi_branch;
     outcome->time_ms = record->time_ms;
     outcome->n_branches = refused ? 0 : record->n_branches;
@@ -218,6 +221,8 @@ static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
 static void s_apply_end (state_t *self, uint64_t slot, outcome_t *outcome, const rec_t *record)
 {
     outcome->ended = true;
+
+    /* A record from a checkpoint is applied with the slot 0, and has its real slot in a field. */
     outcome->end_slot = slot ? slot : record->end.slot;
     for (uint32_t i = 0; i < outcome->n_branches; i++)
         if (record->end.marked >> i & 1)
@@ -314,7 +319,8 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
     if (record->agent.database != 0)
         rm->database = record->agent.database;
 
-    /* The history keeps nothing for the sweep of a removed resource manager. */
+    /* A removed resource manager counts as swept completely, so that the history keeps nothing for it.  If it
+     * is served again, it counts as not swept until its next Swept record. */
     if (slot != 0 && was_served != is_served)
         history_swept (&self->history, rm->number, is_served ? 0 : UINT64_MAX);
     return true;

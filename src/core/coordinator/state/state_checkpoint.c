@@ -91,6 +91,8 @@ static void s_save_session (const checkpoint_t *to, const state_session_t *sessi
     record->low_water.low = session->sure;
     record->low_water.known = session->known;
     s_save (to, 0, record);
+
+    /* The first record has restored `sure`.  A second one with `unsure` raises only `low`. */
     record->low_water.low = session->low;
     record->low_water.unsure = true;
     s_save (to, 0, record);
@@ -137,6 +139,8 @@ static void s_save_barrier (const checkpoint_t *to, const state_barrier_t *barri
     record->time_ms = barrier->before_ms;
     record->barrier.number = barrier->version;
     s_save (to, barrier->slot, record);
+
+    /* In a checkpoint, a no-op only carries the break_slot of the barrier before it. */
     record->type = REC_NOOP;
     if (barrier->break_slot)
         s_save (to, barrier->break_slot, record);
@@ -197,6 +201,8 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
     }
     for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
          node = hash_step (&self->participants, &cursor))
+        /* A participant needs up to three records: the Elected and the PreDecided of its last attempt, and a
+         * later Elected. */
         for (int i = 0; i < 3; i++)
             if (state_participant_record (CONTAINER (node, state_participant_t, node), i, record))
                 s_save (&to, 0, record);

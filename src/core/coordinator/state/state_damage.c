@@ -72,6 +72,8 @@ static heur_t s_expected (const state_t *self, const rec_t *record)
         return is_unknown ? HEUR_NONE : HEUR_ROLLED_BACK;
     }
 
+    /* Damage is judged against the log's decision.  decision_commits would return an operator's answer for a
+     * branch that has one, so the Commit's list is read directly. */
     bool is_listed = decision.outcome ? outcome_find (decision.outcome, record->rm, record->token) >= 0
                                       : decision_commits (&decision, record->rm, record->token);
     return decision.commit && is_listed ? HEUR_COMMITTED : HEUR_ROLLED_BACK;

@@ -9,7 +9,7 @@
  * Two rules say when a branch becomes due:
  *
  *   - Not before End.  Until every branch has acknowledged the commit, phase 2 may ask again, and it would
- * take a missing marker for a rollback by hand.
+ *     take a missing marker for a rollback by hand.
  *   - Only once as DUE_COMMITTED.  A second sweep would not find the marker, and would report a lost commit.
  *
  * The rest of this file handles heuristic ends.  They can change the result of a transaction after its group
@@ -108,9 +108,9 @@ void state_history_ended (state_t *self, const outcome_t *outcome)
         return;
     }
 
-    /* With heuristic ends, the group is added later, by state_history_archive.  The branches become due now,
-     * except those for which only an operator has answered.  Such a branch may still be prepared, and the
-     * sweep would commit it. */
+    /* With heuristic ends, the entries are added later, by state_history_archive.  But the markers may be
+     * swept now, except for a branch whose end only an operator has stated.  That branch may still be
+     * prepared, and an agent commits each prepared branch that a sweep lists. */
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         const branch_ref_t *branch = &outcome->branches[i];
         const state_rm_t *rm = state_rm (self, branch->rm);
@@ -126,8 +126,8 @@ void state_history_ended (state_t *self, const outcome_t *outcome)
 
 void state_history_archive (state_t *self, const outcome_t *outcome)
 {
-    /* The group that End has added will do, unless an Age record has come since.  That group would then be
-     * forgotten too early. */
+    /* The history must keep an outcome for the whole time from now on.  The entries that End has added will
+     * do, unless an Age record has come since, because they would then be forgotten earlier. */
     uint64_t aged_slot = self->n_ages ? self->ages[self->n_ages - 1] : 0;
     bool has_group = outcome->commit && outcome->heuristics == 0 && outcome->end_slot > aged_slot;
     if (!has_group)

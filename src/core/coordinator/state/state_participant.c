@@ -35,8 +35,12 @@ bool state_participant_apply (state_t *self, const rec_t *record)
     state_participant_t *participant = s_find (self, &record->gtrid);
     uint64_t elected = participant ? participant->elected : NUMBER_FIRST;
     bool elects = record->type == REC_ELECTED;
-    bool right = elects ? record->participant.number > elected : record->participant.number == elected;
-    if (!right || (!elects && record->participant.vote != VOTE_YES && record->participant.vote != VOTE_NO))
+
+    /* The number is a ballot, as in Paxos.  Elected is a promise, and needs a higher one.  PreDecided is an
+     * acceptance, and needs exactly the promised one. */
+    bool is_allowed = elects ? record->participant.number > elected : record->participant.number == elected;
+    if (!is_allowed ||
+        (!elects && record->participant.vote != VOTE_YES && record->participant.vote != VOTE_NO))
         return false;
 
     if (!participant) {

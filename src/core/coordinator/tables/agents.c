@@ -171,6 +171,9 @@ static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
 
     bool is_other_process = twin->incarnation != hello->incarnation;
     bool is_elsewhere = strcmp (twin->rms[0].endpoint, hello->entries[0].endpoint) != 0;
+
+    /* An agent that has handed its databases over sets `left` to its own incarnation.  It is stopping, and is
+     * no clone. */
     bool is_running = !agents_silent_ms (self, twin) && twin->rms[0].left != twin->incarnation;
     return is_other_process && is_elsewhere && is_running ? twin : NULL;
 }
@@ -246,6 +249,8 @@ static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
+
+    /* The hello has one bit for each replica whose answer has reached the agent lately. */
     agent->gets_answers = message->agent_hello.answerers >> self->context->config.id % ANSWERER_BITS & 1;
 }
 

@@ -225,8 +225,9 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
     const state_rm_t *rm = state_rm (self->state, record->rm);
     database_check_t *database = databases_for_sweep (self, rm);
 
-    /* An agent can be chosen again with its old lock.  Its server can then have prepared branches whose ends
-     * another agent has reported. */
+    /* This leader has used another agent before.  An agent can be chosen again with its old lock, so that its
+     * basis looks unchanged.  But its server may have prepared branches whose ends the other agent has
+     * reported.  A new era makes it search for them before it serves a snapshot. */
     if (database->lock)
         snapshots_new_era (self->snapshots);
 

@@ -67,9 +67,10 @@ database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm);
 void databases_consider (databases_t *self, const known_agent_t *agent);
 
 /* Looks for a second writable copy of a database.  Call this for each sweep request of an agent that holds
- * its lock.  `outlived` is the lock of a rival: the agent still held its own lock in a scan that began after
- * it had heard of that one.  If each of two agents has outlived the other one's lock, the function proposes a
- * Copy record. Returns the lock that this agent should try to outlive next, or 0. */
+ * its lock.  The leader tells an agent the lock of a rival.  The agent then scans, finds its own lock still
+ * held, and returns the rival's number as `outlived`.  If two agents have done so for each other, both locks
+ * were held at one moment, and the function proposes a Copy record.  Returns the rival's lock to tell this
+ * agent next, or 0. */
 uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent, const rm_entry_t *offer,
                                   uint64_t outlived);
 

@@ -221,14 +221,14 @@ static void s_end (deadlock_t *self, const graph_t *graph, const edge_t *victim)
 /* True if there was a moment at which all waits of the cycle existed; see deadlock.h. */
 static bool s_existed_at_once (edge_t *const *cycle, uint32_t n, const edge_t *newest)
 {
-    uint64_t complete_ms = newest->reported->since_ms;
+    uint64_t newest_since_ms = newest->reported->since_ms;
     bool several = false;
     for (uint32_t i = 0; i < n; i++)
-        if (cycle[i] != newest && cycle[i]->reported->since_ms + LATE_MS > complete_ms)
+        if (cycle[i] != newest && cycle[i]->reported->since_ms + LATE_MS > newest_since_ms)
             several = true;
 
     for (uint32_t i = 0; i < n; i++)
-        if ((several || cycle[i] != newest) && cycle[i]->rm->told_ms < complete_ms + LATE_MS)
+        if ((several || cycle[i] != newest) && cycle[i]->rm->told_ms < newest_since_ms + LATE_MS)
             return false;
     return true;
 }
@@ -238,6 +238,8 @@ static void s_break (deadlock_t *self, const graph_t *graph, edge_t *const *cycl
     const edge_t *victim = cycle[0], *newest = cycle[0];
     bool across = false; /* A cycle within one resource manager is left to that resource manager. */
     for (uint32_t i = 1; i < n; i++) {
+        /* `rm` points to a report, and the waits inside an agent have a report of their own.  No database
+         * sees a cycle through two reports. */
         if (cycle[i]->rm != cycle[0]->rm)
             across = true;
         if (cycle[i]->reported->since_ms > newest->reported->since_ms)

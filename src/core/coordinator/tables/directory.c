@@ -108,7 +108,8 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
     return count;
 }
 
-/* Returns the latest time from which nobody may have served the resource manager.  NEVER_MS: it is served. */
+/* Returns when the outage of the resource manager began, as far as this leader knows.  NEVER_MS: it is
+ * served. */
 static uint64_t s_unserved_from_ms (const directory_t *self, const char *rm)
 {
     const replica_context_t *context = self->context;

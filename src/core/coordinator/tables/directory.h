@@ -30,8 +30,8 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
 /* Returns the entries for the messages of this step. */
 const rm_entry_t *directory_entries (directory_t *self, uint32_t *count);
 
-/* Sends the result of directory_entries to one client, with the keys of its session.  session 0: it has
- * none. */
+/* Sends the result of directory_entries to one client.  For each entry, it adds the key from which the
+ * client's session makes the proofs of its markers (base/proof.h).  session 0: the client has none. */
 void directory_send (directory_t *self, uint64_t route, uint64_t session, const rm_entry_t *entries,
                      uint32_t count);
 

@@ -223,7 +223,7 @@ uint64_t gtx_table_next_ms (const gtx_table_t *self)
 
 /* --- snapshots -------------------------------------------------------------------------------- */
 
-/* A read-only branch counts, too, because gtx_table_pass lets it void a snapshot. */
+/* A read-only branch counts, too, because gtx_table_pass_snapshots lets it void a snapshot. */
 static bool s_must_wait (const gtx_table_t *self, const gtx_t *gtx)
 {
     if (!snapshots_is_paused (self->snapshots) || gtx_is_read_only (gtx))
@@ -236,7 +236,7 @@ static bool s_must_wait (const gtx_table_t *self, const gtx_t *gtx)
     return false;
 }
 
-bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx)
+bool gtx_table_hold_for_snapshot (gtx_table_t *self, gtx_t *gtx)
 {
     ASSERT (gtx->state == GTX_PREPARING && !gtx->passed);
     if (!s_must_wait (self, gtx))
@@ -250,7 +250,7 @@ bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx)
     return true;
 }
 
-void gtx_table_pass (gtx_table_t *self, gtx_t *gtx)
+void gtx_table_pass_snapshots (gtx_table_t *self, gtx_t *gtx)
 {
     if (gtx->passed)
         return;

@@ -67,11 +67,12 @@ uint64_t gtx_table_next_ms (const gtx_table_t *self);
 
 /* True if the commit must wait for the end of a pause, after which gtx_table_release returns it.  Only a
  * commit of which no branch can have committed may be held. */
-bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx);
+bool gtx_table_hold_for_snapshot (gtx_table_t *self, gtx_t *gtx);
 
-/* Lets the commit pass the barrier for snapshots, which gives it a number (snapshots.h).  Call this before
- * anything is proposed or sent that lets a branch commit.  A second call does nothing. */
-void gtx_table_pass (gtx_table_t *self, gtx_t *gtx);
+/* Tells the snapshots that the transaction's branches may commit from now on, which spoils those that are
+ * being taken in its databases (snapshots.h).  Call this before anything is proposed or sent that lets a
+ * branch commit.  A second call does nothing. */
+void gtx_table_pass_snapshots (gtx_table_t *self, gtx_t *gtx);
 
 /* Moves the held commits that no longer have to wait to this list, by their held_link, oldest first. */
 void gtx_table_release (gtx_table_t *self, list_t *released);

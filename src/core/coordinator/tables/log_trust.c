@@ -144,7 +144,8 @@ void log_trust_name_witness (log_trust_t *self)
 
     uint64_t run = 0;
     if (log_trust_is_whole (self)) {
-        /* If the log has been suspect, only the databases count for the rest of this leadership. */
+        /* The suspicion is cleared here, because all databases have accepted the log.  The witnesses of the
+         * election must not count again afterwards, so is_vouched first takes its present value for good. */
         self->is_vouched = s_is_vouched (self);
         context->log_is_suspect = false;
         run = paxos_next_witness (context->paxos);

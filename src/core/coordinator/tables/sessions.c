@@ -17,7 +17,7 @@ enum {
     GREEDY_MS = 1000,
     /* The leader looks for ended transactions when the mark has passed an eighth of the session's
        transactions. */
-    SWEEP_PART = 8
+    PRUNE_PART = 8
 };
 
 /* A session that was proposed, but is not open yet. */
@@ -35,8 +35,8 @@ typedef struct lease {
     session_lease_state_t state;
     uint64_t until_ms;
     uint64_t told_low;                /* the latest low-water mark that the client has sent */
-    uint64_t swept_low;               /* told_low at the last search for ended transactions */
-    uint64_t swept_left;              /* how many transactions remained after that search */
+    uint64_t pruned_low;              /* told_low at the last search for ended transactions */
+    uint64_t n_after_pruning;         /* how many transactions remained after that search */
     uint64_t proposed_low;            /* of the last proposed LowWater record */
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
@@ -75,7 +75,7 @@ static lease_t *s_add_lease (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = mem_calloc (1, sizeof *lease);
     lease->session = session->number;
-    lease->told_low = lease->swept_low = session->low;
+    lease->told_low = lease->pruned_low = session->low;
     hash_add (&self->leases, &lease->node, mix64 (session->number));
     return lease;
 }
@@ -203,7 +203,7 @@ static msg_t *s_send_alive (sessions_t *self, const state_session_t *session, ui
 static void s_check (const state_session_t *session, const lease_t *lease)
 {
     INVARIANT (session->sure <= session->low && session->low <= lease->told_low);
-    ASSERT (lease->swept_low <= lease->told_low && lease->proposed_low <= lease->told_low);
+    ASSERT (lease->pruned_low <= lease->told_low && lease->proposed_low <= lease->told_low);
 }
 
 void sessions_extend (sessions_t *self, const state_session_t *session)
@@ -268,7 +268,7 @@ static bool s_has_room (sessions_t *self, uint64_t peer, uint32_t pending)
     return false;
 }
 
-bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
+bool sessions_is_of_other_principal (const sessions_t *self, const msg_t *message)
 {
     uint64_t number;
     bool also_closed = false; /* results and three-phase commits outlast their session */
@@ -561,13 +561,13 @@ static bool s_is_only_here (const sessions_t *self, const state_session_t *sessi
 static void s_forget_ended (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = s_lease (self, session);
-    lease->swept_low = lease->told_low;
-    lease->swept_left = 0;
+    lease->pruned_low = lease->told_low;
+    lease->n_after_pruning = 0;
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
         if (gtx->state == GTX_TOLD && gtx->gtrid.n < lease->told_low && !s_is_only_here (self, session, gtx))
             gtx_table_remove (self->table, gtx);
         else
-            lease->swept_left++;
+            lease->n_after_pruning++;
     }
 }
 
@@ -579,8 +579,8 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
 
     if (low > lease->told_low)
         lease->told_low = low;
-    uint64_t passed = lease->told_low - lease->swept_low;
-    if (!eager && (passed == 0 || passed < lease->swept_left / SWEEP_PART))
+    uint64_t passed = lease->told_low - lease->pruned_low;
+    if (!eager && (passed == 0 || passed < lease->n_after_pruning / PRUNE_PART))
         return;
 
     s_forget_ended (self, session);
@@ -601,6 +601,9 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
     rec_t *record = context_record (self->context, REC_LOW_WATER);
     record->session = session->number;
     record->low_water.low = low;
+
+    /* A database may still show a commit below the mark that the log has lost, if an earlier leader has
+     * opened the session, and the log is not known to be whole yet. */
     record->low_water.unsure = session->slot < self->context->lead_slot && !log_trust_is_whole (self->trust);
     context_propose (self->context, record, false);
 }

@@ -46,7 +46,7 @@ void sessions_extend (sessions_t *self, const state_session_t *session);
 void sessions_renew (sessions_t *self, const state_session_t *session);
 
 /* True if the message is about an open session of another client. */
-bool sessions_is_foreign (const sessions_t *self, const msg_t *message);
+bool sessions_is_of_other_principal (const sessions_t *self, const msg_t *message);
 
 /* Handles SESSION_OPEN. */
 void sessions_open (sessions_t *self, const msg_t *message);

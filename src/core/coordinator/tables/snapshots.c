@@ -310,9 +310,9 @@ static bool s_has_room (snapshots_t *self, uint64_t client)
     return self->n_readers < SNAPSHOT_REQUESTS_MAX && own < SNAPSHOT_REQUESTS_OF_CLIENT_MAX;
 }
 
-/* Drops a reader whose reservations are out of date, and tells it so.  The agents have found no leftover
- * branch in the reader's era, on the servers that its locks name.  That proves nothing in a later era, or if
- * commits now go to another server. */
+/* Drops a reader whose facts are out of date, and tells it so.  Before its request, the client has heard from
+ * each agent that no leftover branch is prepared there, in a certain era and under a certain lock.  That
+ * proves nothing in a later era, or if commits now go to another server. */
 static bool s_drop_if_stale (snapshots_t *self, s_reader_t *reader, update_t *update)
 {
     const char *why = reader->era != self->era ? "the agents have yet to look for unfinished commits" : NULL;

@@ -11,14 +11,15 @@
  *
  *   open      Commits pass.  A pause begins as soon as a reader is due.
  *   paused    Commits are held if they have a branch in a resource manager of a draining or taking reader.
- * The pause ends with its last reader. resting   Commits pass, for three times the length of the last pause.
+ *             The pause ends with its last reader.
+ *   resting   Commits pass, for three times the length of the last pause.
  *
  * Each reader is in one of these states:
  *
- *   waiting   The reader is due when the commits that ran at its arrival have ended in its resource managers.
- * So a stuck commit delays only readers. draining  The reader belongs to the pause, and commits still run. At
- * its time limit, it waits again. taking    SNAPSHOT_READY was sent.  The reader is dropped at
- * SNAPSHOT_CLOSE, or at its time limit.
+ *   waiting   The reader is due when the commits that ran at its arrival have ended in its resource
+ *             managers.  So a stuck commit delays only readers.
+ *   draining  The reader belongs to the pause, and commits still run.  At its time limit, it waits again.
+ *   taking    SNAPSHOT_READY was sent.  The reader is dropped at SNAPSHOT_CLOSE, or at its time limit.
  *
  * A reader that becomes due during a pause takes the next one.  A reader with the limit 0 causes no pause: it
  * gets SNAPSHOT_READY when no commit happens to run.

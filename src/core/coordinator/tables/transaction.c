@@ -253,6 +253,7 @@ bool gtx_is_agreed (const gtx_t *self)
 
 bool gtx_branch_is_enlisted (const gtx_branch_t *branch)
 {
+    /* An enlisted branch has run no statement at its agent. */
     return branch->ref.count == 0;
 }
 

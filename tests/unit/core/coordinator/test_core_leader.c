@@ -37,11 +37,11 @@ static void members_come_first_and_what_was_configured_is_not_forgotten (void **
     for (uint32_t i = 0; i < 4; i++)
         assert_string_equal (leader_nth (&leader, i), all[i]);
     assert_null (leader_nth (&leader, 4));
-    assert_true (leader_is (&leader, 3));
-    assert_false (leader_is (&leader, 3));
+    assert_true (leader_switch_to (&leader, 3));
+    assert_false (leader_switch_to (&leader, 3));
     assert_string_equal (leader_endpoint (&leader), "tcp://c:1");
-    assert_false (leader_is (&leader, 4));
-    assert_false (leader_is (&leader, 0));
+    assert_false (leader_switch_to (&leader, 4));
+    assert_false (leader_switch_to (&leader, 0));
     leader_next (&leader);
     assert_string_equal (leader_endpoint (&leader), "tcp://alias:1");
     /* Learning the members again must not move the client away from a configured alias that answers. */
@@ -58,7 +58,7 @@ static void member_that_left_is_called_no_more (void **state)
     leader_init (&leader, s_configured, 1);
     msg_t told = s_not_leader (3);
     leader_learn (&leader, told.not_leader.members, told.not_leader.n_members);
-    assert_true (leader_is (&leader, 3));
+    assert_true (leader_switch_to (&leader, 3));
     told.not_leader.n_members = 2;
     leader_learn (&leader, told.not_leader.members, told.not_leader.n_members);
     assert_string_equal (leader_endpoint (&leader), "tcp://a:1");

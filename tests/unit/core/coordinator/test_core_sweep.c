@@ -748,9 +748,9 @@ static void a_retired_database_does_not_stop_presumed_abort_for_ever (void **sta
                            .agent_hello = {
                                .agent = "agent", .incarnation = 2, .n_entries = 1, .entries = w.offers}});
     s_accept (A);
-    assert_false (replica_is_accepted (w.replica));
+    assert_false (replica_log_is_whole (w.replica));
     assert_int_equal (s_step (forget), TXC_OK);
-    assert_true (replica_is_accepted (w.replica));
+    assert_true (replica_log_is_whole (w.replica));
 }
 
 /* --- standby agents ------------------------------------------------------------------------- */

@@ -372,7 +372,7 @@ static void candidate_waits_for_the_promise_of_a_slow_witness (void **state)
     s_world.cut[slow] = false;
     s_pass (500);
     assert_int_equal (s_leader(), candidate);
-    assert_true (replica_is_accepted (s_world.replicas[candidate]));
+    assert_true (replica_log_is_whole (s_world.replicas[candidate]));
 }
 
 static void candidate_leads_without_a_witness_that_stays_silent (void **state)
@@ -381,7 +381,7 @@ static void candidate_leads_without_a_witness_that_stays_silent (void **state)
     uint32_t slow, candidate = s_campaign_with_restarted_leader (&slow);
     s_pass (500);
     assert_int_equal (s_leader(), candidate);
-    assert_false (replica_is_accepted (s_world.replicas[candidate]));
+    assert_false (replica_log_is_whole (s_world.replicas[candidate]));
 }
 
 /* The candidate waits in vain for the removed replica, which is a witness.  So its recovery begins with a
