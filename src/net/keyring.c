@@ -107,9 +107,12 @@ static bool s_is_key (const char *text)
 static bool s_list_has (const char *list, const char *item)
 {
     size_t size = strlen (item);
+    if (size == 0)
+        return false;
+
     for (const char *at = list; (at = strstr (at, item)) != NULL; at += size)
         if ((at == list || at[-1] == ',') && (at[size] == ',' || !at[size]))
-            return size > 0;
+            return true;
     return false;
 }
 

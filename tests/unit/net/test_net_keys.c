@@ -401,6 +401,19 @@ static void test_wrong_lines_of_a_keyring (void **state)
     assert_null (keyring_load (self->keyring, &error));
 }
 
+/* Some messages of three-phase commit may leave the name of the resource manager out. */
+static void test_no_line_grants_the_empty_name (void **state)
+{
+    s_world_t *self = *state;
+    errinfo_t error;
+    s_write (self, "%s agent a rm=pg,my at=tcp://a:1\n", self->server.public_key);
+    keyring_t *keyring = keyring_load (self->keyring, &error);
+
+    assert_true (principal_has_rm (keyring_nth (keyring, 0), "my"));
+    assert_false (principal_has_rm (keyring_nth (keyring, 0), ""));
+    keyring_destroy (&keyring);
+}
+
 static void test_a_line_grants_names_by_prefix (void **state)
 {
     s_world_t *self = *state;
@@ -594,6 +607,7 @@ int main (void)
         TEST (test_a_message_waits_for_the_right_key),
         TEST (test_a_peer_cannot_choose_its_routing_id),
         TEST (test_wrong_lines_of_a_keyring),
+        TEST (test_no_line_grants_the_empty_name),
         TEST (test_a_line_grants_names_by_prefix),
         TEST (test_a_secret_key_stays_secret),
         TEST (test_every_message_has_a_role),
