@@ -27,8 +27,11 @@
 
 /* --- tokens ----------------------------------------------------------------------- */
 
+/* The type of text that the server could read in another way than this filter.  Such text is refused. */
+enum { S_AMBIGUOUS = '\1' };
+
 typedef struct s_token {
-    char type; /* 'w': a word; 0: the end; '?': ambiguous text, which is refused; else the character */
+    char type; /* 'w': a word; 0: the end; S_AMBIGUOUS; else the character */
     const char *text;
     size_t size;
 } s_token_t;
@@ -103,7 +106,7 @@ static bool s_skip_quoted (s_scan_t *scan)
 
 static s_token_t s_next (s_scan_t *scan)
 {
-    s_token_t token = {'?', scan->at, 0};
+    s_token_t token = {S_AMBIGUOUS, scan->at, 0};
     if (!s_skip (scan))
         return token;
 
@@ -119,9 +122,9 @@ static s_token_t s_next (s_scan_t *scan)
         while (scan->at < scan->end && s_is_word (*scan->at))
             scan->at++;
     } else if (c == '\'' || c == '"' || c == '`') {
-        token.type = s_skip_quoted (scan) ? c : '?';
+        token.type = s_skip_quoted (scan) ? c : S_AMBIGUOUS;
     } else {
-        token.type = c > ' ' ? c : '?';
+        token.type = c > ' ' ? c : S_AMBIGUOUS;
         scan->at++;
     }
 
@@ -174,7 +177,7 @@ static const char s_why_temporary[] = "a branch can create and drop only tempora
 
 static my_verdict_t s_refuse (const s_token_t *token, const char *why)
 {
-    return (my_verdict_t){.kind = MY_REFUSED, .why = token->type == '?' ? s_why_comment : why};
+    return (my_verdict_t){.kind = MY_REFUSED, .why = token->type == S_AMBIGUOUS ? s_why_comment : why};
 }
 
 static my_verdict_t s_allow (my_kind_t kind)
@@ -251,7 +254,7 @@ static my_verdict_t s_assignments (s_scan_t scan)
     int parentheses = 0;
     bool begins = true;
     for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
-        if (token.type == '?' || (begins && s_is_one_of (&token, s_barred)))
+        if (token.type == S_AMBIGUOUS || (begins && s_is_one_of (&token, s_barred)))
             return s_refuse (&token, s_why_set);
         if (token.type == '(')
             parentheses++;
@@ -359,14 +362,14 @@ my_verdict_t my_sql_filter (const char *sql, size_t size)
     return s_is (&token, "SET") ? s_set (rest) : s_classify (scan);
 }
 
-/* The server itself refuses FOR UPDATE in a transaction that only reads.  A token of the type '?' is either
- * ambiguous text, which could hide such a clause, or a placeholder, which hides nothing. */
+/* The server itself refuses FOR UPDATE in a transaction that only reads.  Ambiguous text could hide such a
+ * clause. */
 bool my_fits_snapshot (const char *sql, size_t size)
 {
     s_scan_t scan = {sql, sql + size};
     s_token_t previous = {0}, token = s_next (&scan);
     for (; token.type != '\0'; previous = token, token = s_next (&scan)) {
-        if (token.type == '?' && (token.size != 1 || *token.text != '?'))
+        if (token.type == S_AMBIGUOUS)
             return false;
         if (s_is (&previous, "FOR") && s_is (&token, "SHARE"))
             return false;

@@ -51,6 +51,7 @@ static void kinds (void **state)
         {"SAVEPOINT a", MY_CONTROLS},
         {"rollback to a", MY_CONTROLS},
         {"SET @a = 1", MY_CONTROLS},
+        {"SET @a = ?", MY_CONTROLS},
         {"SET STATEMENT max_statement_time = 1 FOR DELETE FROM t", MY_WRITES},
         {"SET STATEMENT a=0.5, `b` = 4 * 1024, c='x=off', d = ON, e = @@e, f = -1 FOR SELECT 1", MY_READS},
         {"SET STATEMENT a = @for FOR DELETE FROM t", MY_WRITES},
