@@ -308,12 +308,16 @@ static char *s_load (const char *file, errinfo_t *error)
     } else {
         text = mem_alloc (FILE_SIZE_MAX + 1);
         size_t size = 0;
-        ssize_t part;
+        ssize_t part = 0;
         while (size < FILE_SIZE_MAX && (part = read (fd, text + size, FILE_SIZE_MAX - size)) > 0)
             size += (size_t) part;
         text[size] = 0;
-        if (strlen (text) != size) {
+        if (part < 0)
+            zpl_error (error, TXC_EIO, file, 0, "%s", strerror (errno));
+        else if (strlen (text) != size)
             zpl_error (error, TXC_ECONFIG, file, 0, "not a text file: it contains a NUL byte");
+
+        if (part < 0 || strlen (text) != size) {
             free (text);
             text = NULL;
         }
