@@ -201,14 +201,18 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
 /* --- errors -------------------------------------------------------------------------------------- */
 
 /* An application's deferred trigger can fail with the same SQLSTATE as the marker.  So the text must also
- * name one of our objects.  PostgreSQL does not translate these names, and omits the schema in one message.
- * Only the first line counts: a driver may add the context, which names the function that ran the trigger. */
+ * name one of our objects.  PostgreSQL does not translate these names.  It omits the schema in "permission
+ * denied for function mark". Only the first line counts: a driver may add the context, which names the
+ * function that ran the trigger. */
 static bool s_names_ours (const char *text)
 {
-    static const char function[] = " mark";
-    size_t size = strcspn (text, "\n"), tail = sizeof function - 1;
-    if (size >= tail && strncmp (text + size - tail, function, tail) == 0)
-        return true;
+    static const char *const functions[] = {" mark", " mark_executed", " mark_enlisted_branch"};
+    size_t size = strcspn (text, "\n");
+    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
+        size_t tail = strlen (functions[i]);
+        if (size >= tail && strncmp (text + size - tail, functions[i], tail) == 0)
+            return true;
+    }
 
     const char *schema = strstr (text, "txcoord");
     return schema && schema < text + size;

@@ -4,11 +4,23 @@
 #include "libtxcoord/enlist/enlist_xa.h"
 
 #include <dlfcn.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { OUTSIDE_MAX = 64 };
+
+/* Returns a number that no other thread of this process has, or ever had.  A pthread_t would not do, because
+ * a new thread can get that of one that has ended. */
+static uint64_t s_this_thread (void)
+{
+    static _Atomic uint64_t last;
+    static _Thread_local uint64_t number;
+    if (number == 0)
+        number = ++last;
+    return number;
+}
 
 /* --- resource managers that register by themselves --------------------------------- */
 
@@ -157,7 +169,8 @@ void xa_branch_call (void *arg, txc_step_t *step)
 {
     xa_branch_t *self = arg;
     txc_sql_reply_t *reply = &step->reply;
-    if (!pthread_equal (self->thread, pthread_self())) {
+    if (self->thread != s_this_thread()) {
+        reply->lost = 1;
         snprintf (reply->text, sizeof reply->text,
                   "XA binds work to a thread: only the thread that enlisted the resource manager can call "
                   "this function");
@@ -174,7 +187,7 @@ void xa_branch_release (void *arg)
     xa_branch_t *self = arg;
     if (!self)
         return;
-    bool own = pthread_equal (self->thread, pthread_self());
+    bool own = self->thread == s_this_thread();
     if (own)
         s_forget (self);
     if (own || !self->listed) /* otherwise the resource manager can still call ax_reg for this branch */
@@ -190,7 +203,7 @@ xa_branch_t *xa_branch_new (const struct xa_switch_t *xa, int rmid)
         return NULL;
     self->xa = xa;
     self->rmid = rmid;
-    self->thread = pthread_self();
+    self->thread = s_this_thread();
     self->registers = (xa->flags & TMREGISTER) != 0;
     return self;
 }
@@ -226,6 +239,8 @@ int txc_tx_enlist_xa (txc_tx_t *tx, const char *rm, const struct xa_switch_t *xa
 {
     static const txc_enlist_driver_t driver = {
         .dialect = TXC_DIALECT_XA, .call = xa_branch_call, .release = xa_branch_release};
+
+    /* Without a driver, txc_tx_enlist_cb sets the error and makes the transaction roll back. */
     xa_branch_t *branch = s_is_whole (xa) ? xa_branch_new (xa, rmid) : NULL;
     return txc_tx_enlist_cb (tx, rm, branch ? &driver : NULL, branch);
 }

@@ -3,8 +3,8 @@
 #ifndef LIBTXCOORD_ENLIST_ENLIST_XA_H
 #define LIBTXCOORD_ENLIST_ENLIST_XA_H
 
-#include <pthread.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <txcoord/txc_xa.h>
 
@@ -12,7 +12,7 @@ typedef struct xa_branch {
     struct xa_branch *next; /* in the list of this thread's branches */
     const struct xa_switch_t *xa;
     int rmid;
-    pthread_t thread;
+    uint64_t thread; /* the number of the thread that has enlisted it */
     XID xid;
     bool registers; /* TMREGISTER */
     /* xa_start or ax_reg was called, so the resource manager knows the branch. */

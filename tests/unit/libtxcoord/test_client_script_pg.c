@@ -185,6 +185,10 @@ static void an_error_of_a_deferred_trigger_is_not_blamed_on_the_marker (void **s
     (void) state;
     assert_int_equal (pg_sql_failure ("42501", "permission denied for table bookmark"), PG_SQL_OTHER);
     assert_int_equal (pg_sql_failure ("42501", "permission denied for function mark"), PG_SQL_IS_NOT_SET_UP);
+    assert_int_equal (pg_sql_failure ("42501", "permission denied for function mark_enlisted_branch"),
+                      PG_SQL_IS_NOT_SET_UP);
+    assert_int_equal (pg_sql_failure ("42501", "permission denied for function mark_executed"),
+                      PG_SQL_IS_NOT_SET_UP);
     assert_int_equal (
         pg_sql_failure ("42501", "permission denied for table t\nCONTEXT: txcoord.mark_enlisted"),
         PG_SQL_OTHER);

@@ -6,6 +6,7 @@
 #include "config.h"
 
 #include <dlfcn.h>
+#include <pthread.h>
 #include <xa.h>
 
 #include "libtxcoord/enlist/enlist_xa.h"
@@ -180,6 +181,26 @@ static void another_thread_cannot_end_it (void **state)
     xa_branch_release (branch);
 }
 
+static void *s_begin_and_exit (void *arg)
+{
+    *(xa_branch_t **) arg = s_begun (plain);
+    return NULL;
+}
+
+/* The C library gives the pthread_t of a thread that has ended to the next one. */
+static void a_later_thread_is_not_taken_for_one_that_has_ended (void **state)
+{
+    (void) state;
+    static xa_branch_t *branch; /* No other thread may free it, so it stays reachable. */
+    pthread_t thread;
+    assert_int_equal (pthread_create (&thread, NULL, s_begin_and_exit, &branch), 0);
+    pthread_join (thread, NULL);
+
+    assert_int_equal (pthread_create (&thread, NULL, s_elsewhere, branch), 0);
+    pthread_join (thread, NULL);
+    assert_int_equal (script->ends + script->prepares, 0);
+}
+
 /* --- loading -------------------------------------------------------------------------------- */
 
 static const char *s_file;
@@ -223,6 +244,7 @@ int main (void)
         cmocka_unit_test (who_does_not_takes_no_part),
         cmocka_unit_test (a_thread_works_for_one_transaction_at_a_time),
         cmocka_unit_test (another_thread_cannot_end_it),
+        cmocka_unit_test (a_later_thread_is_not_taken_for_one_that_has_ended),
         cmocka_unit_test (what_is_no_switch_is_not_loaded),
     };
     return cmocka_run_group_tests (tests, s_load, NULL);
