@@ -63,7 +63,11 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
     if (idle_ms)
         pg_sql_add (self, "SET LOCAL " S_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
+
+    /* A SET without LOCAL outlives its transaction only if that commits or prepares.  So this value later
+     * tells whether the application has run COMMIT itself. */
     pg_sql_add (self, "SET txcoord.committed = '%s'", name);
+
     pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
     if (branch->refuses_commit)
         pg_sql_add (self, "DECLARE " S_CURSOR " CURSOR WITH HOLD FOR SELECT " S_REFUSAL);
@@ -167,8 +171,10 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
     " LEFT JOIN pg_catalog.pg_roles agent ON agent.oid = (SELECT holder.usesysid" PG_SQL_HOLDER (S_INT8) ")"
 
 /* clang-format off */
-/* Joins the best owner for the session's branches.  The role that has logged in is the best, because it needs no
- * change of the role.  From PostgreSQL 16, a member can take a role only with the option SET. */
+/* Joins the best owner for the session's branches.  The candidates are the roles that may call txcoord.mark, and that
+ * the agent can take.  In this order, the query prefers one that the session can take; the role that has logged
+ * in, which needs no change of the role; one that cannot log in; and one that was granted directly.  From
+ * PostgreSQL 16, a member can take a role only with the option SET.  `login` and `agent` come from S_ROLES. */
 #define S_OWNER                                                                                                 \
     " LEFT JOIN LATERAL (SELECT r.rolname, pg_catalog.pg_has_role(session_user, r.oid, how) AS can_take,"       \
     "  (r.oid, login.oid) IN (SELECT roleid, member FROM pg_catalog.pg_auth_members) AS is_granted"             \

@@ -126,7 +126,9 @@ typedef struct pg_sql_branch {
     branch_proof_t proof;
     uint64_t lock;     /* of the agent */
     const char *owner; /* the role that will own the prepared branch */
-    /* If the session has this value of `role`, it keeps the owner after the prepare.  NULL: it never does. */
+    /* The value of `role` that the library will restore with pg_sql_restore_role, or NULL.  If the session
+     * has this value, marking switches it to `owner` beyond the prepare, so that it can end the prepared
+     * branch itself. */
     const char *restorable;
     /* The branch has a cursor WITH HOLD whose query fails.  A COMMIT runs this query, and so rolls back.  The
      * library closes the cursor after it has marked the branch. */

@@ -30,7 +30,7 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
         return rc;
     if (self->role == TX_CALLEE) {
         tx_fail (self, TXC_EPROTO, "a called service cannot commit: detach, and return the receipt");
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
     }
 
     if (self->state == TX_STATE_OPEN)

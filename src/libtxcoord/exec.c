@@ -37,7 +37,7 @@ int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statem
     self->has_statements = true;
     self->results = results;
     if (list_run_start (self, n, statements, size) != TXC_OK)
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
     return tx_operate (self, TX_STATE_EXECUTING);
 }
 
@@ -66,7 +66,7 @@ static int s_savepoint (txc_tx_t *self, const char *rm, const char *verb, const 
             return rc;
         tx_fail (self, TXC_EINVAL,
                  "the name of a savepoint must have the form [A-Za-z_][A-Za-z0-9_]*, with at most 63 bytes");
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
     }
 
     char sql[sizeof "ROLLBACK TO SAVEPOINT " + SAVEPOINT_NAME_MAX];

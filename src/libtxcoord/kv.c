@@ -338,7 +338,7 @@ static int s_add (txc_tx_t *tx, kv_item_t item, const char *name, unsigned other
     if (rc != TXC_OK)
         return rc;
     if (s_item (&item, name, item.data, item.size, others, &tx->error) != TXC_OK)
-        return tx_refuse (tx);
+        return tx_set_rollback_only (tx);
 
     client_event_t event = {.op = OP_TX_ITEM, .item = &item};
     return tx_run (tx, &event, NULL);

@@ -84,13 +84,13 @@ int txc_tx_oneshot_sized (txc_tx_t *self, int n, const txc_statement_t *statemen
     const char *obstacle = s_obstacle (self);
     if (obstacle) {
         tx_fail (self, TXC_EPROTO, obstacle);
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
     }
 
     self->has_statements = true;
     self->results = results;
     if (s_make_shot (self, n, statements, size) != TXC_OK)
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
 
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     return tx_operate (self, TX_STATE_ONESHOT);

@@ -35,7 +35,7 @@ int txc_tx_export (txc_tx_t *self, char **ticket)
         return rc;
     if (self->role == TX_ALONE)
         self->role = TX_ROOT;
-    return s_get_text (self, OP_EXPORT, ticket) == TXC_OK ? TXC_OK : tx_refuse (self);
+    return s_get_text (self, OP_EXPORT, ticket) == TXC_OK ? TXC_OK : tx_set_rollback_only (self);
 }
 
 int txc_tx_reattach (txc_tx_t *self, const char *receipt)
@@ -68,7 +68,7 @@ static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_option
         return NULL;
 
     options->timeout_ms = (uint32_t) answer.number;
-    options->traceparent = NULL;
+    options->traceparent = NULL; /* The root has begun the transaction, so its trace is not set here. */
     txc_tx_t *self = tx_new (engine, answer.tx, options, error);
     if (self)
         self->role = TX_CALLEE;
@@ -99,7 +99,8 @@ int txc_tx_detach_start (txc_tx_t *self)
     if (self->role != TX_CALLEE)
         return tx_fail (self, TXC_EPROTO, "only a called service detaches: commit this transaction");
 
-    tx_adopt_connection_error (self, true);
+    bool is_commit = true; /* Detaching prepares the branches, as a commit does. */
+    tx_adopt_connection_error (self, is_commit);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_DETACHING;
     return TXC_OK;
@@ -114,6 +115,9 @@ int txc_tx_detach (txc_tx_t *self, char **receipt)
 {
     if (receipt)
         *receipt = NULL;
+
+    /* A callee that has ended already gets its receipt again.  One that has failed gets a receipt, too, which
+     * tells the root to roll back. */
     if (!s_has_receipt (self)) {
         int code = txc_tx_detach_start (self);
         if (code == TXC_OK)

@@ -73,7 +73,7 @@ static int s_end_work (txc_tx_t *tx, int code)
     error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
     if (reason.code == TXC_OK)
         reason = tx->error;
-    tx_refuse (tx);
+    tx_set_rollback_only (tx);
 
     int rc = txc_tx_rollback (tx);
     if (tx->outcome != TXC_PENDING)

@@ -85,7 +85,7 @@ int tx_advance_snapshot (txc_tx_t *self)
     if (code != TXC_OK) {
         error_set (&self->error, code, "the description of the snapshot cannot be read: %s",
                    txc_strerror (code));
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
     }
     return rc == TXC_OK ? TXC_OK : TXC_PENDING;
 }

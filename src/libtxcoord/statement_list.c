@@ -210,7 +210,7 @@ static int s_finish (txc_tx_t *tx, int rc)
     if (rc == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
     else
-        tx_refuse (tx);
+        tx_set_rollback_only (tx);
 
     for (int i = 0; rc == TXC_OK && self->results && i < self->set.n; i++) {
         tx->results[i] = self->results[i];

@@ -265,7 +265,7 @@ static int s_advance_oneshot (txc_tx_t *self, wait_t *wait)
         return s_commit_result (self, rc == SHOT_NOT_RUN ? TXC_ROLLED_BACK : rc);
 
     if (rc == SHOT_NOT_RUN)
-        tx_refuse (self);
+        tx_set_rollback_only (self);
     else if (!self->enlisted || rc == TXC_UNKNOWN)
         return s_commit_result (self, rc);
 
@@ -469,7 +469,7 @@ int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_o
     txc_snapshot_options_t options;
     if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
         s_check_snapshot_options (self, &options) != TXC_OK)
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
 
     client_event_t event = {.op = OP_SNAPSHOT,
                             .rm = rms,
@@ -491,7 +491,7 @@ int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connect
     txc_connection_t connection;
     if (sized_copy (&connection, sizeof connection, given, size, &self->error) != TXC_OK ||
         enlist_add (self, rm, &connection) != TXC_OK)
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
 
     tx_set_limit (self, shell_left_ms (self->deadline_ms));
     self->state = TX_STATE_ENLISTING;
@@ -525,7 +525,7 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
     else
         rc = sized_copy (driver, sizeof *driver, given, size, &self->error);
     if (rc != TXC_OK || s_check_driver (self, driver) != TXC_OK)
-        return tx_refuse (self);
+        return tx_set_rollback_only (self);
 
     uint64_t session = driver->session ? driver->session (arg) : 0;
 

@@ -87,7 +87,7 @@ int tx_enter_oneshot (txc_tx_t *self)
 
     tx_fail (self, TXC_EPROTO,
              "an earlier call is still pending: first poll for its result, or send the replies to its steps");
-    return tx_refuse (self);
+    return tx_set_rollback_only (self);
 }
 
 int tx_enter (txc_tx_t *self)
@@ -98,7 +98,7 @@ int tx_enter (txc_tx_t *self)
     /* The refused call may be txc_tx_guard or a rollback.  A program that overlooks the refusal must not
      * commit without it. */
     tx_fail (self, TXC_EPROTO, "a transaction with the option batch can only be run with txc_tx_oneshot");
-    return tx_refuse (self);
+    return tx_set_rollback_only (self);
 }
 
 /* --- calls --------------------------------------------------------------------------- */
@@ -172,7 +172,7 @@ void tx_report_rollback (txc_tx_t *self)
         loop_tell_leader (&self->engine->loop, &notice);
 }
 
-int tx_refuse (txc_tx_t *self)
+int tx_set_rollback_only (txc_tx_t *self)
 {
     if (self->options.batch) {
         self->state = TX_STATE_OVER;

@@ -102,7 +102,7 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
 
 /* Makes the last error the reason why the transaction can only be rolled back, and returns its code.  A
  * program that overlooks a refused call must not commit the rest of its work. */
-int tx_refuse (txc_tx_t *self);
+int tx_set_rollback_only (txc_tx_t *self);
 
 /* The program gives the transaction up, or commits it.  If a deadlock or a lost session on one of its own
  * connections has caused that, this becomes the reason, so that txc_run tries again. */

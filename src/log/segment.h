@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * segment.h - a segment file, and the table of all of them.
+ *
+ * A segment consists of groups, each of which is the data of one write.  format.h describes the bytes.
  */
 #ifndef LOG_SEGMENT_H
 #define LOG_SEGMENT_H
@@ -22,7 +24,7 @@ enum {
 };
 
 typedef struct segment {
-    uint64_t lap;
+    uint64_t lap; /* orders the segments: each use of a file gets the next number */
     uint64_t size;
     /* The LSN of the segment's first entry, or of the next entry; 0: the segment has no group. */
     uint64_t first_lsn;

@@ -28,7 +28,12 @@ static bool s_is_allowed (const agentd_t *self, const msg_t *message, bool is_fr
     msg_type_t type = (msg_type_t) message->type;
     if (s_is_of_participant (type))
         return is_from_coordinator == (message->epoch.round != 0);
-    return is_from_coordinator == s_is_of_coordinator (type) && !agentd_is_peer (self, message->route);
+
+    /* Another agent may send nothing else.  Each other message belongs either to coordinators or to clients.
+     */
+    if (agentd_is_peer (self, message->route))
+        return false;
+    return is_from_coordinator == s_is_of_coordinator (type);
 }
 
 static void s_refuse (agentd_t *self, const msg_t *message)
@@ -59,6 +64,7 @@ void agentd_received (void *arg, const msg_t *message)
         report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
 
+    /* Each Exec says whether its client wants large results held back for now, or sent again. */
     if (message->type == MSG_EXEC)
         budget_hold_back (self->budget, message->route, message->exec.pauses_results);
 

@@ -4,6 +4,10 @@
  *
  * The server keeps the grants on a dropped table, so they are revoked first.  Accounts belong to the whole
  * server, so an account stays while another database uses it.  A run that has failed can be repeated.
+ *
+ * The setup knows its own accounts by a label, which is a grant on one column of the table `label` in
+ * txcoord's schema.  The column's name tells the kind of the account.  The locked account that defines the
+ * procedures has the name of this schema.
  */
 #include "config.h"
 
@@ -21,7 +25,8 @@
 /* A grant on a whole database has its wildcards escaped. */
 #define S_IS_DATABASE "DATABASE() IN (Db, REPLACE(Db, CHAR(92 USING ascii), ''))"
 
-/* These queries list statements, and need a condition at their end. */
+/* These queries list statements, and need a condition at their end.  Table_priv and Proc_priv are sets.  Their
+ * lowest bits, selected by 15 and by 3, are the privileges that MAKE_SET names.  CREATE TEMPORARY TABLES is what the setup grants so that an account can connect.  Naming it always keeps the last list from being empty. */
 #define S_REVOKE_TABLES                                                                                          \
     "SELECT CONCAT('REVOKE ', MAKE_SET(Table_priv + 0, 'SELECT', 'INSERT', 'UPDATE', 'DELETE'), ' ON ', "        \
     SQL_QUOTED ("Table_name") ", ' FROM ', " SQL_ACCOUNT ") FROM mysql.tables_priv"                              \

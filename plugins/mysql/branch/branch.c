@@ -375,7 +375,7 @@ static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int 
         return false;
 
     for (int i = work->n_done; i < work->n; i++)
-        if (!my_session_knows (conn, &work->statements[i]))
+        if (!my_session_is_harmless (conn, &work->statements[i]))
             return false;
     return true;
 }

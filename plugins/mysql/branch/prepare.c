@@ -19,7 +19,7 @@ enum { S_ROLLBACK_TRIES = 3 };
 static void s_over (txc_rm_conn_t *conn)
 {
     conn->phase = MY_IDLE;
-    my_session_over (conn);
+    my_session_start_cleaning (conn);
 }
 
 /* --- rolling back -------------------------------------------------------------------- */
@@ -53,7 +53,7 @@ static bool s_end_and_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
     const char *sqls[] = {end, rollback};
     int rcs[2];
 
-    if (my_session_end (conn, 2, sqls, rcs, error) != 0)
+    if (my_session_end_branch (conn, 2, sqls, rcs, error) != 0)
         return false;
     return rcs[1] == 0 || my_run (conn, error, "%s", rollback) == 0;
 }
@@ -402,7 +402,7 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
 
     s_ignore_report_of_marker (conn, was_clean);
 
-    if (my_session_end (conn, ending.n, ending.sqls, rcs, error) != 0)
+    if (my_session_end_branch (conn, ending.n, ending.sqls, rcs, error) != 0)
         return TXC_RM_LOST;
     rc = rcs[ending.n - 1];
     if (rc == 0) {

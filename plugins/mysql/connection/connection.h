@@ -371,14 +371,15 @@ int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
 int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error);
 /* Like my_batch, for the statements that end a branch.  The result of the last one tells whether the branch
  * has ended.  If the session may be dirty, the cleaning query is sent in the same round trip. */
-int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
+int my_session_end_branch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs,
+                           txc_rm_error_t *error);
 /* True if this text has run on the connection before, has succeeded, and has left the session clean. */
-bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
+bool my_session_is_harmless (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
 /* Records that the application's statement was sent.  A text that is not known to be harmless makes the
  * session MY_MAYBE_DIRTY. */
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind);
-/* Starts the cleaning of the session, if its branch has ended without my_session_end. */
-void my_session_over (txc_rm_conn_t *conn);
+/* Starts the cleaning of the session, if its branch has ended without my_session_end_branch. */
+void my_session_start_cleaning (txc_rm_conn_t *conn);
 /* Resets the session, which rolls back a branch that is not prepared.  False: the connection is lost. */
 bool my_session_reset (txc_rm_conn_t *conn);
 /* Completes the cleaning after the last branch, with a reset if necessary.  Call this before the next use. */

@@ -1,5 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* session.c - the settings of a session, and its cleaning after each branch. */
+/*
+ * session.c - the settings of a session, and its cleaning after each branch.
+ *
+ * A session serves one branch after another, and none of them may find what an earlier one has left, such as
+ * a user variable.  Resetting the session each time would be safe, but it is slow and drops the prepared
+ * statements.  So the plugin sends a cleaning query behind the statement that ends a branch, and resets only
+ * if that finds something.  Each branch takes the session through these states:
+ *
+ *   READY --a statement--> IN_USE --my_session_end_branch--> CLEANING or LEFT --my_session_renew--> READY
+ *
+ * In CLEANING, the answer to the cleaning query is unread; my_session_enter reads it when the state changes.
+ * LEFT means that there is no such answer.
+ *
+ * The connection also learns which statements need no cleaning query.  my_session_note collects the digests
+ * of a branch's new SQL texts in `texts`.  If the query then finds nothing, query.c copies them to
+ * `harmless`.
+ */
 #include "config.h"
 
 #include <inttypes.h>
@@ -79,7 +95,13 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
  * server reports changes of system variables, temporary tables, prepared statements and the role.  It does
  * not report named locks (GET_LOCK), LAST_INSERT_ID or user variables.  This query releases the locks and
  * clears LAST_INSERT_ID.  It fails, with EXP out of range, if there were locks, if there are user variables,
- * or if the reports were turned off.  The session's tag is also a lock, so the query takes it again. */
+ * or if the reports were turned off.  The session's tag is also a lock, so the query takes it again.  For
+ * MariaDB, the whole query is:
+ *
+ *   SELECT LAST_INSERT_ID(0),
+ *          EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('tag', 0)) + COUNT(*)
+ *                      + 1 - @@session_track_state_change))
+ *   FROM information_schema.USER_VARIABLES */
 #define S_CLEAN                                                                                              \
     "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s%s"
 #define S_REPORTS " + 1 - @@session_track_state_change"
@@ -102,6 +124,8 @@ static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
 static bool s_take_turn_to_clean (txc_rm_conn_t *conn)
 {
     conn->n_unchecked++;
+
+    /* While the server's report of changes to the session is outstanding, `dirt` is out of date. */
     bool is_known_clean = conn->dirt == MY_CLEAN && !conn->awaits_report;
     if (is_known_clean && conn->n_unchecked < S_TRUSTED_MAX)
         return false;
@@ -110,29 +134,30 @@ static bool s_take_turn_to_clean (txc_rm_conn_t *conn)
     return true;
 }
 
-bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
+bool my_session_is_harmless (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
 {
-    uint64_t text = digest64 (0, statement->sql, statement->size);
-    return conn->harmless[text % MY_TEXTS_MAX] == text;
+    uint64_t digest = digest64 (0, statement->sql, statement->size);
+    return conn->harmless[digest % MY_TEXTS_MAX] == digest;
 }
 
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind)
 {
-    uint64_t text = digest64 (0, statement->sql, statement->size);
+    uint64_t digest = digest64 (0, statement->sql, statement->size);
     bool may_set_variables = kind == MY_CALLS || memchr (statement->sql, '@', statement->size) != NULL;
-    if (!may_set_variables && conn->harmless[text % MY_TEXTS_MAX] == text)
+    if (!may_set_variables && conn->harmless[digest % MY_TEXTS_MAX] == digest)
         return;
 
     my_note_dirt (conn, MY_MAYBE_DIRTY);
     for (uint32_t i = 0; i < conn->n_texts; i++)
-        if (conn->texts[i] == text)
+        if (conn->texts[i] == digest)
             return;
 
     if (!may_set_variables && conn->n_texts < MY_NEW_TEXTS_MAX)
-        conn->texts[conn->n_texts++] = text;
+        conn->texts[conn->n_texts++] = digest;
 }
 
-int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error)
+int my_session_end_branch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs,
+                           txc_rm_error_t *error)
 {
     const char *all[S_ENDS_MAX + 1];
     ASSERT (n > 0 && n <= S_ENDS_MAX);
@@ -156,7 +181,7 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
     return conn->lost ? MY_LOST : 0;
 }
 
-void my_session_over (txc_rm_conn_t *conn)
+void my_session_start_cleaning (txc_rm_conn_t *conn)
 {
     txc_rm_error_t error;
     char sql[S_CLEAN_SIZE];

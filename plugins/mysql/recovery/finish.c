@@ -231,7 +231,7 @@ static int s_run (txc_rm_conn_t *conn, const char *verb, const char *text, bool 
     snprintf (sql, sizeof sql, "XA %s %s", verb, text);
     const char *sqls[] = {sql};
     int rc;
-    if (my_session_end (conn, 1, sqls, &rc, error) != 0)
+    if (my_session_end_branch (conn, 1, sqls, &rc, error) != 0)
         return MY_LOST;
     if (rc != MY_XA_OUTSIDE)
         return rc;
@@ -275,7 +275,7 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
 
     if (own)
         conn->phase = MY_IDLE;
-    my_session_over (conn);
+    my_session_start_cleaning (conn);
     if (rc == MY_XA_RBROLLBACK && commit)
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
 

@@ -21,7 +21,9 @@ static const char s_sessions[] =
     " LEFT JOIN pg_prepared_xacts p ON b.pid = 0 AND p.transaction = w.transactionid WHERE NOT w.granted";
 
 /* For operators, this also finds prepared transactions with other locks than those of rows.  pg_locks has
- * these locks under the virtual transaction that also holds the lock of the transaction id. */
+ * these locks under the virtual transaction that also holds the lock of the transaction id.  In the last
+ * join, `own` is this lock of the transaction id, `held` is any other lock of the same prepared transaction,
+ * and `wanted` is the lock that the session waits for. */
 /* clang-format off */
 static const char s_described[] =
     "WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),"
@@ -78,7 +80,7 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
 
     PQclear (result);
 
-    /* If the server refuses the query, the agent's role may not see the waits, and asking again soon is
-     * useless. */
+    /* RETRY means that the server has refused the query, probably because the agent's role may not see the
+     * waits. UNKNOWN tells the agent not to ask again soon. */
     return status == TXC_RM_RETRY ? TXC_RM_UNKNOWN : status;
 }

@@ -410,7 +410,7 @@ int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text)
     if (rc != TXC_OK)
         return rc;
     tx_fail (tx, code < 0 ? code : TXC_EINVAL, text ? text : "the driver has refused the connection");
-    return tx_refuse (tx);
+    return tx_set_rollback_only (tx);
 }
 
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause)
@@ -420,7 +420,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
         return rc;
     if (!s_is_held (s_find (tx, rm))) {
         tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
-        return tx_refuse (tx);
+        return tx_set_rollback_only (tx);
     }
 
     errinfo_t reason;

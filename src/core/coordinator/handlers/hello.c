@@ -43,7 +43,7 @@ static void s_tell_closed (leadership_t *self, const blob_t *sessions)
         uint64_t number = numbers_at (sessions, i);
         const state_session_t *session = state_session (self->state, number);
         session_state_t state = state_of_session (self->state, number);
-        bool is_lost = state == SESSION_NEVER && number < state_first_number (self->state);
+        bool is_lost = state == SESSION_NEVER && number < state_first_session_of_leadership (self->state);
         bool is_closing = session && sessions_lease_state (self->sessions, session) == LEASE_AWAITS_LAST;
         if (state == SESSION_CLOSED || is_lost || is_closing)
             closed[n++] = number;

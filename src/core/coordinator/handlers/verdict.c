@@ -14,6 +14,9 @@ static bool s_commits (const gtx_t *gtx)
     return gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING;
 }
 
+/* Judges the marker of a transaction whose outcome is in the log.  The marker of a commit that has ended is
+ * due for the sweep, and never comes here.  So once the transaction has ended, the marker contradicts the
+ * log. */
 static marker_verdict_t s_of_decided (const gtx_t *gtx, const decision_t *decision, const char *rm,
                                       uint64_t token)
 {
@@ -52,16 +55,23 @@ marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtr
     if (intent && intent->token == token && strcmp (intent->rm, rm) == 0)
         return VERDICT_WAIT;
 
-    if (gtrid->session < log->lost)
+    /* An operator has accepted that the log may lack the commits of such a session, so its marker is no news.
+     * With an Intent, the last resource will still be asked, and its answer gives the transaction an outcome.
+     */
+    bool is_before_loss = gtrid->session < log->lost;
+    if (is_before_loss)
         return intent ? VERDICT_WAIT : VERDICT_UNLOGGED;
+
+    /* The Commit may be among the entries that the log forgot before this database was checked. */
     if (has_gap && s_may_be_forgotten (log, gtrid))
         return VERDICT_UNLOGGED;
 
-    /* Only the marker of a session from an earlier leadership can reject the log, and sessions are numbered
-     * in the order of leaderships.  A session of this one has lost no record.  A later leadership would have
-     * shown in the database's cursor.  So a marker with a higher number is forged, and no Loss record could
-     * ever clear the rejection. */
-    if (gtrid->session < state_first_number (log) && log_trust (self->trust, gtrid) < TRUST_CERTAIN)
+    /* Sessions are numbered in the order of leaderships, and only an earlier leadership can have written
+     * records that this log lacks.  A session of this leadership has lost none.  A later leadership would
+     * have shown in the database's cursor, so a marker that claims one is forged, and must not be able to
+     * reject the log. */
+    bool is_of_earlier_leadership = gtrid->session < state_first_session_of_leadership (log);
+    if (is_of_earlier_leadership && log_trust (self->trust, gtrid) < TRUST_CERTAIN)
         return VERDICT_UNEXPLAINED;
     return verdict_presumed (self, gtrid);
 }

@@ -26,14 +26,19 @@ typedef enum marker_verdict {
 marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtrid, const char *rm,
                                     uint64_t token, bool has_gap);
 
-/* Judges a marker that has no outcome, and does not reject the log.  An operator can delete UNLOGGED markers,
- * so the verdict is WAIT while the transaction can still be decided. */
+/* Judges a marker for which the log has no outcome, after the caller has ruled out that it shows an older
+ * copy of the log.  An operator can delete UNLOGGED markers, so the verdict is WAIT while the transaction can
+ * still be decided. */
 marker_verdict_t verdict_presumed (const leadership_t *self, const gtrid_t *gtrid);
 
-/* Judges an unexplained marker of the kind PARTICIPANT.  The participants may have committed without the log,
- * or the log may have lost their Commit.  Either way, no low-water mark may count as sure before the log has
- * the outcome, because such a low-water mark would roll back a branch that is still prepared.  If the log can
- * no longer learn the commit, operators must see the marker, because no sweep checks the other branches. */
+/* Judges an unexplained marker that a participant of a three-phase commit has reported.  The participants may
+ * have committed without the log, or the log may have lost their Commit.
+ *
+ *   UNEXPLAINED  The log never had the session, so it is an older copy.
+ *   UNLEARNED    The log still has the session, and can record the commit.  The database must not accept the
+ * log before that, because "no record" would then roll back a branch that is still prepared. UNLOGGED     The
+ * log has forgotten the transaction.  No sweep will check its other branches, so an operator must see the
+ * marker. */
 marker_verdict_t verdict_of_participant (const leadership_t *self, const gtrid_t *gtrid);
 
 #endif

@@ -23,7 +23,7 @@ void votes_go_on (leadership_t *self, gtx_t *gtx)
     const protocol_t *protocol = gtx->n_branches > 0 ? protocol_of (self, &gtx->gtrid) : self->two_phase;
     if (gtx_is_agreed (gtx))
         protocol->agreed (self, gtx);
-    else if (!last_try (self, gtx))
+    else if (!last_resource_try (self, gtx))
         orders_send_due (self, gtx);
 }
 
@@ -64,12 +64,13 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
         if (index < 0 || gtx->branches[index].vote != VOTE_NONE)
             continue;
 
-        /* No branch can have begun at a resource manager that was never up, so a rollback must not wait for
-         * it. */
+        /* `ref.vote` is only the client's claim that the branch is prepared, which makes a rollback wait for
+         * it; `vote` is what decides.  The claim is dropped for a resource manager that was never up, where
+         * no branch can be. */
         if (!state_rm (self->state, ref->rm))
             gtx->branches[index].ref.vote = VOTE_NONE;
         if (ref->token == 0)
-            continue; /* no agent would acknowledge the commit of such a branch */
+            continue; /* no library sends this token, and no agent would acknowledge its commit */
         if (!s_passed_vote_counts (self, ref) || s_is_held_back (self, gtx, ref->rm))
             continue;
 
@@ -78,9 +79,9 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
     }
 }
 
-/* True if an agent's vote counts.  A yes, or "the branch is not here", is true only of the server on which
- * the agent holds this lock.  An open branch votes read-only or a final no without asking the database, so
- * the lock does not matter for these votes.  The exception is a last resource. */
+/* True if an agent's vote counts.  A yes, or VOTE_NO_NOT_FINAL ("the branch is not here"), is true only of
+ * the server on which the agent holds this lock.  An open branch votes read-only or a final no without asking
+ * the database, so the lock does not matter for these votes.  The exception is a last resource. */
 static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg_t *message)
 {
     bool is_from_memory = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
@@ -130,7 +131,7 @@ void votes_receive (leadership_t *self, const msg_t *message)
         if (gtx_is_agreed (gtx))
             protocol->agreed (self, gtx);
         else
-            last_try (self, gtx);
+            last_resource_try (self, gtx);
         break;
     case VOTE_NO: /* a final no: the branch can never be prepared */
         gtx_set_reason (gtx, message->error);
@@ -154,7 +155,7 @@ void votes_receive (leadership_t *self, const msg_t *message)
 
 static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
 {
-    if (last_try (self, gtx))
+    if (last_resource_try (self, gtx))
         return;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];
@@ -205,6 +206,8 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
         return;
     }
 
+    /* Repeat what is unanswered: the decision, if there is one, and each branch's order, which may be
+     * Prepare. */
     replies_tell_decision (self, gtx);
     phase2_go_on (self, gtx);
 }

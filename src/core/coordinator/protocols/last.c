@@ -29,7 +29,7 @@ static void s_propose_intent (leadership_t *self, gtx_t *gtx, int index)
     context_propose (self->context, record, true);
 }
 
-bool last_try (leadership_t *self, gtx_t *gtx)
+bool last_resource_try (leadership_t *self, gtx_t *gtx)
 {
     int last = -1;
     bool two = false;

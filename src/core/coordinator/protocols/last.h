@@ -18,7 +18,7 @@
 
 /* Asks the last resource if only its vote is missing.  Aborts if there are two last resources.  True if it
  * did something. */
-bool last_try (leadership_t *self, gtx_t *gtx);
+bool last_resource_try (leadership_t *self, gtx_t *gtx);
 
 /* Asks the last resource, now that its Intent record is applied.  If the record is void, rolls back
  * instead. */

@@ -117,7 +117,7 @@ uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot)
     return number > self->newest ? number : self->newest + 1;
 }
 
-uint64_t state_first_number (const state_t *self)
+uint64_t state_first_session_of_leadership (const state_t *self)
 {
     if (self->n_barriers == 0)
         return 0;

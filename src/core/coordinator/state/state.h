@@ -198,7 +198,7 @@ uint64_t state_position (epoch_t epoch, uint64_t slot);
 uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot);
 
 /* Returns the lowest number that a session of the latest leadership can have. */
-uint64_t state_first_number (const state_t *self);
+uint64_t state_first_session_of_leadership (const state_t *self);
 
 /* True if the transaction is below the session's low-water mark, and the log had lost nothing when the
  * low-water mark passed it.  session may be NULL. */

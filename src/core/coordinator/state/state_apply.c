@@ -359,7 +359,7 @@ static bool s_apply_loss (state_t *self, const rec_t *record)
     if (epoch_compare (self->barrier, self->lost_epoch) <= 0)
         return false;
     self->lost_epoch = self->barrier;
-    s_lose (self, state_first_number (self));
+    s_lose (self, state_first_session_of_leadership (self));
     state_damage_add (self, (damage_t){.kind = DAMAGE_OLD_LOG,
                                        .number = self->applied_slot,
                                        .since_ms = record->loss.since_ms,

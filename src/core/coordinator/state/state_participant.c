@@ -55,6 +55,8 @@ bool state_participant_apply (state_t *self, const rec_t *record)
     else {
         participant->attempt = record->participant.number;
         participant->kind = record->participant.vote;
+
+        /* A PreDecided record lists only the branches that have voted read-only. */
         free (participant->read_only);
         participant->n_read_only = record->n_branches;
         participant->read_only = mem_calloc (record->n_branches, sizeof *participant->read_only);
@@ -107,8 +109,9 @@ bool state_participant_record (const state_participant_t *self, int i, rec_t *re
     memset (record, 0, sizeof *record);
     record->gtrid = self->gtrid;
 
-    /* The records repeat the history of the state: the grant for the last attempt, that attempt, and a later
-     * grant. */
+    /* Up to three records restore the state: the promise for the last attempt (i is 0), that attempt (1), and
+     * a later promise (2).  The result tells whether this one is needed.  NUMBER_FIRST is promised without a
+     * record. */
     if (i == 0) {
         record->type = REC_ELECTED;
         record->participant.number = self->attempt;

@@ -39,6 +39,8 @@ static check_t s_check (const log_trust_t *self, const state_rm_t *rm)
     return (check_t) databases_known (self->databases, rm)->check;
 }
 
+/* True if the witnesses of the election still count.  They do not once a peer has seen more than this log
+ * has. */
 static bool s_is_vouched (const log_trust_t *self)
 {
     return self->is_vouched && !self->context->log_is_suspect;
@@ -136,6 +138,15 @@ uint64_t log_trust_lost_since_ms (const log_trust_t *self)
 
 /* --- witnesses --------------------------------------------------------------------------- */
 
+/* Ends the suspicion, after all databases have accepted the log.  If there was one, the witnesses of the
+ * election have been wrong, and must not count again. */
+static void s_end_suspicion (log_trust_t *self)
+{
+    if (self->context->log_is_suspect)
+        self->is_vouched = false;
+    self->context->log_is_suspect = false;
+}
+
 void log_trust_name_witness (log_trust_t *self)
 {
     replica_context_t *context = self->context;
@@ -144,10 +155,7 @@ void log_trust_name_witness (log_trust_t *self)
 
     uint64_t run = 0;
     if (log_trust_is_whole (self)) {
-        /* The suspicion is cleared here, because all databases have accepted the log.  The witnesses of the
-         * election must not count again afterwards, so is_vouched first takes its present value for good. */
-        self->is_vouched = s_is_vouched (self);
-        context->log_is_suspect = false;
+        s_end_suspicion (self);
         run = paxos_next_witness (context->paxos);
     }
 

@@ -47,18 +47,21 @@ trust_t log_trust_of_databases (const log_trust_t *self);
 bool log_trust_is_whole (const log_trust_t *self);
 
 /* True if the leader may roll back a transaction whose branches it knows.  This needs TRUST_ACCEPTED, or that
- * the transaction's own databases have all accepted the log. */
+ * the transaction's own databases have all accepted the log.  Then an objection of another database does not
+ * matter, because a lost commit of this transaction would have shown in its own. */
 bool log_trust_may_abort (const log_trust_t *self, const gtx_t *gtx);
 
-/* See replica_awaited. */
+/* Returns the next resource manager whose database has not accepted the log yet, or NULL.  *i is the position
+ * of the iteration: begin with 0. */
 const char *log_trust_awaited (const log_trust_t *self, uint32_t *i);
 
-/* True if this database is blocked, and all others have accepted the log.  The check looks for committed
- * branches that the log does not know.  A branch that is still prepared here is none of those, so its
- * transaction need not wait for this database's check. */
+/* True if maintenance blocks the check of this database, and all others have accepted the log.  The check
+ * looks for committed branches that the log does not know.  A branch that is still prepared here is none of
+ * those, so its transaction need not wait for this database's check. */
 bool log_trust_awaits_only_blocked (const log_trust_t *self, const char *rm);
 
-/* Returns the time of day after which the log may have lost values, according to the objecting databases. */
+/* Returns the time of day after which the log may have lost values, according to the objecting databases.  0:
+ * it is not known. */
 uint64_t log_trust_lost_since_ms (const log_trust_t *self);
 
 /* Proposes the next Witness record, if one is due.  Call this when a replica has answered a heartbeat. */
