@@ -187,7 +187,7 @@ CASES = [
     ({"agent.rms.0.progress": "unknown"}, "mem_a: evidence unknown []", "ask again"),
     ({"follower": None, "leader.leading": False} | UNHEARD,
      "cluster: leader failed [], replica N: reachability failed []", "2 of 3 answer, and at least 2"),
-    ({"follower": {"ok": False, "error": "no key"}}, "replica N: keys unknown []", "no key"),
+    ({"follower": {"ok": False, "code": -1, "error": "no key"}}, "replica N: keys unknown []", "no key"),
     ({"follower.state": "not a member"}, "replica N: group warning []", "is not a member"),
     ({"follower.space_low": True}, "replica N: log_space failed []", "nearly full"),
     ({"leader.rms.0.up": False}, "mem_a: served failed []", "that the database runs"),
