@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Feeds bytes of libFuzzer's to the SQL filter of the PostgreSQL plugin.  Build and run it with tests/fuzz/run.
+ * Feeds the bytes of libFuzzer to the SQL filter of the PostgreSQL plugin.  tests/fuzz/run builds and runs
+ * it.
  */
 #include "config.h"
 
