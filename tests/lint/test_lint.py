@@ -17,6 +17,7 @@ FILES = [path for name in ("src", "plugins", "clients", "tests", "contrib", "doc
 # These findings of cppcheck are no faults, for the given reasons.
 EXCUSED = {
     "readdirCalled": "glibc deprecates readdir_r, and no two threads share a stream",
+    "varFuncNullUB": "POSIX makes NULL a pointer, so it can end a list of arguments",
     "getgrnamCalled:*/net/endpoint.c": "only a daemon's main thread binds sockets",
     "getcontextCalled": "glibc keeps the functions for coroutines",
     "makecontextCalled": "glibc keeps the functions for coroutines",

@@ -223,7 +223,7 @@ int paxos_remove (paxos_t *self, uint32_t id)
     if (refusal)
         return paxos_refusal_code (refusal);
 
-    member_t members[REPLICAS_MAX];
+    member_t members[REPLICAS_MAX] = {0};
     uint32_t n = 0;
     for (uint32_t i = 0; i < self->n_members; i++)
         if (self->members[i].id != id)

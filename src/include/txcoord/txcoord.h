@@ -12,8 +12,8 @@
  *   txc_async.h            event loops
  *   txc_control.h          savepoints, the state of a transaction
  *   txc_snapshot.h         read several databases at one moment
- *   txc_propagation.h            one transaction across services
- *   txc_kv.h            locks, and a key-value store
+ *   txc_propagation.h      one transaction across services
+ *   txc_kv.h               locks, and a key-value store
  *
  * Results (txc_codes.h): 0 is success.  A positive value is an outcome other
  * than "committed".  A negative value is an error.
