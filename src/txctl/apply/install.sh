@@ -85,10 +85,34 @@ add_to_unit () {
     cat >"/etc/systemd/system/$1.service.d/cluster.conf"
 }
 
+# Gives the log's directory to txcoord.  This user can replace a part of the path by a link, for example to /etc/cron.d.
+# So root enters one directory after the other, checks where it has arrived, and changes only the one that it is in.
+give_log_directory () (
+    set -f
+    umask 022
+    cd /
+    expected=
+    IFS=/
+    for name in $log; do
+        [ -n "$name" ] || continue
+        expected=$expected/$name
+        [ -e "$name" ] || [ -L "$name" ] || mkdir -- "$name" || exit 1
+        # A shell may compute $PWD from the path, which can have changed again.  The program pwd asks the kernel.
+        cd -P "./$name" && [ "$(env pwd -P)" = "$expected" ] || exit 1
+    done
+    chown txcoord:txcoord . && chmod 0700 .
+)
+
+make_log_directory () {
+    install -d -m 0700 -o txcoord -g txcoord /var/lib/txcoord
+    runuser -u txcoord -- install -d -m 0700 "$log" 2>/dev/null || give_log_directory ||
+        fail "$log does not belong to txcoord, and cannot be made, or its path has a symbolic link." \
+            "If you have made this link, give the directory to txcoord yourself. Nothing was changed"
+}
+
 install_txcoord () {
     replace txcoord 0400 txcoord.key
     replace root 0644 txcoord.cfg
-    install -d -m 0700 -o txcoord -g txcoord /var/lib/txcoord "$log"
     printf '[Unit]\nRequiresMountsFor=%s\n' "$log" | add_to_unit txcoord
 }
 
@@ -179,7 +203,10 @@ main () {
         units="$units $unit"
         if systemctl --quiet is-active $unit && is_ready $unit; then touch $etc/.$unit.was-ready; fi
     done
-    [ ! -e txcoord.cfg ] || check_log
+    if [ -e txcoord.cfg ]; then
+        check_log
+        make_log_directory
+    fi
 
     for unit in txgate txagent txcoord; do
         if [ -e $etc/.$unit.start ] && [ ! -e .$unit.start ]; then remove_unit $unit; fi
