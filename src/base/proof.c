@@ -40,6 +40,11 @@ branch_proof_t proof_of_branch (proof_key_t session_key, uint64_t n, uint64_t to
     return (branch_proof_t){proof_of_marker (session_key, n, token), proof_pad (session_key, n)};
 }
 
+uint64_t proof_of_login (branch_proof_t proof, uint32_t login)
+{
+    return proof_pad ((proof_key_t){proof.marker, proof.pad}, login);
+}
+
 uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid)
 {
     const uint64_t words[] = {nonce, gtrid->cluster, gtrid->session, gtrid->n,

@@ -37,6 +37,9 @@ typedef struct branch_proof {
 
 branch_proof_t proof_of_branch (proof_key_t session_key, uint64_t n, uint64_t token);
 
+/* Shows that the holder of a branch's proof has logged in to PostgreSQL as the role with this oid. */
+uint64_t proof_of_login (branch_proof_t proof, uint32_t login);
+
 /* --- calls between services --- */
 
 /* Shows that a ticket comes from the process that began the transaction.  nonce: of its session. */

@@ -52,7 +52,7 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
                    uint64_t idle_ms)
 {
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&branch->key, branch->proof.pad, name);
+    pg_sql_name (&branch->key, branch->proof, branch->login, name);
 
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
@@ -84,7 +84,7 @@ void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch)
 void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&branch->key, branch->proof.pad, name);
+    pg_sql_name (&branch->key, branch->proof, branch->login, name);
     pg_sql_add (self, "SELECT " PG_SQL_GUARDED (S_COMMITTED " IS DISTINCT FROM '%s'", "true"), name);
 }
 
@@ -197,11 +197,14 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
 
 void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
-    pg_sql_add (self,
-                "SELECT agent.rolname, " S_VERDICT ", owner.rolname, me.pid, session_user,"
-                " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
-                " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,
-                (int64_t) branch->lock);
+    pg_sql_add (
+        self,
+        "SELECT agent.rolname, " S_VERDICT ", owner.rolname,"
+        " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num')),"
+        " session_user,"
+        " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
+        " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,
+        (int64_t) branch->lock);
 }
 
 /* --- errors -------------------------------------------------------------------------------------- */
@@ -258,8 +261,8 @@ static const char s_digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijkl
 enum {
     S_BITS = 6,
     S_DIGITS = 11,
-    S_RM_AT = PG_SQL_NAME_PREFIX - S_DIGITS, /* the offsets of these parts in the name */
-    S_GTRID_AT = PG_SQL_NAME_PREFIX + S_DIGITS + 1
+    S_SIGNATURE_DIGITS = PG_SQL_NAME_BRANCH - PG_SQL_NAME_SIGNATURE,
+    S_GTRID_AT = PG_SQL_NAME_BRANCH + S_DIGITS + 1 /* the offset of the gtrid's end in the name */
 };
 
 static void s_encode (uint64_t number, char text[S_DIGITS + 1])
@@ -279,7 +282,7 @@ static uint64_t s_decode (const char *text)
     return number;
 }
 
-void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE])
+static void s_write_unsigned_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE])
 {
     char rm[S_DIGITS + 1], token[S_DIGITS + 1];
     s_encode (key->rm, rm);
@@ -288,26 +291,41 @@ void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_S
               key->mode);
 }
 
-/* Any program can choose any name.  So this reads leniently, and then compares with the name of the
- * result. */
-bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key)
+void pg_sql_name (const txc_rm_key_t *key, branch_proof_t proof, uint32_t login, char name[PG_SQL_NAME_SIZE])
+{
+    char signature[S_DIGITS + 1];
+    s_encode (proof_of_login (proof, login), signature);
+    s_write_unsigned_name (key, proof.pad, name);
+    memcpy (name + PG_SQL_NAME_SIGNATURE, signature + S_DIGITS - S_SIGNATURE_DIGITS, S_SIGNATURE_DIGITS);
+}
+
+/* Any program can choose any name.  So this function reads leniently, and then compares the name with those
+ * that the result would have. */
+pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login,
+                                      txc_rm_key_t *key)
 {
     size_t size = strlen (name);
     if (size <= S_GTRID_AT || size >= PG_SQL_NAME_SIZE)
-        return false;
+        return PG_SQL_NAME_INVALID;
 
     char numbers[PG_SQL_NAME_SIZE], again[PG_SQL_NAME_SIZE], *end;
     snprintf (numbers, sizeof numbers, "%.*s", (int) (size - S_GTRID_AT - 1), name + S_GTRID_AT);
-    *key = (txc_rm_key_t){.rm = s_decode (name + S_RM_AT),
-                          .token = s_decode (name + PG_SQL_NAME_PREFIX),
+    *key = (txc_rm_key_t){.rm = rm,
+                          .token = s_decode (name + PG_SQL_NAME_BRANCH),
                           .session = strtoull (numbers, &end, 16),
                           .mode = name[size - 1]};
     if (*end != '.' || key->mode < 'a' || key->mode > 'z')
-        return false;
+        return PG_SQL_NAME_INVALID;
 
     key->n = strtoull (end + 1, NULL, 16);
-    uint64_t pad = proof_pad (proof_session_key (secret, key->rm, key->session), key->n);
-    key->token ^= pad;
-    pg_sql_name (key, pad, again);
-    return strcmp (name, again) == 0;
+    proof_key_t session_key = proof_session_key (secret, key->rm, key->session);
+    key->token ^= proof_pad (session_key, key->n);
+    branch_proof_t proof = proof_of_branch (session_key, key->n, key->token);
+
+    pg_sql_name (key, proof, login, again);
+    if (strcmp (name, again) == 0)
+        return PG_SQL_NAME_SIGNED;
+
+    s_write_unsigned_name (key, proof.pad, again);
+    return strcmp (name, again) == 0 ? PG_SQL_NAME_UNSIGNED : PG_SQL_NAME_INVALID;
 }

@@ -125,6 +125,7 @@ typedef struct pg_sql_branch {
     txc_rm_key_t key;
     branch_proof_t proof;
     uint64_t lock;     /* of the agent */
+    uint32_t login;    /* the oid of the role that has logged in */
     const char *owner; /* the role that will own the prepared branch */
     /* The value of `role` that the library will restore with pg_sql_restore_role, or NULL.  If the session
      * has this value, marking switches it to `owner` beyond the prepare, so that it can end the prepared
@@ -152,7 +153,9 @@ enum {
     PG_CHECK_AGENT,   /* the agent's recovery role; NULL: the agent's lock is not held */
     PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
     PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
-    PG_CHECK_PID,
+    /* Three numbers with spaces between them: the server's process id, the oid of the role that has logged
+     * in, and server_version_num.  They share a value, because a binding passes only so many values on. */
+    PG_CHECK_PROCESS,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
     PG_CHECK_HAS_IDLE_LIMIT,
@@ -215,15 +218,34 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text);
 
 /* --- the name of an enlisted branch's session ---------------------------------------------------- */
 
-/* application_name has only 63 bytes.  The name is "txc:", rm and token with 11 characters each, a space, and
- * the end of the gtrid.  All names of one resource manager have the same first PG_SQL_NAME_PREFIX bytes. */
-enum { PG_SQL_NAME_SIZE = 64, PG_SQL_NAME_PREFIX = 15 };
+/* The name is the session's application_name, which has only 63 bytes:
+ *
+ *   "txc:"   the beginning of rm   a signature   the token   " "   the end of the gtrid
+ *            4 characters          7 characters  11 characters
+ *
+ * Every role can read the name, and can give it to a session of its own.  So the signature binds the name to
+ * the role that has logged in.  The token is hidden with a pad (branch_proof_t), because a role that knew it
+ * could take the branch's gid.
+ *
+ * The library of 0.5 writes the rest of rm in the place of the signature. */
+enum {
+    PG_SQL_NAME_SIZE = 64,
+    PG_SQL_NAME_SIGNATURE = 8, /* All names of one resource manager are equal up to this offset. */
+    PG_SQL_NAME_BRANCH = 15    /* All names of one branch are equal from this offset on. */
+};
 
-/* Every role can read the name.  So the token is hidden with a pad (branch_proof_t), because a role that knew
- * it could take the branch's gid. */
-void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE]);
+/* login: the oid of the role that has logged in. */
+void pg_sql_name (const txc_rm_key_t *key, branch_proof_t proof, uint32_t login, char name[PG_SQL_NAME_SIZE]);
 
-/* Returns false if pg_sql_name does not write this name for any key.  secret: of the database. */
-bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key);
+typedef enum pg_sql_name_kind {
+    PG_SQL_NAME_INVALID,  /* not the name of a branch of rm, or a copy in a session of another role */
+    PG_SQL_NAME_UNSIGNED, /* the library of 0.5 has written it, or any role that imitates this library */
+    PG_SQL_NAME_SIGNED    /* a holder of the branch's proof has written it for this role */
+} pg_sql_name_kind_t;
+
+/* Reads the name of a session of the role `login`.  Sets *key unless the name is invalid.  secret: of the
+ * database. */
+pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login,
+                                      txc_rm_key_t *key);
 
 #endif

@@ -120,27 +120,46 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
     "     AND pg_has_role(r.oid, grantee, 'MEMBER'))))))"
 /* clang-format on */
 
+/* True if the session's name begins with $1 and ends with $2.  The signature lies between these parts. */
+#define S_HAS_NAME "starts_with(application_name, $1) AND right(application_name, length($2::text)) = $2"
+
 /* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
  * second, so it avoids the joins of pg_stat_activity. */
-static const char s_named[] = "SELECT pid, application_name FROM pg_stat_get_activity(NULL)"
-                              " WHERE starts_with(application_name, $1) AND " S_MAY_ENLIST
+static const char s_named[] = "SELECT pid, application_name, usesysid::int8 FROM pg_stat_get_activity(NULL)"
+                              " WHERE " S_HAS_NAME " AND " S_MAY_ENLIST
                               " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())";
+enum { S_NAMED_PID, S_NAMED_NAME, S_NAMED_LOGIN };
+#define S_NAMED_SHAPE "*inI"
+
+/* Returns what the name in a row of s_named is worth, and sets *key unless the name is invalid. */
+static pg_sql_name_kind_t s_read_name (const txc_rm_conn_t *conn, const PGresult *named, int row, uint64_t rm,
+                                       txc_rm_key_t *key)
+{
+    return pg_sql_name_parse (PQgetvalue (named, row, S_NAMED_NAME), rm,
+                              shared_secret_get (&conn->rm->secret),
+                              (uint32_t) pg_get_int8 (named, row, S_NAMED_LOGIN), key);
+}
 
 txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
                                   txc_rm_error_t *error)
 {
     char prefix[PG_SQL_NAME_SIZE];
-    pg_sql_name (&(txc_rm_key_t){.rm = rm}, 0, prefix);
-    prefix[PG_SQL_NAME_PREFIX] = '\0';
-    const char *params[] = {prefix};
+    pg_sql_name (&(txc_rm_key_t){.rm = rm}, (branch_proof_t){0}, 0, prefix);
+    prefix[PG_SQL_NAME_SIGNATURE] = '\0';
+    const char *params[] = {prefix, ""};
 
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "*in", s_named, 1, params, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &result, error);
 
     for (int row = 0; row < PQntuples (result); row++) {
-        txc_rm_session_t session = {.session = pg_get_int8 (result, row, 0)};
-        if (pg_sql_name_parse (PQgetvalue (result, row, 1), shared_secret_get (&conn->rm->secret),
-                               &session.key))
+        txc_rm_session_t session = {0};
+        pg_sql_name_kind_t kind = s_read_name (conn, result, row, rm, &session.key);
+
+        /* An unsigned name is enough to end its session when the transaction is over, because that harms only
+         * the session which claims the name.  But its waits must not count as those of the branch. */
+        if (kind == PG_SQL_NAME_SIGNED)
+            session.session = pg_get_int8 (result, row, S_NAMED_PID);
+        if (kind != PG_SQL_NAME_INVALID)
             found (arg, &session);
     }
     PQclear (result);
@@ -157,21 +176,29 @@ txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
                                 txc_rm_error_t *error)
 {
     (void) prepared; /* a prepared branch has no session */
+    const txc_rm_key_t *key = &xid->key;
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&xid->key, proof_pad (shared_secret_session_key (&conn->rm->secret, &xid->key), xid->key.n),
+    pg_sql_name (key,
+                 proof_of_branch (shared_secret_session_key (&conn->rm->secret, key), key->n, key->token), 0,
                  name);
 
-    const char *params[] = {name};
+    /* The signature is left out, so a session with a copy of the name is ended together with the branch. */
+    name[PG_SQL_NAME_SIGNATURE] = '\0';
+    const char *params[] = {name, name + PG_SQL_NAME_BRANCH};
     txc_rm_status_t status = pg_end_sessions (
-        conn, "application_name = $1 AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);
+        conn, S_HAS_NAME " AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 2, params, error);
     if (status != TXC_RM_OK)
         return status;
 
     PGresult *left;
-    status = pg_query_rows (conn, "*in", s_named, 1, params, &left, error);
-    if (PQntuples (left) > 0)
-        status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
-                          PQgetvalue (left, 0, 0));
+    status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &left, error);
+    for (int row = 0; row < PQntuples (left); row++) {
+        txc_rm_key_t claimed;
+        if (s_read_name (conn, left, row, key->rm, &claimed) != PG_SQL_NAME_INVALID)
+            status =
+                pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
+                         PQgetvalue (left, row, S_NAMED_PID));
+    }
     PQclear (left);
     return status;
 }

@@ -40,6 +40,7 @@ typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
 typedef struct pg_session {
     uint64_t checked_lock; /* the agent with this lock can finish the session's branches; 0: not checked */
     uint64_t checked_ms;
+    uint32_t login;               /* the oid of the role that has logged in */
     bool has_idle_limit;          /* the session has its own idle_in_transaction_session_timeout */
     bool is_deferrable;           /* its default_transaction_deferrable */
     uint8_t habit;                /* habit_t: whether the session's last branch has written */

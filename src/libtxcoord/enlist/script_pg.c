@@ -148,6 +148,7 @@ static void s_send (script_t *self, state_t state)
                                     .key = self->key,
                                     .proof = self->proof,
                                     .lock = self->lock,
+                                    .login = self->pg.login,
                                     .owner = self->pg.owner,
                                     .refuses_commit = self->refuses_commit,
                                     .restorable = s_borrows_role (self) ? self->pg.role : NULL};
@@ -192,6 +193,22 @@ static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
     return true;
 }
 
+/* The numbers in the value PG_CHECK_PROCESS. */
+typedef struct process {
+    uint64_t pid;
+    uint32_t login, server_version;
+} process_t;
+
+static process_t s_read_process (const txc_sql_reply_t *reply)
+{
+    process_t process;
+    char *next;
+    process.pid = strtoull (reply->values[PG_CHECK_PROCESS], &next, 10);
+    process.login = (uint32_t) strtoul (next, &next, 10);
+    process.server_version = (uint32_t) strtoul (next, NULL, 10);
+    return process;
+}
+
 /* Ends the script if the agent could not finish this session's branches, or end the session. */
 static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -200,6 +217,8 @@ static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
     if (strcmp (verdict, PG_VERDICT_OK) == 0)
         return false;
 
+    /* From version 16, a plain GRANT does not repair a membership that lacks an option. */
+    bool has_options = s_read_process (reply).server_version >= 160000;
     if (!*owner)
         error_set (&why, TXC_ECONFIG,
                    "the agent is a member of no group that may call txcoord.mark: run txctl setup in this "
@@ -212,13 +231,13 @@ static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
     else if (strcmp (verdict, PG_VERDICT_NO_SIGNAL) == 0)
         error_set (&why, TXC_EPERM,
                    "the agent could not end this session if the application stopped: an administrator must "
-                   "run GRANT pg_signal_backend TO \"%.63s\"",
-                   reply->values[PG_CHECK_AGENT]);
+                   "run GRANT pg_signal_backend TO \"%.63s\"%s",
+                   reply->values[PG_CHECK_AGENT], has_options ? " WITH INHERIT TRUE" : "");
     else
         error_set (
             &why, TXC_ECONFIG,
-            "this connection's role may not enlist: an administrator must run GRANT \"%.63s\" TO \"%.63s\"",
-            owner, reply->values[PG_CHECK_LOGIN]);
+            "this connection's role may not enlist: an administrator must run GRANT \"%.63s\" TO \"%.63s\"%s",
+            owner, reply->values[PG_CHECK_LOGIN], has_options ? " WITH SET TRUE" : "");
     script_refuse (self, why.code, NULL, why.text);
     return true;
 }
@@ -248,8 +267,11 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     self->pg.has_idle_limit = s_is_true (reply, PG_CHECK_HAS_IDLE_LIMIT);
     self->pg.is_deferrable = s_is_true (reply, PG_CHECK_IS_DEFERRABLE);
 
+    process_t process = s_read_process (reply);
+    self->pg.login = process.login;
+
     /* A pooler tells the driver another pid than that of the server's process. */
-    self->pg.is_direct = strtoull (reply->values[PG_CHECK_PID], NULL, 10) == self->connection.session >> 32;
+    self->pg.is_direct = process.pid == self->connection.session >> 32;
     if (!self->pg.is_direct)
         self->pg.changes_role = false;
     self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
