@@ -67,8 +67,7 @@ typedef struct accounts {
     "For each table that applications use through the agent, run:\n"                                         \
     "    GRANT SELECT, INSERT, UPDATE, DELETE ON your_table TO %s;"
 #define ACCOUNT_NO_WORK                                                                                      \
-    "The agent has no account for the SQL of applications. To add one, run txctl setup with --work NAME, "   \
-    "and put its lines into txagent.cfg."
+    "The agent has no account for the SQL of applications. To add one, run txctl setup with --work NAME."
 
 /* Returns the word for a kind in labels.  It is also the kind's option of txctl setup. */
 const char *account_kind_name (account_kind_t kind);

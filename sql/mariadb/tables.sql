@@ -2,10 +2,32 @@
 -- The tables of txcoord in MariaDB and MySQL.
 --
 -- "txctl setup" runs this file and procedures.sql, and adds the accounts and their grants.  "txctl setup --dry-run"
--- prints all of that.  Each statement can be repeated at any time.
+-- prints all of that.  This file can be repeated at any time, in a database of any name, and leaves the session as it
+-- was.  So it fits into a migration.  An empty line follows each statement.
 --
 -- A branch is the part of a global transaction in one database.  The agent is txcoord's daemon for this database.
 -- The tables are in the application's database, so that each dump and each replica has the rows that fit its data.
+
+-- This table has one row.  txctl setup draws the secret, and sets the version when the procedures are complete, too.
+CREATE TABLE IF NOT EXISTS txcoord_database (
+    one      BOOL NOT NULL PRIMARY KEY,
+    id       BIGINT NOT NULL,       -- random, and the same in all replicas and backups of this database
+    secret_0 BIGINT UNSIGNED,       -- the two halves of the secret for the proofs in txcoord_participant
+    secret_1 BIGINT UNSIGNED,
+    version  INT NOT NULL DEFAULT 0 -- an agent refuses a version that it does not know
+) ENGINE = InnoDB;
+
+-- The number is drawn into a variable, because a replica could compute another one from the statement.
+SET @txcoord_id = 1 + CAST(CONV(LEFT(SHA2(CONCAT(UUID(), RAND()), 256), 15), 16, 10) AS SIGNED);
+
+INSERT IGNORE INTO txcoord_database (one, id) VALUES (TRUE, @txcoord_id);
+
+-- A missing marker (see below) proves a lost commit only if its table was never dropped or emptied.  So a database gets
+-- a new number before its tables are created or filled again.
+SELECT COUNT(*) INTO @txcoord_tables FROM information_schema.TABLES
+WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME IN ('txcoord_branch', 'txcoord_swept');
+
+UPDATE txcoord_database SET id = @txcoord_id WHERE @txcoord_tables < 2;
 
 -- A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker exactly if it
 -- has the branch's work.  The agent deletes the marker soon after the transaction has ended.
@@ -23,6 +45,10 @@ CREATE TABLE IF NOT EXISTS txcoord_branch (
     PRIMARY KEY (rm, session, n, token),
     INDEX stamp (stamp)                         -- finds the new markers without reading the deleted ones
 ) ENGINE = InnoDB CHARACTER SET ascii;
+
+SELECT COUNT(*) INTO @txcoord_rows FROM txcoord_branch WHERE rm = 0 AND session = 0 AND n = 0 AND token = 0;
+
+UPDATE txcoord_database SET id = @txcoord_id WHERE @txcoord_rows = 0;
 
 -- This row must stay.  In an empty table, MariaDB can lock the whole table for one INSERT.  The agent also changes
 -- the row when it must wait until earlier commits are on disk.
@@ -56,16 +82,4 @@ CREATE TABLE IF NOT EXISTS txcoord_participant (
     PRIMARY KEY (rm, cluster, session, n, token)
 ) ENGINE = InnoDB CHARACTER SET ascii;
 
--- This table has one row.  txctl setup draws the secret, and sets the version when the procedures are complete, too.
-CREATE TABLE IF NOT EXISTS txcoord_database (
-    one      BOOL NOT NULL PRIMARY KEY,
-    id       BIGINT NOT NULL,       -- random, and the same in all replicas and backups of this database
-    secret_0 BIGINT UNSIGNED,       -- the two halves of the secret for the proofs in txcoord_participant
-    secret_1 BIGINT UNSIGNED,
-    version  INT NOT NULL DEFAULT 0 -- an agent refuses a version that it does not know
-) ENGINE = InnoDB;
-
--- The number is drawn into a variable, because a replica could compute another one from the statement.
-SET @id = 1 + CAST(CONV(LEFT(SHA2(CONCAT(UUID(), RAND()), 256), 15), 16, 10) AS SIGNED);
-
-INSERT IGNORE INTO txcoord_database (one, id) VALUES (TRUE, @id);
+SET @txcoord_id = NULL, @txcoord_tables = NULL, @txcoord_rows = NULL;

@@ -2,10 +2,22 @@
 -- The tables and functions of txcoord in PostgreSQL.
 --
 -- "txctl setup" runs this file, and adds the roles and their grants.  "txctl setup --dry-run" prints all of that.
--- The file must run in one transaction (psql -1), as the owner of the database or as a superuser.  Without the roles,
--- it can be repeated at any time, and changes nothing outside the schema txcoord.
+--
+-- The file is a single statement, so it is atomic with any tool, inside or outside of a transaction.  Run it as the
+-- owner of the database or as a superuser.  It can be repeated at any time, in a database of any name.  It changes
+-- nothing outside the schema txcoord, and leaves the session as it was.  So it fits into a migration.
 --
 -- A branch is the part of a global transaction in one database.  The agent is txcoord's daemon for this database.
+
+DO $schema$
+DECLARE
+    former_path pg_catalog.text := pg_catalog.current_setting('search_path');
+    former_role pg_catalog.text := pg_catalog.current_setting('role');
+    former_messages pg_catalog.text := pg_catalog.current_setting('client_min_messages');
+BEGIN
+
+-- Without this setting, a repeated run would print a notice for each object that exists.
+SET LOCAL client_min_messages = warning;
 
 -- With this path, no user of the database can make the administrator call one of that user's functions.
 SET LOCAL search_path = pg_catalog, pg_temp;
@@ -356,4 +368,10 @@ BEGIN
 END
 $$;
 
-RESET ROLE;
+-- The next statement of a migration may run in the same transaction.
+PERFORM set_config('role', former_role, true);
+PERFORM set_config('client_min_messages', former_messages, true);
+PERFORM set_config('search_path', former_path, true);
+
+END
+$schema$;

@@ -312,28 +312,34 @@ static const char *s_add_lines (keyring_t *self, char *text, unsigned *number)
     return wrong;
 }
 
-keyring_t *keyring_load (const char *file, errinfo_t *error)
+keyring_t *keyring_of_text (const char *text, size_t size, const char *name, errinfo_t *error)
 {
-    size_t size;
-    char *text = s_read (file, false, &size, error);
-    if (!text)
-        return NULL;
-
     keyring_t *self = calloc (1, sizeof *self);
-    if (!self) {
-        free (text);
+    char *lines = strdup (text); /* The parser cuts its text into words. */
+    if (!self || !lines) {
+        free (self);
+        free (lines);
         error_no_memory (error);
         return NULL;
     }
 
     self->digest = keyring_digest_of (text, size);
     unsigned number = 0;
-    const char *wrong = strlen (text) == size ? s_add_lines (self, text, &number) : "the file has NUL bytes";
-    free (text);
+    const char *wrong = strlen (text) == size ? s_add_lines (self, lines, &number) : "the file has NUL bytes";
+    free (lines);
     if (wrong) {
-        error_set (error, TXC_ECONFIG, "%.100s:%u: %s", file, number, wrong);
+        error_set (error, TXC_ECONFIG, "%.100s:%u: %s", name, number, wrong);
         keyring_destroy (&self);
     }
+    return self;
+}
+
+keyring_t *keyring_load (const char *file, errinfo_t *error)
+{
+    size_t size;
+    char *text = s_read (file, false, &size, error);
+    keyring_t *self = text ? keyring_of_text (text, size, file, error) : NULL;
+    free (text);
     return self;
 }
 

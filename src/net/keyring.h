@@ -53,6 +53,9 @@ typedef struct keyring keyring_t;
 
 /* Reads a whole keyring.  NULL with error set: TXC_EIO, or TXC_ECONFIG, which names the line. */
 keyring_t *keyring_load (const char *file, errinfo_t *error);
+
+/* Does the same for the `size` bytes of a keyring, which a NUL follows.  Errors call it `name`. */
+keyring_t *keyring_of_text (const char *text, size_t size, const char *name, errinfo_t *error);
 void keyring_destroy (keyring_t **self_p);
 
 /* Returns the lines of all agents, which the leader sends to clients in AGENT_KEYS. So a client reaches a new

@@ -33,7 +33,8 @@ typedef struct setup {
     login_t logins[ACCOUNTS];
     char password[SECRET_SIZE];
     uint32_t n_tasks;
-    bool is_writable; /* txagent.cfg can hold every value so far */
+    bool lacks_password; /* A prepared database has an account without a file. */
+    bool is_writable;    /* txagent.cfg can hold every value so far */
 } setup_t;
 
 /* --- passwords ---------------------------------------------------------------------------- */
@@ -89,12 +90,20 @@ static const char *s_write_password (const char *path, char password[SETUP_PASSW
     return why;
 }
 
+/* Makes the directory of the passwords, and names the login's file in it.  False: errno says why. */
+static bool s_locate_file (const setup_t *self, login_t *login)
+{
+    const char *directory = self->options->passwords;
+    if (mkdir (directory, 0700) != 0 && errno != EEXIST)
+        return false;
+    return s_name_file (directory, login->user, login->file);
+}
+
 /* Finds or makes the file of a login.  Returns NULL, or the reason of a failure. */
 static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
 {
     const setup_options_t *options = self->options;
-    if ((mkdir (options->passwords, 0700) != 0 && errno != EEXIST) ||
-        !s_name_file (options->passwords, login->user, login->file))
+    if (!s_locate_file (self, login))
         return strerror (errno);
 
     if (access (login->file, F_OK) == 0) {
@@ -124,6 +133,21 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
     return why;
 }
 
+/* Notes the file of an account that an administrator has created.  A missing file is reported at the end, so
+ * that one error can name all of them.  Returns NULL, or the reason of a failure. */
+static const char *s_expect_file (setup_t *self, login_t *login)
+{
+    if (!s_locate_file (self, login))
+        return strerror (errno);
+
+    if (access (login->file, R_OK) != 0) {
+        fprintf (self->options->notes, "The password of the account %s belongs into %s\n", login->user,
+                 login->file);
+        self->lacks_password = true;
+    }
+    return NULL;
+}
+
 static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
                             txc_rm_error_t *error)
 {
@@ -137,6 +161,10 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
     if (options->database.dry_run)
         return self->password;
 
+    /* Without a connection, the plugin takes each account for new. */
+    if (options->is_prepared)
+        is_new = false;
+
     if (options->is_served && is_new && account == TXC_RM_RECOVERY) {
         error->code = TXC_ECONFIG;
         snprintf (error->text, sizeof error->text,
@@ -146,7 +174,11 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
         return NULL;
     }
 
-    const char *why = options->passwords ? s_use_file (self, login, is_new) : NULL;
+    const char *why = NULL;
+    if (options->is_prepared)
+        why = s_expect_file (self, login);
+    else if (options->passwords)
+        why = s_use_file (self, login, is_new);
     if (why) {
         error->code = TXC_EIO;
         snprintf (error->text, sizeof error->text, "cannot keep the password of %.32s in %.80s: %.100s", user,
@@ -166,6 +198,9 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
 static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 {
     setup_t *self = arg;
+    if (self->options->is_prepared) /* The administrator has got all this with the scripts. */
+        return;
+
     if (kind == TXC_RM_SAY_TASK)
         self->n_tasks++;
     fprintf (kind == TXC_RM_SAY_SQL ? self->options->out : self->options->notes, "%s%s\n",
@@ -230,7 +265,8 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
     const setup_options_t *options = self->options;
     const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
     if (!options->passwords_as)
-        fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
+        fprintf (options->notes,
+                 "If you configure the agent by hand, put these lines below \"rm\" in txagent.cfg:\n");
 
     fprintf (self->section, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
              settings);
@@ -280,7 +316,7 @@ static int s_check_options (const setup_options_t *options, url_t *url, errinfo_
 
     if (database->force && !database->remove)
         return error_set (error, TXC_EINVAL, "--force needs --remove");
-    if (database->remove && (database->account || database->group || database->is_offline))
+    if (database->remove && (database->account || database->group || database->script))
         return error_set (
             error, TXC_EINVAL,
             "--remove removes all of txcoord from the database: leave --account, --group and --script out");
@@ -306,6 +342,10 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     database.login = s_login;
     database.say = s_say;
     database.setting = s_setting;
+    if (self->options->is_prepared) {
+        database.dry_run = true;
+        database.script = TXC_RM_SCRIPT_ROLES;
+    }
 
     char *settings = NULL;
     size_t size;
@@ -315,16 +355,21 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     txc_rm_status_t status = plugin->setup (&database, &failure);
     fclose (self->settings);
 
+    /* After the scripts, txctl init and txctl apply write the section. */
+    bool has_section = !database.remove && !self->options->database.script && !self->lacks_password;
     if (status == TXC_RM_OK && database.remove && !database.dry_run)
-        s_say (self, TXC_RM_SAY_NOTE,
-               "txcoord is removed from this database. Unless it is only a clone, take it out of each "
-               "txagent.cfg, and run txctl agent forget for the agent that has served it.");
-    else if (status == TXC_RM_OK && !database.remove)
+        s_say (self, TXC_RM_SAY_NOTE, "txcoord is removed from this database.");
+    else if (status == TXC_RM_OK && has_section)
         s_print_section (self, plugin->name, settings);
     free (settings);
 
     if (status != TXC_RM_OK)
         return error_set (error, failure.code, "%s", failure.text);
+    if (self->lacks_password)
+        return error_set (
+            error, TXC_ECONFIG,
+            "get these passwords from the administrator who has run the scripts of txctl setup, "
+            "and write each one into its file");
     return self->is_writable || database.remove ? TXC_OK : s_refuse_value (self, error);
 }
 

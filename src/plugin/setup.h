@@ -25,6 +25,9 @@ typedef struct setup_options {
     const char *passwords_as;
     /* Agents already serve the database.  A server that lacks their recovery account is then refused. */
     bool is_served;
+    /* An administrator has run the two scripts.  The setup connects to nothing, and only writes the section.
+     * Each account must have a file in `passwords`. */
+    bool is_prepared;
     FILE *out;   /* gets the section for txagent.cfg, or the SQL of a dry run */
     FILE *notes; /* gets what the administrator should know or do, and a dry run's section */
 } setup_options_t;

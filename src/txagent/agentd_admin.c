@@ -138,7 +138,8 @@ static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, sta
             .check = "accept",
             .result = RESULT_NOTE,
             .text = region_printf (
-                region, "accept in txagent.cfg has no effect: the agent reports no check named %.80s", name),
+                region, "the database's setting accept has no effect: the agent reports no check named %.80s",
+                name),
             .consequence = "",
             .remedy = "correct the name, or remove the line"};
         status_finding_list_add (findings, note, region);

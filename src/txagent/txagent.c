@@ -13,16 +13,19 @@
 #include "daemon/report.h"
 #include "os/system.h"
 #include "txagent/agentd.h"
+#include "txagent/logins.h"
 #include "txagent/restored.h"
 
-enum { EXIT_CONFIG = 78 };
+enum { EXIT_REFUSED = 77, EXIT_CONFIG = 78 }; /* EX_NOPERM and EX_CONFIG of sysexits.h */
 
-static bool s_init;         /* --init */
-static const char *s_point; /* --restored-to */
+static bool s_init;          /* --init */
+static const char *s_point;  /* --restored-to */
+static const char *s_logins; /* --check-logins */
 
 static const flag_t s_flags[] = {
     {"init", "create the agent's key, print its line for the keyring, then exit", &s_init, NULL, NULL},
     {"restored-to", "roll back what was prepared at this restore point, then exit", NULL, &s_point, "FILE"},
+    {"check-logins", "check the settings, log in to these databases, then exit", NULL, &s_logins, "RM,..."},
     {0}};
 
 static const daemon_t s_daemon = {.name = "txagent",
@@ -108,6 +111,12 @@ int main (int argc, char **argv)
     int rc = agentd_check (config, &error);
     if (rc == TXC_OK)
         rc = served_open (&served, config, &error);
+    if (rc == TXC_OK && s_logins) {
+        bool is_refused = !logins_check (&served, s_logins);
+        served_close (&served);
+        config_destroy (&config);
+        return is_refused ? EXIT_REFUSED : EXIT_SUCCESS;
+    }
     if (rc == TXC_OK && !only_makes_key)
         rc = served_check_secrets (&served, config, &error);
 

@@ -36,7 +36,7 @@ typedef struct ctl_options {
     const char *agent;       /* the endpoint of --agent, or NULL */
     bool json, yes, help, version;
     bool verbose;                          /* status */
-    bool force;                            /* resolve: also if the branches may then differ */
+    bool force;                            /* resolve, setup, apply: go on in spite of a check */
     const char *rm, *token;                /* resolve at an agent; other commands: rm */
     const char *at, *names, *read, *quota; /* key new */
     const char *accept;                    /* doctor: names of checks, separated by commas */
@@ -45,10 +45,11 @@ typedef struct ctl_options {
     uint64_t expected;                     /* entry put, entry delete: the version */
     const char *replicas, *gates;          /* init: hosts, separated by commas */
     const char *kubernetes;                /* init: the namespace */
-    const char *verified;                  /* apply: the digest of a revision */
+    const char *verified;                  /* plan, apply: the digest of a revision */
     bool if_needed;                        /* member add, member remove */
     setup_options_t setup;
-    bool no_grants;
+    const char *script;          /* setup: "schema" or "roles" */
+    bool no_grants, is_prepared; /* init */
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */
     uint32_t older_ms;   /* in-doubt: branches that have waited for less are not shown */
@@ -156,15 +157,21 @@ void ctl_setup_note_jobs (void);
 ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words);
 
 /* ctl_apply.c */
+ctl_status_t ctl_plan (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_apply (const ctl_options_t *options, int n, char **words);
 
 /* ctl_verify.c */
 ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words);
 
-/* Asks the daemons until all of them run with the keyring in this file, or until wait_ms have passed.  The
- * keyring must have this digest, unless that is 0.  Returns a line for each remaining problem, or "". */
-const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t digest, uint32_t wait_ms,
-                             region_t *region);
+typedef struct ctl_verification {
+    const char *problems; /* a line for each, or "" if all daemons are ready and have the keyring */
+    bool has_other_files; /* one of the problems is a daemon that has answered, and has another keyring */
+} ctl_verification_t;
+
+/* Asks the daemons at options->endpoints until all of them run with the keyring that has this text, or until
+ * wait_ms have passed.  With 0 it asks once. */
+ctl_verification_t ctl_verify_wait (const ctl_options_t *options, const char *keyring, uint32_t wait_ms,
+                                    region_t *region);
 
 /* Returns --timeout, or its default for such a wait. */
 uint32_t ctl_verify_wait_ms (const ctl_options_t *options);

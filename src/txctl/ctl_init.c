@@ -141,7 +141,7 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     setup_print_line (out, 2, "url", word + head_size + 1);
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
-    fputs ("        password = 1\n", out);
+    fputs (self->options->is_prepared ? "        prepared = 1\n" : "        password = 1\n", out);
 
     if (word[name_size] != '@')
         return true;

@@ -98,7 +98,7 @@ static ctl_status_t s_remove (const replacement_t *self)
 
 static ctl_status_t s_leave_group (replacement_t *self)
 {
-    self->options.endpoints = store_use_operator (&self->store);
+    self->options.endpoints = store_use_operator (&self->store, &self->store.layout);
     ctl_status_t status = self->options.endpoints ? s_find_members (self) : CTL_USAGE;
     if (status == CTL_OK)
         status = s_check_who_runs (self);

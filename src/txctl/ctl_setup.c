@@ -37,14 +37,27 @@ void ctl_setup_note_jobs (void)
            stderr);
 }
 
+static bool s_choose_script (const char *name, txc_rm_setup_t *request)
+{
+    if (strcmp (name, "schema") == 0)
+        request->script = TXC_RM_SCRIPT_SCHEMA;
+    else if (strcmp (name, "roles") == 0)
+        request->script = TXC_RM_SCRIPT_ROLES;
+    else
+        return ctl_refuse ("--script takes schema or roles. Run the schema first, and then the roles");
+
+    request->dry_run = true;
+    return true;
+}
+
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
     setup_options_t setup = options->setup;
     setup.database.url = words[0];
     setup.database.force = options->force;
-    if (setup.database.is_offline)
-        setup.database.dry_run = true;
+    if (options->script && !s_choose_script (options->script, &setup.database))
+        return CTL_USAGE;
     setup.rm = options->rm;
     setup.out = stdout;
 

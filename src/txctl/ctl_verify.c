@@ -20,7 +20,7 @@ typedef struct check {
     const keyring_t *keyring;
     const survey_t *survey;
     region_t *region;
-    const char *problems; /* one line each */
+    ctl_verification_t found;
 } check_t;
 
 /* A principal has several keys, and a gateway reports to several replicas, so a problem can be found
@@ -28,13 +28,16 @@ typedef struct check {
 static void s_add (check_t *self, const char *subject, const char *text, const char *detail)
 {
     const char *line = region_printf (self->region, "  %s: %s%s\n", subject, text, detail);
-    if (!strstr (self->problems, line))
-        self->problems = region_printf (self->region, "%s%s", self->problems, line);
+    if (!strstr (self->found.problems, line))
+        self->found.problems = region_printf (self->region, "%s%s", self->found.problems, line);
 }
 
 static void s_check_files (check_t *self, const char *subject, uint64_t keyring, const char *error,
                            const char *needs_restart)
 {
+    if (keyring != keyring_digest (self->keyring))
+        self->found.has_other_files = true;
+
     if (*error)
         s_add (self, subject, "its last reload has failed: ", error);
     else if (keyring != keyring_digest (self->keyring))
@@ -110,7 +113,7 @@ static void s_check_retired (check_t *self, const status_rm_t *rm)
 {
     errinfo_t error;
     cluster_t cluster = self->cluster;
-    cluster.look_ms = ASK_MS;
+    cluster.look_ms = cluster.timeout_ms;
     const cluster_branches_t *found = cluster_list_branches (&cluster, CLUSTER_EVERY, NULL, 0, &error);
 
     if (!found)
@@ -159,8 +162,8 @@ static void s_check_cluster (check_t *self)
     }
 
     self->survey = survey;
-    survey_ask_replicas (survey, ASK_MS);
-    survey_ask_agents (survey, &self->cluster, SURVEY_ALL, ASK_MS);
+    survey_ask_replicas (survey, self->cluster.timeout_ms);
+    survey_ask_agents (survey, &self->cluster, SURVEY_ALL, self->cluster.timeout_ms);
     if (!survey_leader (survey))
         s_add (self, "cluster", "no leader answers", "");
 
@@ -175,31 +178,39 @@ static void s_check_cluster (check_t *self)
     s_check_leftovers (self);
 }
 
-const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t digest, uint32_t wait_ms,
-                             region_t *region)
+static ctl_verification_t s_ask_once (const ctl_options_t *options, const keyring_t *keyring,
+                                      region_t *region)
 {
-    for (uint64_t until_ms = clock_ms() + wait_ms;; poll (NULL, 0, PAUSE_MS)) {
-        /* In a pod, the new keyring can arrive during the wait. */
-        errinfo_t error;
-        keyring_t *keyring = keyring_load (file, &error);
-        region_t answers = {0};
-        check_t self = {.cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &answers},
-                        .keyring = keyring,
-                        .region = region,
-                        .problems = ""};
-        if (!keyring)
-            s_add (&self, "txctl", error.text, "");
-        else if (digest && keyring_digest (keyring) != digest)
-            s_add (&self, file, "this keyring is of another revision", "");
-        else
-            s_check_cluster (&self);
+    region_t answers = {0};
+    uint32_t wait_ms = ctl_verify_wait_ms (options);
+    check_t self = {.cluster = {.endpoints = options->endpoints,
+                                .timeout_ms = wait_ms < ASK_MS ? wait_ms : ASK_MS,
+                                .region = &answers},
+                    .keyring = keyring,
+                    .region = region,
+                    .found.problems = ""};
+    s_check_cluster (&self);
+    region_clear (&answers);
+    return self.found;
+}
 
-        keyring_destroy (&keyring);
-        region_clear (&answers);
+ctl_verification_t ctl_verify_wait (const ctl_options_t *options, const char *text, uint32_t wait_ms,
+                                    region_t *region)
+{
+    errinfo_t error;
+    keyring_t *keyring = keyring_of_text (text, strlen (text), "keyring", &error);
+    if (!keyring)
+        return (ctl_verification_t){.problems = region_printf (region, "  txctl: %s\n", error.text)};
 
-        if (!*self.problems || clock_ms() >= until_ms)
-            return self.problems;
+    uint64_t until_ms = clock_ms() + wait_ms;
+    ctl_verification_t found = s_ask_once (options, keyring, region);
+    while (*found.problems && clock_ms() < until_ms) {
+        poll (NULL, 0, PAUSE_MS);
+        found = s_ask_once (options, keyring, region);
     }
+
+    keyring_destroy (&keyring);
+    return found;
 }
 
 uint32_t ctl_verify_wait_ms (const ctl_options_t *options)
@@ -215,6 +226,28 @@ bool ctl_verify_digest (const char *text, uint64_t *digest)
     return true;
 }
 
+/* The keyring must have this digest, unless that is 0.  The file is read anew each time, because in a pod the
+ * new keyring can arrive during the wait. */
+static const char *s_wait_with_file (const ctl_options_t *options, const char *file, uint64_t digest,
+                                     region_t *region)
+{
+    for (uint64_t until_ms = clock_ms() + ctl_verify_wait_ms (options);; poll (NULL, 0, PAUSE_MS)) {
+        errinfo_t error;
+        const char *problems;
+        keyring_t *keyring = keyring_load (file, &error);
+        if (!keyring)
+            problems = region_printf (region, "  txctl: %s\n", error.text);
+        else if (digest && keyring_digest (keyring) != digest)
+            problems = region_printf (region, "  %s: this keyring is of another revision\n", file);
+        else
+            problems = s_ask_once (options, keyring, region).problems;
+        keyring_destroy (&keyring);
+
+        if (!*problems || clock_ms() >= until_ms)
+            return problems;
+    }
+}
+
 ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words)
 {
     uint64_t digest = 0;
@@ -223,8 +256,8 @@ ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words)
 
     region_t region = {0};
     const char *file = getenv ("TXCOORD_KEYRING");
-    const char *problems = ctl_verify_wait (options->endpoints, file && *file ? file : SYSCONF_DIR "/keyring",
-                                            digest, ctl_verify_wait_ms (options), &region);
+    const char *problems =
+        s_wait_with_file (options, file && *file ? file : SYSCONF_DIR "/keyring", digest, &region);
     bool is_verified = !*problems;
     if (options->json) {
         json_t *answer = json_pack ("{s:b, s:s}", "verified", is_verified, "problems", problems);

@@ -13,6 +13,7 @@ src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txct
 	src/txctl/ctl_apply.c src/txctl/ctl_verify.c \
 	src/txctl/apply/bundle.c src/txctl/apply/bundle.h \
 	src/txctl/apply/description.c src/txctl/apply/description.h \
+	src/txctl/apply/preflight.c src/txctl/apply/preflight.h \
 	src/txctl/apply/layout.c src/txctl/apply/layout.h \
 	src/txctl/apply/plan.c src/txctl/apply/plan.h \
 	src/txctl/apply/render.c src/txctl/apply/render.h \

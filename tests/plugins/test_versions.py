@@ -25,7 +25,8 @@ def kill_at_random(agent, server, **variables):
 def test_postgresql(version):
     variables = {"TXC_PG_BIN": f"{prefix_of('postgresql', version)}/bin"}
     # The rights of an administrator who is no superuser differ between the versions.
-    run_tests("plugins/pgsql", "system/operations/setup/test_setup.py", **variables)
+    run_tests("plugins/pgsql", "system/operations/setup/test_setup.py", "system/operations/setup/test_rights.py",
+              **variables)
     kill_at_random("agent_pg", "postgres", **variables)
 
 
@@ -33,7 +34,7 @@ def test_postgresql(version):
 @pytest.mark.parametrize("version", ["8.4", "9", NEWEST])
 def test_mysql(version):
     variables = {"TXC_MYSQLD": f"{prefix_of('mysql-server', version)}/bin/mysqld"}
-    run_tests("plugins/mysql", "system/operations/setup/test_setup.py",
+    run_tests("plugins/mysql", "system/operations/setup/test_setup.py", "system/operations/setup/test_rights.py",
               "system/clients/enlist/test_borrowed_connections.py", "system/operations/security/test_forgery.py",
               "system/operations/security/test_untrusted.py", **variables)
     kill_at_random("agent_my", "mariadb", **variables)

@@ -25,6 +25,7 @@ typedef enum my_level {
     MY_ON_DATABASE,    /* the application's */
     MY_ON_TABLE,       /* of that database */
     MY_ON_PROCEDURE,   /* of txcoord's own database */
+    MY_ON_VIEW,        /* of that database, too */
     MY_ON_PERFORMANCE, /* a table of performance_schema, or "*" */
     MY_ON_SERVER
 } my_level_t;

@@ -19,7 +19,7 @@
 typedef struct administrator {
     const txc_rm_setup_t *request;
     my_url_t url;
-    txc_rm_conn_t *conn; /* NULL: the request is offline, and no query finds anything */
+    txc_rm_conn_t *conn; /* NULL: the request is for a script, and no query finds anything */
     bool is_mariadb;
     char database[ACCOUNT_NAME_SIZE];
 

@@ -181,9 +181,9 @@ static txc_rm_status_t s_examine_waits (const s_checking_t *checking)
                                  "not seen, and a prepared branch can stay locked after its session has ended"
                                : "deadlocks with transactions in other databases are not found, and replicas "
                                  "are not seen",
-            .remedy = mariadb ? "GRANT PROCESS ON *.* TO the agent's recovery account"
-                              : "GRANT PROCESS ON *.* and SELECT ON performance_schema.* TO the agent's "
-                                "recovery account"});
+            .remedy = mariadb ? "run txctl setup URL, and the GRANT of PROCESS that it prints"
+                              : "run txctl setup URL, and the grants of PROCESS and on performance_schema "
+                                "that it prints"});
     return status == TXC_RM_LOST ? status : TXC_RM_OK;
 }
 
@@ -305,6 +305,41 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
     return TXC_RM_OK;
 }
 
+/* In MySQL, the account must be able to count its own user variables, and to read no others. */
+static txc_rm_status_t s_examine_variables (const s_checking_t *checking)
+{
+    txc_rm_conn_t *conn = checking->conn;
+    if (conn->mariadb)
+        return TXC_RM_OK;
+
+    int others = my_run (conn, checking->error,
+                         "DO (SELECT COUNT(*) FROM performance_schema." MY_ALL_VARIABLES " WHERE FALSE)");
+    int own =
+        my_run (conn, checking->error, "DO (SELECT COUNT(*) FROM %s." MY_OWN_VARIABLES ")", conn->schema);
+    if (conn->lost)
+        return TXC_RM_LOST;
+
+    const char *verdict = "sees only its own user variables";
+    if (others == 0)
+        verdict = "may read the user variables of all sessions";
+    else if (own != 0)
+        verdict = "cannot count its own user variables";
+
+    char text[S_VALUE_SIZE + 200];
+    snprintf (text, sizeof text, "the account %s %s", my_info (conn->my).user, verdict);
+    findings_judge (
+        checking->findings, others == 0 || own != 0, text,
+        &(txc_rm_finding_t){.check = "user_variables",
+                            .result = TXC_RM_WARNING,
+                            .text = text,
+                            .consequence = others == 0
+                                               ? "clients can read the secrets of other programs"
+                                               : "the agent resets its sessions, which slows branches down",
+                            .remedy = "run txctl setup URL, and revoke your own grants of SELECT on "
+                                      "performance_schema and on *.*"});
+    return TXC_RM_OK;
+}
+
 /* Checks the work account, or the account of a key. */
 static txc_rm_status_t s_check_work_account (const s_checking_t *checking)
 {
@@ -386,6 +421,8 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
         status = my_status (work.conn, my_run (work.conn, error, "SET SESSION lock_wait_timeout = 0"), error);
     if (status == TXC_RM_OK)
         status = s_examine_markers_are_hidden (&work);
+    if (status == TXC_RM_OK)
+        status = s_examine_variables (&work);
     if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
         status = s_examine_engines (&work);
 

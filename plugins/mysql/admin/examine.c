@@ -281,8 +281,9 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
             .result = TXC_RM_WARNING,
             .text = text,
             .consequence = "the primary then continues alone, and after a failover " FINDINGS_MIXED,
-            .remedy = "set rpl_semi_sync_master_timeout = 4294967295 and "
-                      "rpl_semi_sync_master_wait_no_slave = ON (in MySQL: source and replica)",
+            .remedy =
+                "set rpl_semi_sync_master_timeout = 4294967295 and rpl_semi_sync_master_wait_no_slave = ON "
+                "(in MySQL: rpl_semi_sync_source_timeout and rpl_semi_sync_source_wait_no_replica)",
             .failover = "A failover can lose all that the primary has done after it stopped "
                         "waiting for a replica; txctl lost then lists the transactions."});
 
@@ -344,7 +345,7 @@ static void s_examine_readers (const s_replication_t *self, const findings_t *fi
             .consequence =
                 "such a reader delivers the rows of transactions that are rolled back after their prepare",
             .remedy = "let the consumers check each event against the table; if all readers are replicas, "
-                      "write accept = binlog_readers in txagent.cfg"});
+                      "add accept = binlog_readers to the database's settings in cluster.cfg"});
 }
 
 /* --- examine ---------------------------------------------------------------------------------- */

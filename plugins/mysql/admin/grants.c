@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/mem.h"
+
 #include "administrator.h"
 #include "mysql/recovery/recovery.h"
 
@@ -68,6 +70,8 @@ static void s_spell (administrator_t *self, const my_right_t *right, char sql[S_
         account_quote (database, self->database, '`');
     else if (right->level == MY_ON_PROCEDURE)
         snprintf (database, sizeof database, "PROCEDURE %s", self->schema);
+    else if (right->level == MY_ON_VIEW)
+        copy_text (database, sizeof database, self->schema);
     else if (right->level == MY_ON_PERFORMANCE)
         strcpy (database, "performance_schema");
 
@@ -92,8 +96,12 @@ static bool s_holds (administrator_t *self, const account_t *account, const my_r
         return s_may_call (self, account, procedure);
     }
 
-    const char *database = right->level == MY_ON_PERFORMANCE ? "'performance_schema'" : "DATABASE()";
-    char rows[160] = "USER_PRIVILEGES WHERE TRUE", grantee[2 * ACCOUNT_NAME_SIZE + 8];
+    char database[SCHEMA_MAX + 24] = "DATABASE()";
+    if (right->level == MY_ON_VIEW || right->level == MY_ON_PERFORMANCE)
+        snprintf (database, sizeof database, "'%s'",
+                  right->level == MY_ON_VIEW ? self->schema : "performance_schema");
+
+    char rows[SCHEMA_MAX + 200] = "USER_PRIVILEGES WHERE TRUE", grantee[2 * ACCOUNT_NAME_SIZE + 8];
     if (strcmp (right->object, "*") != 0)
         snprintf (rows, sizeof rows, "TABLE_PRIVILEGES WHERE TABLE_SCHEMA = %s AND TABLE_NAME = '%s'",
                   database, right->object);
@@ -148,6 +156,47 @@ void administrator_grant_procedure (administrator_t *self, const char *name, boo
             s_grant_or_tell (self, right, is_new);
 }
 
+/* --- user variables --------------------------------------------------------------------------- */
+
+/* Version 0.5 has granted the whole table, which shows the variables of all sessions of the server. */
+static void s_revoke_all_variables (administrator_t *self)
+{
+    static const my_right_t former = {FOR_WORK, "SELECT", MY_ON_PERFORMANCE, .object = MY_ALL_VARIABLES};
+    for (const account_t *account = self->accounts.all; account; account = account->next) {
+        if (!account_is_among (account, former.kinds))
+            continue;
+        if (self->request->script || s_holds (self, account, &former))
+            administrator_change (
+                self, "REVOKE IF EXISTS SELECT ON performance_schema." MY_ALL_VARIABLES " FROM %s",
+                account->sql);
+    }
+}
+
+/* The view runs as the recovery account, which may read performance_schema anyway.  The definer of the
+ * procedures must not get that right, because the owner of the database can run code as that account. */
+static void s_make_variables_view (administrator_t *self)
+{
+    if (self->is_mariadb) /* information_schema.USER_VARIABLES has only the session's own variables. */
+        return;
+
+    bool is_new = !administrator_ask (self,
+                                      "SELECT COUNT(*) FROM information_schema.TABLES"
+                                      " WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '" MY_OWN_VARIABLES "'",
+                                      self->schema);
+    administrator_comment (self, "With this view, the agent sees whether a branch has left user variables.");
+    administrator_change (
+        self,
+        "CREATE OR REPLACE DEFINER = %s SQL SECURITY DEFINER VIEW %s." MY_OWN_VARIABLES " AS\n"
+        "    SELECT TRUE AS is_set FROM performance_schema." MY_ALL_VARIABLES
+        " WHERE THREAD_ID = PS_CURRENT_THREAD_ID()",
+        self->may_name_definer ? self->accounts.chosen[ACCOUNT_RECOVERY]->sql : "CURRENT_USER", self->schema);
+
+    for (const my_right_t *right = my_rights; right->kinds; right++)
+        if (right->level == MY_ON_VIEW)
+            s_grant_or_tell (self, right, is_new);
+    s_revoke_all_variables (self);
+}
+
 /* --- ending the sessions of other accounts ---------------------------------------------------- */
 
 static void s_grant_kill_row (void *arg, char **values, const unsigned long *sizes)
@@ -159,7 +208,7 @@ static void s_grant_kill_row (void *arg, char **values, const unsigned long *siz
 /* True if the administrator may grant the privilege. */
 static bool s_may_grant_kill (administrator_t *self)
 {
-    bool may = self->request->is_offline;
+    bool may = self->request->script != TXC_RM_NO_SCRIPT;
     if (administrator_is_online (self))
         my_query (self->conn, "SHOW GRANTS", "*T", s_grant_kill_row, &may, self->error);
     return may;
@@ -338,11 +387,12 @@ void administrator_grant (administrator_t *self)
     administrator_comment (self, "The other rights of txcoord's accounts.");
     for (const my_right_t *right = my_rights; right->kinds; right++) {
         bool applies = !right->is_mysql_only || !self->is_mariadb;
-        if (applies && right->level != MY_ON_PROCEDURE)
+        if (applies && right->level != MY_ON_PROCEDURE && right->level != MY_ON_VIEW)
             s_grant_or_tell (self, right, false);
     }
 
     s_grant_ending (self, self->accounts.chosen[ACCOUNT_RECOVERY]);
+    s_make_variables_view (self);
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
     if (self->request->grants_tables && account_is_arriving (work))
         s_grant_tables (self, work);

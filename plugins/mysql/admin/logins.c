@@ -10,6 +10,7 @@
 
 #include <openssl/sha.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -66,6 +67,53 @@ static void s_make_labels (administrator_t *self)
 
 /* --- accounts --------------------------------------------------------------------------------- */
 
+/* Prints a text as a constant.  The printed SQL sets a sql_mode in which a backslash escapes. */
+static void s_append_constant (buffer_t *sql, const char *text)
+{
+    my_append_text (sql, "'");
+    for (const char *at = text; *at; at++) {
+        if (*at == '\'' || *at == '\\')
+            buffer_add (sql, at, 1);
+        buffer_add (sql, at, 1);
+    }
+    my_append_text (sql, "'");
+}
+
+/* Appends a condition that is true if the account exists, and an earlier run has created it. */
+static void s_append_is_ours (const administrator_t *self, buffer_t *sql, const account_t *account)
+{
+    my_append (sql, "EXISTS (SELECT 1 FROM mysql.columns_priv WHERE Db = '%s' AND Column_name = '%s'",
+               self->schema, account_kind_name (account->kind));
+    my_append_text (sql, "\n    AND User = ");
+    s_append_constant (sql, account->name);
+    my_append_text (sql, " AND Host = ");
+    s_append_constant (sql, account->host);
+    my_append_text (sql, ")");
+}
+
+/* Runs "CREATE kind account rest".  A script must be repeatable, also after the database was dropped and its
+ * accounts have stayed.  So it skips an account of ours, and still fails for a foreign one.  MySQL has no IF
+ * outside of procedures, so the statement is chosen as a text. */
+static void s_create (administrator_t *self, const char *kind, const account_t *account, const char *rest)
+{
+    buffer_t creation = {0}, choice = {0};
+    my_append (&creation, "CREATE %s ", kind);
+    my_append_text (&creation, account->sql);
+    my_append (&creation, "%s", rest);
+
+    if (self->request->script) {
+        s_append_is_ours (self, &choice, account);
+        my_append_text (&choice, ", 'DO 0', ");
+        s_append_constant (&choice, (const char *) creation.bytes);
+        administrator_change (self, "SET @creation = IF(%s)", (const char *) choice.bytes);
+        administrator_change (self, "PREPARE creation FROM @creation; EXECUTE creation");
+    } else
+        administrator_change (self, "%s", (const char *) creation.bytes);
+
+    free (creation.bytes);
+    free (choice.bytes);
+}
+
 /* The agent is expected to reach the server in the way that the administrator does.  The agent of txcoord dev
  * also runs on the administrator's machine.  A server in a container sees another address than 127.0.0.1. */
 static void s_choose_host (administrator_t *self, char host[ACCOUNT_NAME_SIZE])
@@ -103,7 +151,7 @@ static void s_set_password (administrator_t *self, const account_t *account, boo
     if (self->request->dry_run && !is_new)
         return;
     if (self->request->dry_run) {
-        administrator_change (self, "CREATE USER %s ACCOUNT LOCK", account->sql);
+        s_create (self, "USER", account, " ACCOUNT LOCK");
         administrator_say (
             self, TXC_RM_SAY_NOTE,
             "This SQL leaves a new account locked: ALTER USER %s IDENTIFIED BY '...' ACCOUNT UNLOCK",
@@ -144,6 +192,15 @@ static void s_make_login (administrator_t *self, const account_t *account)
         s_set_password (self, account, is_new, password);
 }
 
+/* MySQL cannot prepare CREATE ROLE, as a script needs it.  Its roles are locked accounts like this one. */
+static void s_create_role (administrator_t *self, const account_t *role)
+{
+    if (self->request->script && !self->is_mariadb)
+        s_create (self, "USER", role, " PASSWORD EXPIRE ACCOUNT LOCK");
+    else
+        s_create (self, "ROLE", role, "");
+}
+
 static void s_make_account (administrator_t *self, const account_t *account)
 {
     if (account->state == ACCOUNT_NEW)
@@ -152,7 +209,7 @@ static void s_make_account (administrator_t *self, const account_t *account)
     if (account->kind != ACCOUNT_GROUP)
         s_make_login (self, account);
     else if (account->state == ACCOUNT_NEW)
-        administrator_change (self, "CREATE ROLE %s", account->sql);
+        s_create_role (self, account);
 
     if (account_is_arriving (account))
         administrator_change (self, "GRANT SELECT (`%s`) ON %s.label TO %s",
@@ -180,7 +237,7 @@ static void s_definer_row (void *arg, char **values, const unsigned long *sizes)
  * The account is locked, and has a password only because a server that validates passwords demands one. */
 static void s_make_definer (administrator_t *self)
 {
-    self->may_name_definer = self->request->is_offline;
+    self->may_name_definer = self->request->script != TXC_RM_NO_SCRIPT;
     if (administrator_is_online (self))
         my_query (self->conn, "SHOW GRANTS", "*T", s_definer_row, &self->may_name_definer, self->error);
     if (self->definer || !self->may_name_definer)
@@ -193,8 +250,8 @@ static void s_make_definer (administrator_t *self)
                   password, sizeof password, self->error);
 
     administrator_comment (self, "The procedures run as this account, which nobody can log in to.");
-    administrator_change (self, "CREATE USER %s@localhost IDENTIFIED BY '%s' ACCOUNT LOCK", self->schema,
-                          password);
+    administrator_change (self, "CREATE USER IF NOT EXISTS %s@localhost IDENTIFIED BY '%s' ACCOUNT LOCK",
+                          self->schema, password);
     s_add_definer (self, ACCOUNT_NEW);
 }
 
@@ -203,17 +260,29 @@ static void s_make_definer (administrator_t *self)
 static void s_print_guards (administrator_t *self)
 {
     administrator_comment (
-        self,
-        "Run this script once, with: mariadb <FILE (or mysql <FILE).  Never use \"source\" or --force.\n-- "
-        "They go on after an error, and could then give txcoord's rights to an existing account.");
-    for (const account_t *account = self->accounts.all; account && self->is_mariadb; account = account->next)
-        if (account->state == ACCOUNT_NEW)
-            administrator_change (
-                self,
-                "IF EXISTS (SELECT 1 FROM mysql.user WHERE User = %s) THEN\n"
-                "    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the name is taken: give --%s another one';\n"
-                "END IF",
-                administrator_literal (account->name).sql, account_kind_name (account->kind));
+        self, "Run this script with: mariadb <FILE (or mysql <FILE).  Never use \"source\" or --force.\n-- "
+              "They go on after an error, and could then give txcoord's rights to an existing account.");
+    if (self->request->script) {
+        administrator_comment (self, "If this fails, first run the script of: txctl setup --script schema");
+        administrator_change (self, "DO (SELECT id FROM txcoord_database)");
+    }
+
+    for (const account_t *account = self->accounts.all; account && self->is_mariadb;
+         account = account->next) {
+        if (account->state != ACCOUNT_NEW)
+            continue;
+
+        buffer_t is_ours = {0};
+        s_append_is_ours (self, &is_ours, account);
+        administrator_change (
+            self,
+            "IF EXISTS (SELECT 1 FROM mysql.user WHERE User = %s)\n    AND NOT %s\nTHEN\n"
+            "    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the name is taken: give --%s another one';\n"
+            "END IF",
+            administrator_literal (account->name).sql, (const char *) is_ours.bytes,
+            account_kind_name (account->kind));
+        free (is_ours.bytes);
+    }
 }
 
 void administrator_make_logins (administrator_t *self)

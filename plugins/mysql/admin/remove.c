@@ -35,6 +35,9 @@
     "SELECT CONCAT('REVOKE ', MAKE_SET(Proc_priv + 0, 'EXECUTE', 'ALTER ROUTINE'), ' ON ', Routine_type, ' ', "  \
     SQL_QUOTED ("Db") ", '.', " SQL_QUOTED ("Routine_name") ", ' FROM ', " SQL_ACCOUNT ") FROM mysql.procs_priv" \
     " WHERE Proc_priv & 3 AND "
+#define S_REVOKE_VIEW                                                                                            \
+    "SELECT CONCAT('REVOKE SELECT ON ', Db, '." MY_OWN_VARIABLES " FROM ', " SQL_ACCOUNT ")"                     \
+    " FROM mysql.tables_priv WHERE Db = '%s' AND Table_name = '" MY_OWN_VARIABLES "' AND Table_priv & 1"
 #define S_REVOKE_DATABASE                                                                                        \
     "SELECT CONCAT('REVOKE ', CONCAT_WS(', ', 'CREATE TEMPORARY TABLES', IF(Select_priv = 'Y', 'SELECT', NULL)," \
     " IF(Insert_priv = 'Y', 'INSERT', NULL), IF(Update_priv = 'Y', 'UPDATE', NULL),"                             \
@@ -115,6 +118,11 @@ static void s_remove_accounts (administrator_t *self)
     administrator_read_accounts (self);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_ROUTINES "Db = '%s'", self->schema);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_TABLES "Table_name IN " MY_TABLES);
+    administrator_each (self, "*T", administrator_change_row, S_REVOKE_VIEW, self->schema);
+
+    /* MySQL does not drop an account that is the definer of a view. */
+    if (!self->is_mariadb)
+        administrator_change (self, "DROP VIEW IF EXISTS %s." MY_OWN_VARIABLES, self->schema);
     for (const account_t *account = self->accounts.all; account; account = account->next)
         if (account_is_among (account, FOR_RECOVERY | FOR_WORK | FOR_GROUP))
             s_remove_account (self, account);
@@ -133,8 +141,12 @@ void administrator_require_new (administrator_t *self)
 
 void administrator_remove (administrator_t *self)
 {
-    bool has_agent =
-        administrator_ask (self, "%s", "SELECT COUNT(*) > 0 FROM " MY_AGENTS " AND DB = DATABASE()");
+    /* Any session can take the lock of an agent, so its account must also have the label of one. */
+    bool has_agent = administrator_ask (self, "%s",
+                                        "SELECT COUNT(*) > 0 FROM " MY_AGENTS
+                                        " AND DB = DATABASE() AND CAST(USER AS BINARY) IN (SELECT"
+                                        " CAST(User AS BINARY) FROM mysql.columns_priv WHERE Table_name = "
+                                        "'label' AND Column_name = 'recovery')");
     s_refuse_if (self, s_has_branch (self), TXC_ENOTREADY, REMOVAL_HAS_BRANCH);
     s_refuse_if (self, has_agent, TXC_ELOCKED, REMOVAL_HAS_AGENT);
     s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);

@@ -21,7 +21,7 @@ const my_right_t my_rights[] = {
     {FOR_WORK, "CREATE TEMPORARY TABLES", MY_ON_DATABASE, .object = "*"},
 
     /* The agent looks whether a branch has left user variables in its session. */
-    {FOR_WORK, "SELECT", MY_ON_PERFORMANCE, "user_variables_by_thread", .is_mysql_only = true},
+    {FOR_WORK, "SELECT", MY_ON_VIEW, MY_OWN_VARIABLES, .is_mysql_only = true},
     {FOR_WORK | FOR_RECOVERY, "XA_RECOVER_ADMIN", MY_ON_SERVER, "*", .is_mysql_only = true},
 
     {FOR_RECOVERY, "SELECT, INSERT, UPDATE, DELETE", MY_ON_TABLE, "txcoord_branch",

@@ -108,24 +108,6 @@ static void s_refuse_branches_without_rows (administrator_t *self)
                  "database, as txctl show says");
 }
 
-static uint64_t s_draw_identity (void)
-{
-    uint64_t random;
-    randombytes_buf (&random, sizeof random);
-    return random >> 1 | 1; /* a positive BIGINT */
-}
-
-/* A missing marker proves a lost commit only in tables that have never been dropped.  So new
- * tables get a new identity. */
-static void s_renew_identity (administrator_t *self)
-{
-    bool are_intact = administrator_has_table (self, "txcoord_swept") &&
-                      administrator_has_table (self, "txcoord_branch") &&
-                      administrator_ask (self, "SELECT COUNT(*) > 0 FROM txcoord_branch WHERE rm = 0");
-    if (!are_intact && administrator_has_table (self, "txcoord_database"))
-        administrator_change (self, "UPDATE txcoord_database SET id = %" PRIu64, s_draw_identity());
-}
-
 static void s_refuse_unknown_schema (administrator_t *self)
 {
     if (!administrator_has_table (self, "txcoord_database"))
@@ -160,17 +142,30 @@ static const char *s_draw_secret (char digits[2 * S_SECRET_SIZE + 1])
     return sodium_bin2hex (digits, 2 * S_SECRET_SIZE + 1, bytes, sizeof bytes);
 }
 
-/* Printed SQL must contain no secret, so the server has to draw it.  MariaDB has RANDOM_BYTES from 10.10.
- * MySQL cannot create a procedure from a computed text. */
+/* Printed SQL must contain no secret, so the server should draw it.  MariaDB has RANDOM_BYTES from 10.10.
+ * MySQL has that function, but cannot create a procedure from a computed text. */
 static bool s_server_draws (const administrator_t *self)
 {
     return self->is_mariadb && (!self->conn || my_server_version (self->conn) >= 101000);
 }
 
+/* In a script for MySQL, the administrator fills the secret in.  This statement is a syntax error until then.
+ */
+static void s_print_secret_guard (administrator_t *self)
+{
+    static const char command[] = "echo \"s/[{]secret[}]/$(openssl rand -hex 16)/\" | sed -f - FILE | mysql";
+    administrator_say (self, TXC_RM_SAY_NOTE,
+                       "MySQL cannot draw a secret for a procedure, so run the script with:\n    %s",
+                       command);
+    administrator_say (self, TXC_RM_SAY_SQL, "\n-- This script needs a random secret.  Run it with: %s",
+                       command);
+    administrator_change (self, "DO x'" S_SECRET "'");
+}
+
 static void s_make_tables (administrator_t *self)
 {
-    s_renew_identity (self);
-    s_each_statement (self, my_tables_sql, s_run_statement);
+    if (!self->request->script)
+        s_each_statement (self, my_tables_sql, s_run_statement);
 
     char secret[2 * S_SECRET_SIZE + 1];
     if (!self->request->dry_run)
@@ -178,7 +173,7 @@ static void s_make_tables (administrator_t *self)
                               "UPDATE txcoord_database SET secret_0 = CONV('%.16s', 16, 10), secret_1 = "
                               "CONV('%s', 16, 10) WHERE secret_0 IS NULL",
                               s_draw_secret (secret), secret + S_SECRET_SIZE);
-    else if (s_server_draws (self)) {
+    else if (s_server_draws (self) || !self->is_mariadb) {
         administrator_change (self, "SET @secret = HEX(RANDOM_BYTES(16))");
         administrator_change (self,
                               "UPDATE txcoord_database SET secret_0 = CONV(LEFT(@secret, 16), 16, 10),\n"
@@ -256,21 +251,25 @@ static void s_fill (const administrator_t *self, buffer_t *filled, const char *t
     my_append_text (filled, text);
 }
 
-/* MySQL has no CREATE OR REPLACE PROCEDURE, and DROP removes the grants.  So the callers get them again. */
+/* MySQL has no CREATE OR REPLACE PROCEDURE, and DROP removes the grants.  So the callers get them again.  A
+ * script cannot know the callers, and may run while agents work, so it keeps a procedure that exists. */
 static void s_replace_procedure (administrator_t *self, const char *name, const char *text)
 {
     const char *begin = strstr (text, "\nBEGIN\n");
     char *callers = s_list_callers (self, name);
     buffer_t sql = {0};
 
-    my_append (&sql, "CREATE %sDEFINER = %s PROCEDURE %s.", self->is_mariadb ? "OR REPLACE " : "",
-               self->may_name_definer ? self->definer->sql : "CURRENT_USER", self->schema);
+    bool replaces = !self->request->script;
+    my_append (&sql, "CREATE %sDEFINER = %s PROCEDURE %s%s.",
+               replaces && self->is_mariadb ? "OR REPLACE " : "",
+               self->may_name_definer ? self->definer->sql : "CURRENT_USER", replaces ? "" : "IF NOT EXISTS ",
+               self->schema);
     my_append (&sql, "%.*s COMMENT 'txcoord %08x'", (int) (begin - text), text, s_checksum (text));
     s_fill (self, &sql, begin);
 
-    if (!self->is_mariadb)
+    if (replaces && !self->is_mariadb)
         administrator_change (self, "DROP PROCEDURE IF EXISTS %s.%s", self->schema, name);
-    if (self->request->dry_run && strstr (text, S_SECRET))
+    if (self->request->dry_run && strstr (text, S_SECRET) && s_server_draws (self))
         administrator_change (self,
                               "EXECUTE IMMEDIATE REPLACE(\"%s\", '" S_SECRET "', HEX(RANDOM_BYTES(16)))",
                               (const char *) sql.bytes);
@@ -298,12 +297,11 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
         is_current = s_is_current (self, name, text, "CURRENT_USER()");
     }
 
-    bool needs_txctl = self->request->dry_run && strstr (text, S_SECRET) && !s_server_draws (self);
-    if (!is_current && needs_txctl) {
+    bool lacks_secret = self->request->dry_run && !self->request->script && !s_server_draws (self);
+    if (!is_current && lacks_secret && strstr (text, S_SECRET)) {
         administrator_say (self, TXC_RM_SAY_NOTE,
                            "This server cannot draw txcoord's secrets in a script. After this SQL, run txctl "
-                           "setup once without --dry-run or --script. It adds only the procedure "
-                           "txcoord_secret, and the secret in txcoord_database.");
+                           "setup once without --dry-run. It adds only the secrets.");
         return;
     }
 
@@ -322,7 +320,7 @@ static void s_check_request (administrator_t *self)
     const txc_rm_setup_t *request = self->request;
     if (request->kill_procedure && !my_is_procedure_name (request->kill_procedure))
         my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "--kill-procedure must be DATABASE.PROCEDURE");
-    else
+    else if (request->script != TXC_RM_SCRIPT_SCHEMA)
         my_url_parse (&self->url, request->url, request->is_development, self->error);
 }
 
@@ -391,6 +389,8 @@ static void s_tell_consequences (administrator_t *self)
 
 static void s_set_up (administrator_t *self)
 {
+    if (self->request->script && !s_server_draws (self))
+        s_print_secret_guard (self);
     s_refuse_branches_without_rows (self);
     administrator_make_logins (self);
     if (administrator_failed (self))
@@ -451,7 +451,9 @@ txc_rm_status_t my_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
     *error = (txc_rm_error_t){0};
 
     s_check_request (&self);
-    if (!administrator_failed (&self) && request->is_offline)
+    if (request->script == TXC_RM_SCRIPT_SCHEMA)
+        administrator_say (&self, TXC_RM_SAY_SQL, "%s", my_tables_sql);
+    else if (!administrator_failed (&self) && request->script)
         s_run (&self);
     else if (!administrator_failed (&self) && my_open ("setup", s_config, &self, &rm, error) == TXC_RM_OK) {
         rm->is_administrator = true;

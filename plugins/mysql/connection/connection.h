@@ -335,6 +335,11 @@ void my_thread_begin (void);
 /* Returns the login of a key's account, or NULL for the agent's two accounts. */
 const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account);
 
+/* In MySQL, the first table of performance_schema has the user variables of all sessions.  The second name is
+ * a view in txcoord's own database, with one row for each variable of the session that reads it. */
+#define MY_ALL_VARIABLES "user_variables_by_thread"
+#define MY_OWN_VARIABLES "txcoord_own_variables"
+
 /* Changes the state of the session.  Reads the unread answer first, if the state was MY_SESSION_CLEANING. */
 void my_session_enter (txc_rm_conn_t *conn, my_session_state_t state);
 

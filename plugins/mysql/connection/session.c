@@ -103,17 +103,17 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
  *                      + 1 - @@session_track_state_change))
  *   FROM information_schema.USER_VARIABLES */
 #define S_CLEAN                                                                                              \
-    "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s%s"
+    "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s"
 #define S_REPORTS " + 1 - @@session_track_state_change"
 #define S_MARIADB ")) FROM information_schema.USER_VARIABLES"
-#define S_MYSQL                                                                                              \
-    " + 1 - @@performance_schema)) FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = "      \
-    "PS_CURRENT_THREAD_ID()"
+#define S_MYSQL   " + 1 - @@performance_schema)) FROM %s." MY_OWN_VARIABLES
 
 static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
 {
-    int size = snprintf (sql, S_CLEAN_SIZE, S_CLEAN, conn->tag, conn->tracks_changes ? S_REPORTS : "",
-                         conn->mariadb ? S_MARIADB : S_MYSQL);
+    const char *reports = conn->tracks_changes ? S_REPORTS : "";
+    int size = conn->mariadb
+                   ? snprintf (sql, S_CLEAN_SIZE, S_CLEAN S_MARIADB, conn->tag, reports)
+                   : snprintf (sql, S_CLEAN_SIZE, S_CLEAN S_MYSQL, conn->tag, reports, conn->schema);
     ASSERT (size < S_CLEAN_SIZE);
     return sql;
 }

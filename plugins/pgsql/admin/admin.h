@@ -80,10 +80,12 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
 txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
                             txc_rm_error_t *error);
 
-/* The columns: max_connections, and how many databases agents use. */
+/* The columns: max_connections, and how many databases agents use.  Any session can take the name of an
+ * agent, but only an administrator can label a role. */
 #define PG_CONNECTIONS                                                                                       \
     "current_setting('max_connections')::int, (SELECT count(DISTINCT datid) FROM "                           \
-    "pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'txagent/'))"
+    "pg_stat_get_activity(NULL) WHERE CASE WHEN starts_with(application_name, 'txagent/') THEN "             \
+    "starts_with(shobj_description(usesysid, 'pg_authid'), '" PG_LABEL_PREFIX "recovery') END)"
 
 /* --- jobs.c --------------------------------------------------------- */
 

@@ -15,7 +15,7 @@
 
 typedef struct administrator {
     const txc_rm_setup_t *request;
-    PGconn *pg; /* NULL: the request is offline, and no query finds anything */
+    PGconn *pg; /* NULL: the request is for a script, and no query finds anything */
     char database[ACCOUNT_NAME_SIZE];
     accounts_t accounts;
     txc_rm_error_t *error; /* its code is TXC_OK until a step fails */

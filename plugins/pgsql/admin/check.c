@@ -378,7 +378,10 @@ const char pg_excess_sql[] =
     " coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
     " WHERE pronamespace = to_regnamespace('txcoord') AND proname = 'mark' AND grantee <> proowner"
     " AND NOT EXISTS (SELECT FROM recovery r WHERE pg_has_role(r.oid, nullif(grantee, 0), 'MEMBER'))"
-    " UNION SELECT format('REVOKE %s FROM %s', roleid::regrole, member::regrole),"
+    /* From version 16, REVOKE removes only the membership that one grantor has given. */
+    " UNION SELECT format('REVOKE %s FROM %s', roleid::regrole, member::regrole)"
+    "     || CASE WHEN current_setting('server_version_num')::int >= 160000"
+    "             THEN format(' GRANTED BY %s', grantor::regrole) ELSE '' END,"
     "              format('the agent has all rights of %s', roleid::regrole)"
     " FROM pg_auth_members JOIN pg_roles r ON r.oid = roleid WHERE " PG_LABEL_KIND " IS NULL"
     " AND EXISTS (SELECT FROM recovery WHERE NOT rolsuper AND pg_has_role(recovery.oid, member, 'MEMBER'))"

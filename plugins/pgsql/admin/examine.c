@@ -76,7 +76,9 @@ static void s_examine_max_prepared (const txc_rm_t *rm, const PGresult *settings
               " connections that agents may open to this server",
               slots, needed);
     snprintf (remedy, sizeof remedy,
-              "raise it to %" PRIu64 ", and restart PostgreSQL; or lower connections in txagent.cfg", needed);
+              "raise it to %" PRIu64
+              ", and restart PostgreSQL; or lower connections in the database's settings in cluster.cfg",
+              needed);
 
     findings_judge (
         findings, needed > slots && !rm->last_resource, fine,
@@ -141,7 +143,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
             .result = TXC_RM_WARNING,
             .text = "the recovery role may not see which standbys are synchronous",
             .consequence = "a wrong synchronous_standby_names is not noticed",
-            .remedy = "GRANT pg_read_all_stats (or pg_monitor) TO the agent's recovery role",
+            .remedy = "run txctl setup URL, and the GRANT of pg_read_all_stats that it prints",
             .failover = "It is not known whether a standby is synchronous, and so what a failover can lose."};
 
     if (names_standbys && pg_get_int8 (settings, 0, S_CONFIRMING_OTHERS) >= required)

@@ -50,20 +50,31 @@ static bool s_may_grant (administrator_t *self, const pg_right_t *right)
     return strcmp (right->type, "ROLE") != 0 || !administrator_ask (self, is_denied, right->privileges);
 }
 
+/* From version 16, a membership has options, and a plain GRANT leaves those of an existing one as they are.
+ */
+static bool s_has_membership_options (administrator_t *self)
+{
+    return administrator_ask (self, "SELECT current_setting('server_version_num')::int >= 160000", NULL);
+}
+
 static bool s_exists (administrator_t *self, const pg_right_t *right)
 {
     return strcmp (right->privileges, PG_RESERVE_ROLE) != 0 ||
            administrator_ask (self, "SELECT to_regrole($1) IS NOT NULL", right->privileges);
 }
 
-static void s_tell_missing (const administrator_t *self, const char *what, const account_t *role,
-                            const char *loss)
+static void s_tell_missing (administrator_t *self, const char *what, bool is_membership,
+                            const account_t *role, const char *loss)
 {
+    char grantee[sizeof role->sql + 32];
+    snprintf (grantee, sizeof grantee, "%s%s", role->sql,
+              is_membership && s_has_membership_options (self) ? " WITH INHERIT TRUE, SET TRUE" : "");
+
     if (loss)
         administrator_say (self, TXC_RM_SAY_NOTE, "Without the next grant, %s:\n    GRANT %s TO %s;", loss,
-                           what, role->sql);
+                           what, grantee);
     else
-        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, what, role->sql);
+        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, what, grantee);
 }
 
 static void s_grant_rights (administrator_t *self, const account_t *role, const earlier_t *earlier)
@@ -90,16 +101,18 @@ static void s_grant_rights (administrator_t *self, const account_t *role, const 
         if (is_new && s_may_grant (self, right))
             administrator_change (self, "GRANT %s TO %s", what, role->sql);
         else if (!s_is_true (held, i, PG_RIGHT_IS_HELD))
-            s_tell_missing (self, what, role, right->loss);
+            s_tell_missing (self, what, is_role, role, right->loss);
     }
     PQclear (held);
 }
 
 static bool s_is_member (administrator_t *self, const account_t *member, const account_t *role)
 {
-    const char *names[] = {member->name, role->name};
-    PGresult *result =
-        administrator_query (self, "1b", "SELECT pg_has_role($1::name, $2::name, 'USAGE')", 2, names);
+    const char *params[] = {member->name, role->name, s_has_membership_options (self) ? "SET" : "MEMBER"};
+    PGresult *result = administrator_query (
+        self, "1b",
+        "SELECT pg_has_role($1::name, $2::name, 'USAGE') AND pg_has_role($1::name, $2::name, $3::text)", 3,
+        params);
     bool is_member = pg_is_true (result, 0);
     PQclear (result);
     return is_member;
@@ -116,7 +129,7 @@ static void s_grant_memberships (administrator_t *self, const account_t *recover
         if (recovery->state == ACCOUNT_NEW || recovery->state != role->state)
             administrator_change (self, "GRANT %s TO %s", role->sql, recovery->sql);
         else if (!s_is_member (self, recovery, role))
-            s_tell_missing (self, role->sql, recovery, NULL);
+            s_tell_missing (self, role->sql, true, recovery, NULL);
     }
 }
 

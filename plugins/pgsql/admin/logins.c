@@ -8,7 +8,11 @@
 
 #include "administrator.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "base/check.h"
 
 enum { S_NAME_MAX = 63 }; /* The server would cut a longer name. */
 
@@ -60,22 +64,31 @@ void administrator_label (administrator_t *self, const char *role, const char *k
     PQclear (statement);
 }
 
-/* An offline run cannot ask the server to quote.  The database's name is an element of an array, which is
+/* For a script, the server cannot be asked to quote.  The database's name is an element of an array, which is
  * inside an escape string.  So its special characters need two levels of backslashes. */
-static void s_label_new (administrator_t *self, const account_t *role)
+static void s_print_label (const administrator_t *self, FILE *out, const account_t *role)
 {
-    char database[4 * ACCOUNT_NAME_SIZE], *to = database;
+    fprintf (out, "E'" PG_LABEL_PREFIX "%s {\"", account_kind_name (role->kind));
     for (const char *at = self->database; *at; at++) {
         if (*at == '"' || *at == '\\')
-            to = stpcpy (to, "\\\\");
+            fputs ("\\\\", out);
         if (*at == '\'' || *at == '\\')
-            *to++ = *at;
-        *to++ = *at;
+            fputc (*at, out);
+        fputc (*at, out);
     }
+    fputs ("\"}'", out);
+}
 
-    *to = '\0';
-    administrator_change (self, "COMMENT ON ROLE %s IS E'" PG_LABEL_PREFIX "%s {\"%s\"}'", role->sql,
-                          account_kind_name (role->kind), database);
+/* Prints a name as a constant, which means the same with each value of standard_conforming_strings. */
+static void s_print_constant (FILE *out, const char *name)
+{
+    fputs ("E'", out);
+    for (const char *at = name; *at; at++) {
+        if (*at == '\'' || *at == '\\')
+            fputc (*at, out);
+        fputc (*at, out);
+    }
+    fputc ('\'', out);
 }
 
 /* --- roles ------------------------------------------------------------------------------------ */
@@ -103,15 +116,71 @@ static void s_set_password (administrator_t *self, const account_t *role, const 
  *
  * An administrator freezes a database with default_transaction_read_only.  The recovery role is exempt,
  * because it writes txcoord's tables to end the branches that are already prepared. */
-static void s_give_settings (administrator_t *self, const account_t *role)
+static void s_print_settings (administrator_t *self, FILE *out, const char *indent, const account_t *role)
 {
     bool applies =
         administrator_ask (self, "SELECT current_setting('synchronous_commit') = 'remote_apply'", NULL);
-    administrator_change (self, "ALTER ROLE %s SET synchronous_commit = %s", role->sql,
-                          applies ? "remote_apply" : "on");
-    administrator_change (self, "ALTER ROLE %s SET idle_in_transaction_session_timeout = 0", role->sql);
+    fprintf (out, "%sALTER ROLE %s SET synchronous_commit = %s;", indent, role->sql,
+             applies ? "remote_apply" : "on");
+    fprintf (out, "%sALTER ROLE %s SET idle_in_transaction_session_timeout = 0;", indent, role->sql);
     if (role->kind == ACCOUNT_RECOVERY)
-        administrator_change (self, "ALTER ROLE %s SET default_transaction_read_only = off", role->sql);
+        fprintf (out, "%sALTER ROLE %s SET default_transaction_read_only = off;", indent, role->sql);
+}
+
+/* Each statement follows `indent`, which begins a new line. */
+static void s_print_creation (administrator_t *self, FILE *out, const char *indent, const account_t *role)
+{
+    fprintf (out, "%sCREATE ROLE %s %s;", indent, role->sql,
+             role->kind == ACCOUNT_GROUP ? "NOLOGIN" : "LOGIN");
+    fprintf (out, "%sCOMMENT ON ROLE %s IS ", indent, role->sql);
+    s_print_label (self, out, role);
+    fputc (';', out);
+    if (role->kind != ACCOUNT_GROUP)
+        s_print_settings (self, out, indent, role);
+}
+
+#define S_QUOTE "$role$"
+
+/* A script must be repeatable, also after the database was dropped and its roles have stayed.  So it accepts
+ * an existing role, but only one that has the label of this kind and this database. */
+static void s_print_repeatable_creation (administrator_t *self, FILE *out, const account_t *role)
+{
+    fputs ("DO " S_QUOTE "\nDECLARE\n    existing oid := to_regrole(", out);
+    s_print_constant (out, role->sql);
+    fputs (");\nBEGIN\n    IF existing IS NULL THEN", out);
+    s_print_creation (self, out, "\n        ", role);
+
+    const char *kind = account_kind_name (role->kind);
+    fprintf (out,
+             "\n    ELSIF NOT EXISTS (SELECT FROM pg_roles r WHERE r.oid = existing\n"
+             "        AND %s = '%s'\n        AND current_database() = ANY (%s))\n"
+             "    THEN\n        RAISE 'the name %% is taken: give --%s another one', existing::regrole;\n"
+             "    END IF;\nEND\n" S_QUOTE ";",
+             PG_LABEL_KIND, kind, PG_LABEL_DATABASES, kind);
+}
+
+static void s_create_role (administrator_t *self, const account_t *role)
+{
+    bool is_script = self->request->script != TXC_RM_NO_SCRIPT;
+    if (is_script && (strstr (role->name, S_QUOTE) || strstr (self->database, S_QUOTE))) {
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "a script cannot have a name that contains " S_QUOTE ": use --dry-run");
+        return;
+    }
+
+    char *sql;
+    size_t size;
+    FILE *out = open_memstream (&sql, &size);
+    ASSERT (out);
+    fprintf (out, "-- %s%s", account_purpose (role->kind), is_script ? "\n" : "");
+    if (is_script)
+        s_print_repeatable_creation (self, out, role);
+    else
+        s_print_creation (self, out, "\n", role);
+    fclose (out);
+
+    administrator_run_script (self, sql);
+    free (sql);
 }
 
 static void s_make_role (administrator_t *self, const account_t *role)
@@ -125,12 +194,9 @@ static void s_make_role (administrator_t *self, const account_t *role)
         return;
     }
 
-    if (is_new) {
-        administrator_comment (self, account_purpose (role->kind));
-        administrator_change (self, "CREATE ROLE %s %s", role->sql,
-                              role->kind == ACCOUNT_GROUP ? "NOLOGIN" : "LOGIN");
-        s_label_new (self, role);
-    } else if (account_is_arriving (role))
+    if (is_new)
+        s_create_role (self, role);
+    else if (account_is_arriving (role))
         administrator_label (self, role->name, account_kind_name (role->kind), true);
 
     if (role->kind == ACCOUNT_GROUP || administrator_failed (self))
@@ -140,8 +206,6 @@ static void s_make_role (administrator_t *self, const account_t *role)
         request->login (request->arg, (txc_rm_account_t) role->kind, role->name, is_new, self->error);
     if (password && (is_new || request->sets_passwords))
         s_set_password (self, role, password);
-    if (is_new)
-        s_give_settings (self, role);
 }
 
 void administrator_make_logins (administrator_t *self)

@@ -20,9 +20,11 @@ static const char s_has_branch[] =
     " OR EXISTS (SELECT FROM pg_locks WHERE database = " S_DATABASE " AND relation = to_regclass('txcoord.enlisted')"
     "            AND mode = 'RowExclusiveLock')";
 
+/* Any session can take the name of an agent, so its role must also have the rights of one. */
 static const char s_has_agent[] =
     "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()"
-    " AND starts_with(application_name, 'txagent/'))";
+    " AND starts_with(application_name, 'txagent/')"
+    " AND has_table_privilege(usesysid, to_regclass('txcoord.swept'), 'UPDATE') IS NOT FALSE)";
 
 /* A row d of pg_shdepend that stands for a privilege in this database, of a kind that s_revokes can revoke. */
 #define S_IS_PRIVILEGE_HERE                                                                                     \

@@ -179,7 +179,7 @@ static void s_check_url (administrator_t *self)
 static void s_connect (administrator_t *self)
 {
     s_check_url (self);
-    if (administrator_failed (self) || self->request->is_offline)
+    if (administrator_failed (self) || self->request->script)
         return;
 
     const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
@@ -235,13 +235,21 @@ static void s_print_guard (administrator_t *self)
     for (size_t i = 0; self->database[i]; i++)
         snprintf (hex + 2 * i, 3, "%02x", (unsigned char) self->database[i]);
 
-    administrator_comment (self, "Run this script once, with: psql -v ON_ERROR_STOP=1 -d DATABASE -f FILE");
+    administrator_comment (self, "Run this script with: psql -v ON_ERROR_STOP=1 -d DATABASE -f FILE");
     administrator_change (self,
                           "DO $$\nBEGIN\n"
                           "    IF encode(convert_to(current_database(), 'UTF8'), 'hex') <> '%s' THEN\n"
                           "        RAISE 'this script was printed for another database';\n"
                           "    END IF;\nEND\n$$",
                           hex);
+}
+
+static void s_print_schema_guard (administrator_t *self)
+{
+    administrator_change (self, "DO $$\nBEGIN\n"
+                                "    IF to_regproc('txcoord.mark') IS NULL THEN\n"
+                                "        RAISE 'first run the script of: txctl setup --script schema';\n"
+                                "    END IF;\nEND\n$$");
 }
 
 /* The function's source is read, because a call could run the code of the database's owner. */
@@ -286,6 +294,8 @@ static void s_set_up (administrator_t *self)
     const txc_rm_setup_t *request = self->request;
     if (request->is_development)
         s_require_prepared_transactions (self);
+    if (request->script)
+        s_print_schema_guard (self);
 
     administrator_make_logins (self);
     if (administrator_failed (self))
@@ -294,7 +304,8 @@ static void s_set_up (administrator_t *self)
     earlier_t earlier = administrator_read_earlier (self);
     s_drop_if_empty (self, "txcoord.identity", "database", &earlier);
     s_drop_if_empty (self, "txcoord.secret", "only_row", &earlier);
-    administrator_run_script (self, pg_schema_sql);
+    if (!request->script)
+        administrator_run_script (self, pg_schema_sql);
 
     if (request->extra_sql)
         administrator_change (self, "%s", request->extra_sql);
@@ -312,6 +323,11 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
     if (request->kill_procedure)
         pg_fail (error, TXC_RM_ERROR, TXC_EINVAL,
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
+
+    if (request->script == TXC_RM_SCRIPT_SCHEMA) {
+        administrator_say (&self, TXC_RM_SAY_SQL, "%s", pg_schema_sql);
+        return administrator_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;
+    }
 
     s_connect (&self);
     s_begin (&self);

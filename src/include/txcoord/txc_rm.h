@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 24
+#define TXC_RM_ABI 25
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -468,7 +468,9 @@ typedef struct txc_rm_markers {
 
 /* A session of an application that has an enlisted branch. */
 typedef struct txc_rm_session {
-    uint64_t session; /* the server's number for it */
+    /* The server's number for it.  Give 0 if another account could have faked the session's claim to the
+     * branch, because the agent rolls transactions back for the waits of this number. */
+    uint64_t session;
     txc_rm_key_t key;
     bool prepared; /* the branch is prepared, and the session may still hold it */
 } txc_rm_session_t;
@@ -521,6 +523,16 @@ typedef enum txc_rm_say {
     TXC_RM_SAY_TASK  /* something that the administrator must still do, such as a restart */
 } txc_rm_say_t;
 
+/* The two scripts of `txctl setup --script`.  For them, a plugin makes a dry run without a connection.  Each
+ * script can be repeated. */
+typedef enum txc_rm_script {
+    TXC_RM_NO_SCRIPT,
+    /* The objects inside of the database.  This script names no database and no account, and leaves the
+     * session as it was, so that it fits into a migration. */
+    TXC_RM_SCRIPT_SCHEMA,
+    TXC_RM_SCRIPT_ROLES /* all the rest; it runs after the first script */
+} txc_rm_script_t;
+
 /* The options of `txctl setup`, which txctl(8) explains.  NULL: the option was not given. */
 typedef struct txc_rm_setup {
     const char *url;      /* of the database, with the administrator's account */
@@ -532,8 +544,8 @@ typedef struct txc_rm_setup {
     bool needs_own_accounts;
     bool grants_tables; /* A new work account gets the application's tables, and `say` shows these grants. */
     bool dry_run;
-    bool is_offline; /* with dry_run: do not connect, and assume that nothing of txcoord exists */
-    bool remove;     /* undo the setup */
+    txc_rm_script_t script; /* only with dry_run */
+    bool remove;            /* undo the setup */
     bool force; /* with remove: also if the tables have rows that a coordinator or an operator may need */
     /* The request comes from `txcoord dev`, which owns the agent's accounts.  The work account may use tables
      * that are created later, and the administrator may enlist its own connections. */

@@ -52,6 +52,7 @@ static const config_key_t s_keys[] = {
     TEXT ("databases/?/agents", NULL),
     TEXT ("databases/?/work", "txagent"),
     {"databases/?/grant_tables", KEY_BOOL, 0, "1", 0, 0, NULL},
+    {"databases/?/prepared", KEY_BOOL, 0, "0", 0, 0, NULL},
     VERSION_OF ("databases/?/password"),
     SETTINGS ("databases/?/settings/?"),
     SETTINGS ("databases/?/settings/accounts/?/?"),
@@ -103,6 +104,38 @@ const char *description_settings (description_t *self, const char *path, int dep
         }
         for (size_t k = 0; (value = config_nth (self->config, below, k)) != NULL; k++)
             setup_print_line (out, depth, name, value);
+    }
+    return text_keep (&text, &self->region);
+}
+
+static void s_print_lines (description_t *self, FILE *out, const char *path)
+{
+    const char *name, *value, *seen = "";
+    if (!config_is_section (self->config, path)) {
+        for (size_t i = 0; (value = config_nth (self->config, path, i)) != NULL; i++)
+            fprintf (out, "%s = %s\n", path, value);
+        return;
+    }
+
+    for (size_t i = 0; (name = config_child (self->config, path, i)) != NULL; i++) {
+        if (!names_have (seen, name))
+            s_print_lines (self, out, region_printf (&self->region, "%s/%s", path, name));
+        seen = names_add (seen, name, &self->region);
+    }
+    if (!*seen)
+        fprintf (out, "%s\n", path);
+}
+
+const char *description_lines (description_t *self)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    const char *seen = "";
+    for (const config_key_t *key = s_keys; key->path; key++) {
+        const char *top = region_printf (&self->region, "%.*s", (int) strcspn (key->path, "/"), key->path);
+        if (!names_have (seen, top) && config_line (self->config, top) > 0)
+            s_print_lines (self, out, top);
+        seen = names_add (seen, top, &self->region);
     }
     return text_keep (&text, &self->region);
 }
@@ -343,6 +376,11 @@ static bool s_read_database (description_t *self, const char *name)
     return true;
 }
 
+bool description_is_prepared (description_t *self, const char *database)
+{
+    return config_bool (self->config, region_printf (&self->region, "databases/%s/prepared", database));
+}
+
 /* --- applications, operators and monitors -------------------------------------------------------- */
 
 /* Reads what an application or an operator may use: its databases, and the attributes of its key. */
@@ -430,6 +468,7 @@ bool description_read (description_t *self, const char *file)
         return ctl_refuse ("%s", error.text);
 
     self->wanted.is_kubernetes = config_line (self->config, "kubernetes") > 0;
+    self->wanted.description = description_lines (self);
     const char *name, *id = s_text (self, "cluster");
     if (*id && (strlen (id) != 16 || id[strspn (id, "0123456789abcdef")]))
         return ctl_refuse ("cluster must have 16 hexadecimal digits, as txctl status --verbose prints them");

@@ -25,4 +25,11 @@ const char *description_text (description_t *self, const char *section, const ch
 /* Returns all below this path as lines of a configuration file, indented to this depth. */
 const char *description_settings (description_t *self, const char *path, int depth);
 
+/* Returns the description without its comments, with a line "SECTION/KEY = VALUE" for each value, and a line
+ * "SECTION" for each section that is empty. */
+const char *description_lines (description_t *self);
+
+/* True if an administrator sets this database up with the scripts, so that txctl must not try it. */
+bool description_is_prepared (description_t *self, const char *database);
+
 #endif

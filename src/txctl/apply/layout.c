@@ -11,12 +11,20 @@ const char *const principal_kind_names[] = {"replica",  "agent",   "host", "appl
                                             "operator", "monitor", NULL};
 const char *const principal_programs[] = {
     [PRINCIPAL_REPLICA] = "txcoord", [PRINCIPAL_AGENT] = "txagent", [PRINCIPAL_HOST] = "txgate"};
-const char *const principal_phase_names[] = {"new", "present", "leaving", NULL};
-const char *const database_phase_names[] = {"served", "retiring", "removed", NULL};
+const char *const principal_phase_names[] = {"new", "present", "leaving", "returning", NULL};
+const char *const database_phase_names[] = {"served", "retiring", "removed", "unused", NULL};
 
 FIELDS_DEFINE (layout_principal, PRINCIPAL)
 FIELDS_DEFINE (described_database, DATABASE)
 FIELDS_DEFINE (layout, LAYOUT)
+
+bool lines_have (const char *text, const char *line, size_t size)
+{
+    for (; *text; text = strchr (text, '\n') + 1)
+        if (strncmp (text, line, size) == 0 && text[size] == '\n')
+            return true;
+    return false;
+}
 
 layout_t layout_empty (void)
 {
@@ -65,6 +73,19 @@ const described_database_t *layout_database (const layout_t *self, const char *n
         if (strcmp (database->name, name) == 0)
             return database;
     return NULL;
+}
+
+const layout_principal_t *layout_operator (const layout_t *self)
+{
+    PRINCIPALS_EACH (self, principal)
+        if (principal->kind == PRINCIPAL_OPERATOR && principal->phase == PRINCIPAL_PRESENT)
+            return principal;
+    return layout_principal (self, PRINCIPAL_OPERATOR, NULL);
+}
+
+bool database_has_agents (const described_database_t *self)
+{
+    return self->phase == DATABASE_SERVED || self->phase == DATABASE_RETIRING;
 }
 
 const char *layout_endpoints (const layout_t *self, region_t *region)

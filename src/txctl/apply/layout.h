@@ -4,11 +4,13 @@
  *
  *   description.c  reads cluster.cfg into the layout that the operator wants
  *   plan.c         makes the next layout from the present one and the wanted one
+ *   preflight.c    has the daemons' programs check the settings and the logins of the next layout
  *   render.c       turns a layout into files, and bundle.c packs them for ssh or Helm
  *   steps.c        prints how to install these files
  *
  * Each distinct set of files is a revision.  A revision is verified when every daemon has taken it.  A change
- * that depends on an earlier one waits for that, and so can take two revisions.
+ * that depends on an earlier one waits for that, and so can take two revisions.  Until a revision is
+ * verified, state.json also has the last verified layout.  So the change can be shown, and taken back.
  *
  * A list of names is one text, with commas between the names.
  */
@@ -31,13 +33,15 @@ typedef enum principal_kind {
 typedef enum principal_phase {
     PRINCIPAL_NEW, /* no verified revision has had it */
     PRINCIPAL_PRESENT,
-    PRINCIPAL_LEAVING /* the keyring lacks the principal, whose process can still run */
+    PRINCIPAL_LEAVING,  /* the keyring lacks the principal, whose process can still run */
+    PRINCIPAL_RETURNING /* the revocation of its key was taken back, but may be installed somewhere */
 } principal_phase_t;
 
 typedef enum database_phase {
     DATABASE_SERVED,
     DATABASE_RETIRING, /* applications have lost their grants, and the agents end the last branches */
-    DATABASE_REMOVED   /* only the replicas' configuration still has its name */
+    DATABASE_REMOVED,  /* only the replicas' configuration still has its name */
+    DATABASE_UNUSED    /* it was taken back before any daemon had it; only its passwords are kept */
 } database_phase_t;
 
 extern const char *const principal_kind_names[];
@@ -65,9 +69,10 @@ extern const char *const database_phase_names[];
     X (COUNT, version, )       /* of `key`, as the description counts */                                     \
     X (TEXT, key, )                                                                                          \
     X (TEXT, spare_key, )                                                                                    \
-    X (FLAG, is_spare_known, )   /* a verified revision has had it */                                        \
-    X (TEXT, former_key, )       /* "" after the verification */                                             \
-    X (FLAG, keeps_former_key, ) /* in the keyring, for one revision */
+    X (TEXT_IF_ANY, undone_key, ) /* was handed out by a change that was taken back */                       \
+    X (FLAG, is_spare_known, )    /* a verified revision has had it */                                       \
+    X (TEXT, former_key, )        /* "" after the verification */                                            \
+    X (FLAG, keeps_former_key, )  /* in the keyring, for one revision */
 FIELDS_DECLARE (layout_principal, PRINCIPAL);
 
 #define DATABASE(X)                                                                                          \
@@ -95,8 +100,9 @@ FIELDS_DECLARE (described_database, DATABASE);
     X (TEXT, history, )     /* this digest for all revisions so far */                                       \
     X (HEX, replica_keys, ) /* the digest of the applications' keyring */                                    \
     X (HEX, verified_replica_keys, )                                                                         \
-    X (TEXT, paths, )        /* of the files that txctl has written */                                       \
-    X (COUNT, last_number, ) /* of a replica */                                                              \
+    X (TEXT, paths, )              /* of the files that txctl has written */                                 \
+    X (COUNT, last_number, )       /* of a replica */                                                        \
+    X (TEXT_IF_ANY, description, ) /* from description_lines */                                              \
     X (LIST, principals, layout_principal, "owners")                                                         \
     X (LIST, databases, described_database)
 FIELDS_DECLARE (layout, LAYOUT);
@@ -108,6 +114,9 @@ FIELDS_DECLARE (layout, LAYOUT);
     for (const described_database_t *database = (layout)->databases.items;                                   \
          database < (layout)->databases.items + (layout)->databases.n; database++)
 
+/* True if the text, whose lines all end with a newline, has the line of `size` bytes. */
+bool lines_have (const char *text, const char *line, size_t size);
+
 /* Returns a layout without principals and databases. */
 layout_t layout_empty (void);
 
@@ -118,6 +127,12 @@ void layout_add_database (layout_t *self, const described_database_t *database, 
  * kind. */
 const layout_principal_t *layout_principal (const layout_t *self, principal_kind_t kind, const char *name);
 const described_database_t *layout_database (const layout_t *self, const char *name);
+
+/* Returns the operator whose key txctl uses: if possible, one that the daemons know already. */
+const layout_principal_t *layout_operator (const layout_t *self);
+
+/* True if agents have the database in this layout, so that it is served or retiring. */
+bool database_has_agents (const described_database_t *self);
 
 /* Returns the list of the replicas' endpoints. */
 const char *layout_endpoints (const layout_t *self, region_t *region);

@@ -91,6 +91,11 @@ static const char *s_keyring (const rendering_t *self, reader_t reader)
                           self->layout->revision, self->layout->digest, s_lines (self, reader));
 }
 
+const char *render_keyring (layout_t layout, region_t *region)
+{
+    return s_keyring (&(rendering_t){.layout = &layout, .region = region}, FOR_DAEMONS);
+}
+
 static void s_put_key (rendering_t *self, const char *directory, const layout_principal_t *principal)
 {
     render_put (self, directory, region_printf (self->region, "%s.key", principal->stem),
@@ -150,7 +155,7 @@ static const char *s_replica (const rendering_t *self, const layout_principal_t 
     fprintf (out, "    replica = %" PRIu64 "\n", replica->number);
     s_print_access (self, out, "txcoord", replica);
     DATABASES_EACH (self->layout, database)
-        if (database->phase != DATABASE_SERVED)
+        if (database->phase == DATABASE_RETIRING || database->phase == DATABASE_REMOVED)
             fprintf (out, "    retired = %s\n", database->name);
 
     s_print_section (self, out, "txcoord", "group");
@@ -291,6 +296,16 @@ static uint64_t s_digest_daemons (const rendering_t *self)
     return s_digest (text_keep (&text, self->region));
 }
 
+/* A program keeps its files until the revocation of its key is verified, unless another principal needs their
+ * directory. */
+static bool s_keeps_files (const layout_t *layout, const layout_principal_t *leaving)
+{
+    PRINCIPALS_EACH (layout, other)
+        if (other->phase != PRINCIPAL_LEAVING && strcmp (other->directory, leaving->directory) == 0)
+            return false;
+    return !principal_is_in_cluster (leaving);
+}
+
 static void s_put_keyrings_and_programs (rendering_t *self)
 {
     const char *keyring = s_keyring (self, FOR_DAEMONS), *for_tools = s_keyring (self, FOR_TOOLS);
@@ -300,7 +315,7 @@ static void s_put_keyrings_and_programs (rendering_t *self)
 
     render_put (self, ".", "keyring", keyring);
     PRINCIPALS_EACH (self->layout, principal) {
-        if (principal->phase == PRINCIPAL_LEAVING)
+        if (principal->phase == PRINCIPAL_LEAVING && !s_keeps_files (self->layout, principal))
             continue;
         if (principal_is_in_cluster (principal)) {
             render_put (self, principal->directory, "keyring", keyring);
@@ -312,7 +327,35 @@ static void s_put_keyrings_and_programs (rendering_t *self)
     }
 }
 
-rendering_t render (description_t *description, layout_t *layout)
+static bool s_has_leaving (const layout_t *layout)
+{
+    PRINCIPALS_EACH (layout, principal)
+        if (principal->phase == PRINCIPAL_LEAVING)
+            return true;
+    return false;
+}
+
+/* Chooses the revision for files with this digest.  The history has an entry for each number that was ever
+ * used, so that of a change which was taken back is not used again. */
+static void s_choose_revision (rendering_t *self, uint64_t digest, const layout_t *running)
+{
+    layout_t *layout = self->layout;
+    if (running && digest == running->digest && !s_has_leaving (layout)) {
+        layout->digest = digest;
+        layout->revision = running->revision;
+        return;
+    }
+    if (digest == layout->digest)
+        return;
+
+    layout->digest = digest;
+    layout->is_verified = false;
+    layout->revision = 1;
+    for (const char *history = layout->history; names_next (&history, self->region);)
+        layout->revision++;
+}
+
+rendering_t render (description_t *description, layout_t *layout, const layout_t *running)
 {
     rendering_t self = {.description = description,
                         .layout = layout,
@@ -324,12 +367,7 @@ rendering_t render (description_t *description, layout_t *layout)
         if (principal_is_in_cluster (principal) && principal->phase != PRINCIPAL_LEAVING)
             s_put_daemon (&self, principal);
 
-    uint64_t digest = s_digest_daemons (&self);
-    if (digest != layout->digest) {
-        layout->digest = digest;
-        layout->revision++;
-        layout->is_verified = false;
-    }
+    s_choose_revision (&self, s_digest_daemons (&self), running);
 
     s_put_keyrings_and_programs (&self);
 

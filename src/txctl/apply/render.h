@@ -14,9 +14,13 @@ typedef struct rendering {
     const char *replica_keys; /* the keyring of applications */
 } rendering_t;
 
-/* If the daemons' files differ from those of the layout's revision, the layout gets a new revision.  The
+/* If the daemons' files differ from those of the layout's revision, the layout gets a new revision.  If they
+ * are those of `running`, which all daemons have, it gets that revision back.  `running` may be NULL.  The
  * layout's daemons get their start_digest.  The caller owns `directories`. */
-rendering_t render (description_t *description, layout_t *layout);
+rendering_t render (description_t *description, layout_t *layout, const layout_t *running);
+
+/* Returns the keyring that the daemons get with this layout, which must have been rendered before. */
+const char *render_keyring (layout_t layout, region_t *region);
 
 /* directory: "." for the cluster's directory itself. */
 void render_put (rendering_t *self, const char *directory, const char *name, const char *text);

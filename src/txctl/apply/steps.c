@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "cli/output.h"
+#include "txctl/files.h"
 
 typedef struct steps {
     const config_t *config;
@@ -42,6 +43,47 @@ static const layout_principal_t *s_steady_replica (const layout_t *layout)
 
 /* --- what has changed ---------------------------------------------------------------------------- */
 
+/* True if the line is a setting of a plugin whose value can contain a password. */
+static bool s_may_be_secret (const char *line)
+{
+    static const char *const signs[] = {"password =", "password=", "/conninfo =", "/open_info =", "@"};
+    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
+        if (strstr (line, "/settings/") && strcasestr (line, signs[i]))
+            return true;
+    return false;
+}
+
+/* Prints those of the lines that `others` lacks. */
+static void s_print_missing (FILE *out, char sign, const char *lines, const char *others, region_t *region)
+{
+    for (size_t size; *lines; lines += size + 1) {
+        size = strcspn (lines, "\n");
+        if (lines_have (others, lines, size))
+            continue;
+
+        const char *line = region_printf (region, "%.*s", (int) size, lines);
+        if (s_may_be_secret (line))
+            fprintf (out, "  %c %.*s = ...\n", sign, (int) strcspn (line, " "), line);
+        else
+            fprintf (out, "  %c %s\n", sign, line);
+    }
+}
+
+void steps_print_difference (description_t *description, const layout_t *verified)
+{
+    if (!verified || !verified->description)
+        return;
+
+    text_t text;
+    FILE *out = text_open (&text);
+    s_print_missing (out, '-', verified->description, description->wanted.description, &description->region);
+    s_print_missing (out, '+', description->wanted.description, verified->description, &description->region);
+    const char *difference = text_keep (&text, &description->region);
+    if (*difference)
+        printf (DESCRIPTION_FILE " differs from revision %" PRIu64 ", the last verified one:\n%s",
+                verified->revision, difference);
+}
+
 static void s_print_key_change (const layout_principal_t *principal, const layout_t *wanted)
 {
     const char *kind = principal_kind_names[principal->kind];
@@ -51,6 +93,15 @@ static void s_print_key_change (const layout_principal_t *principal, const layou
             printf ("- The key of the %s %s is revoked.\n", kind, principal->name);
         return;
     }
+
+    if (principal->phase == PRINCIPAL_RETURNING)
+        printf ("- The %s %s has its old key back. To replace the key, raise its number.\n", kind,
+                principal->name);
+    if (principal->phase == PRINCIPAL_RETURNING && principal->kind == PRINCIPAL_REPLICA)
+        printf ("- If replica %" PRIu64
+                " was removed from the group already, it cannot return under this number. Then stop it,\n"
+                "  move its log away, and run txctl replace for %s instead of these steps.\n",
+                principal->number, principal->name);
 
     if (*principal->former_key)
         printf ("- The %s %s gets a new key.%s\n", kind, principal->name,
@@ -63,7 +114,7 @@ static void s_print_key_change (const layout_principal_t *principal, const layou
                 principal->name, described->version);
 }
 
-static void s_print_changes (const layout_t *layout, const layout_t *wanted)
+static void s_print_secrets_and_databases (const layout_t *layout, const layout_t *wanted)
 {
     PRINCIPALS_EACH (layout, principal)
         s_print_key_change (principal, wanted);
@@ -92,6 +143,12 @@ static void s_print_programs_before (const steps_t *self)
                     self->directory, principal->directory);
     }
 
+    PRINCIPALS_EACH (self->layout, principal)
+        if (principal->kind == PRINCIPAL_REPLICA && principal->phase == PRINCIPAL_RETURNING)
+            printf ("    # An application that has got a keyring since the last verified revision needs its "
+                    "new one first, for %s.\n",
+                    principal->name);
+
     if (replaces_replica_key)
         puts ("    # If a replica's key was replaced before, all applications must have got the keyring of "
               "that change.");
@@ -106,6 +163,10 @@ static void s_print_programs_after (const steps_t *self)
         if (principal->phase == PRINCIPAL_NEW)
             printf ("    # Give %s/%s to its %s.\n", self->directory, principal->directory,
                     principal_kind_names[principal->kind]);
+        else if (principal->phase == PRINCIPAL_RETURNING)
+            printf ("    # If they have got another key, give %s/%s to all who use it, and restart their "
+                    "programs.\n",
+                    self->directory, principal->directory);
         else if (principal->kind == PRINCIPAL_APPLICATION && principal->phase == PRINCIPAL_PRESENT &&
                  has_new_keyring)
             printf ("    # Update the keyring and the endpoints of the application from %s/%s. It needs no "
@@ -142,12 +203,14 @@ static void s_print_additions (const steps_t *self)
 /* --- machines ------------------------------------------------------------------------------------ */
 
 /* The machines are installed in the order of these turns.  A daemon must give up a key or a database before
- * the other machines refuse it.  A new daemon is of use only when they accept it. */
+ * the other machines refuse it.  A daemon that is new, or has its old key back, is of use only when they
+ * accept it. */
 typedef enum turn { TURN_NEW_KEY, TURN_LOSS, TURN_OTHER, TURN_NEW_DAEMON, TURNS } turn_t;
 
 static turn_t s_turn (const layout_t *layout, const layout_principal_t *host)
 {
     turn_t turn = TURN_OTHER;
+    bool returns = false;
     PRINCIPALS_EACH (layout, principal) {
         if (strcmp (principal->directory, host->directory) != 0)
             continue;
@@ -157,8 +220,10 @@ static turn_t s_turn (const layout_t *layout, const layout_principal_t *host)
             turn = TURN_LOSS;
         else if (principal->phase == PRINCIPAL_NEW && turn == TURN_OTHER)
             turn = TURN_NEW_DAEMON;
+        else if (principal->phase == PRINCIPAL_RETURNING && principal->kind != PRINCIPAL_HOST)
+            returns = true;
     }
-    return turn;
+    return returns ? TURN_NEW_DAEMON : turn;
 }
 
 static void s_print_changed_daemons (const steps_t *self, principal_kind_t kind, bool will_run)
@@ -219,6 +284,12 @@ static void s_print_machines (const steps_t *self)
 
 /* --- Kubernetes ---------------------------------------------------------------------------------- */
 
+/* layout_principal skips leaving principals, so it finds only a new replica that has the same pod. */
+static bool s_has_successor (const layout_t *layout, const layout_principal_t *leaving)
+{
+    return layout_principal (layout, PRINCIPAL_REPLICA, leaving->name) != NULL;
+}
+
 static void s_print_helm (const steps_t *self)
 {
     bool has_joining = false; /* Such a pod is not ready before it is a member. */
@@ -232,14 +303,27 @@ static void s_print_helm (const steps_t *self)
             config_string (self->config, "kubernetes/namespace"), self->directory, self->directory,
             has_joining ? "" : " --wait --timeout 10m");
 
-    PRINCIPALS_EACH (self->layout, principal) {
-        if (!s_is_leaving_replica (principal))
-            continue;
+    PRINCIPALS_EACH (self->layout, principal)
+        if (s_is_leaving_replica (principal) && s_has_successor (self->layout, principal))
+            printf ("    %s delete pod %s\n", self->kubectl, principal->stem);
+}
 
-        /* layout_principal skips leaving principals, so it finds only a new replica that has the same pod. */
-        bool has_successor = layout_principal (self->layout, PRINCIPAL_REPLICA, principal->name) != NULL;
-        printf ("    %s delete %s%s\n", self->kubectl, has_successor ? "pod " : "pvc data-", principal->stem);
-    }
+/* The volume of a replica that has left is deleted only after the verification. */
+static void s_print_verification_in_pod (const steps_t *self)
+{
+    uint64_t digest = self->layout->keyring;
+    printf ("    %s verify %016" PRIx64 " --timeout 10m &&\n", self->txctl, digest);
+    PRINCIPALS_EACH (self->layout, principal)
+        if (s_is_leaving_replica (principal) && !s_has_successor (self->layout, principal))
+            printf ("        %s delete pvc data-%s --ignore-not-found &&\n", self->kubectl, principal->stem);
+    printf ("        txctl apply %s --verified %016" PRIx64 "\n", self->directory, digest);
+}
+
+void steps_print_changes (description_t *description, const layout_t *layout)
+{
+    s_print_secrets_and_databases (layout, &description->wanted);
+    if (layout->revision > 1 && !layout->is_kubernetes)
+        s_print_daemon_changes (&(steps_t){.layout = layout, .region = &description->region});
 }
 
 void steps_print (description_t *description, const layout_t *layout, const char *directory)
@@ -254,11 +338,9 @@ void steps_print (description_t *description, const layout_t *layout, const char
             region_printf (region, "%s exec %s -- txctl", self.kubectl, s_steady_replica (layout)->stem);
     else
         self.txctl = region_printf (region, "TXCOORD_CONFIG=%s/%s/client.cfg txctl", word,
-                                    layout_principal (layout, PRINCIPAL_OPERATOR, NULL)->directory);
+                                    layout_operator (layout)->directory);
 
-    s_print_changes (layout, &description->wanted);
-    if (layout->revision > 1 && !layout->is_kubernetes)
-        s_print_daemon_changes (&self);
+    steps_print_changes (description, layout);
     if (!layout->is_kubernetes)
         puts ("The steps need systemd. Otherwise see \"Without systemd\" in doc/operations/cluster.md.");
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
@@ -274,9 +356,7 @@ void steps_print (description_t *description, const layout_t *layout, const char
     s_print_additions (&self);
 
     if (layout->is_kubernetes)
-        printf ("    %s verify %016" PRIx64 " --timeout 10m &&\n        txctl apply %s --verified %016" PRIx64
-                "\n",
-                self.txctl, layout->keyring, word, layout->keyring);
+        s_print_verification_in_pod (&self);
     else
         printf ("    txctl apply %s\n", word);
     free (word);

@@ -5,7 +5,15 @@
 
 #include "txctl/apply/description.h"
 
-/* Prints the steps from the last verified revision to that of the layout.  Each command is indented. */
+/* Prints the lines in which the description differs from that of the last verified revision, which may be
+ * NULL. */
+void steps_print_difference (description_t *description, const layout_t *verified);
+
+/* Prints what the layout's revision means for keys, databases and daemons. */
+void steps_print_changes (description_t *description, const layout_t *layout);
+
+/* Prints these changes, and the steps from the last verified revision to that of the layout.  Each command is
+ * indented. */
 void steps_print (description_t *description, const layout_t *layout, const char *directory);
 
 #endif

@@ -14,15 +14,26 @@
 #include "admin/endpoint.h"
 #include "os/system.h"
 #include "txctl/apply/bundle.h"
-#include "txctl/apply/plan.h"
+#include "txctl/apply/preflight.h"
 
 #define STATE_FILE "state.json"
+
+/* The key under which state.json has the last verified layout, while a later one is not verified. */
+#define VERIFIED_KEY "verified"
 
 /* --- reading ------------------------------------------------------------------------------------- */
 
 static bool s_exists (store_t *self, const char *name)
 {
     return access (files_path (&self->files, ".", name), F_OK) == 0 || errno != ENOENT;
+}
+
+/* Remembers the present layout as the last verified one. */
+static void s_keep_as_verified (store_t *self)
+{
+    layout_t *copy = region_alloc (&self->description.region, 1, sizeof *copy);
+    *copy = self->layout;
+    self->installed = (installed_t){.verified = copy};
 }
 
 static bool s_read_state (store_t *self)
@@ -41,11 +52,61 @@ static bool s_read_state (store_t *self)
     self->state = json_load_file (self->files.path, 0, &error);
     const layout_t *layout =
         self->state ? fields_read (layout_fields(), self->state, &self->description.region, &wrong) : NULL;
-    if (!layout)
+    json_t *verified = layout ? json_object_get (self->state, VERIFIED_KEY) : NULL;
+    if (verified)
+        self->installed.verified = fields_read (layout_fields(), verified, &self->description.region, &wrong);
+    if (!layout || (verified && !self->installed.verified))
         return ctl_refuse ("cannot read %s (%s): check its owner, or restore it from your backup",
                            self->files.path, wrong ? wrong : "no valid JSON");
+
     self->layout = *layout;
+    if (layout->is_verified)
+        s_keep_as_verified (self);
     return true;
+}
+
+/* True if the first line of a password's file is none of the known passwords. */
+static bool s_has_new_password (const char *file, const char *known, region_t *region)
+{
+    int size = (int) strcspn (file, "\n");
+    return size > 0 &&
+           !strstr (region_printf (region, "\n%s\n", known), region_printf (region, "\n%.*s\n", size, file));
+}
+
+/* Takes over the passwords that the operator has written into the directory, because they are changed at the
+ * server.  A second line can have the old password, which the agents then try, too. */
+static void s_adopt_passwords (store_t *self, described_database_t *database)
+{
+    region_t *region = &self->description.region;
+    field_pair_t *files = region_alloc (region, database->passwords.n, sizeof *files);
+    for (size_t i = 0; i < database->passwords.n; i++) {
+        files[i] = database->passwords.items[i];
+        const char *path = region_printf (region, LAYOUT_PASSWORDS "/%s/%s", database->name, files[i].key);
+        if (!s_exists (self, path))
+            continue;
+
+        char *text = files_read (&self->files, ".", path);
+        if (s_has_new_password (text, files[i].value, region)) {
+            fprintf (stderr, "%s has a new password, which the agents get.\n", self->files.path);
+            files[i].value =
+                region_printf (region, "%s%s", text, text[strlen (text) - 1] == '\n' ? "" : "\n");
+            self->has_edited_password = true;
+        }
+        free (text);
+    }
+    database->passwords.items = files;
+}
+
+static bool s_read_edited_passwords (store_t *self)
+{
+    const layout_t before = self->layout;
+    self->layout.databases.n = 0;
+    DATABASES_EACH (&before, one) {
+        described_database_t database = *one;
+        s_adopt_passwords (self, &database);
+        layout_add_database (&self->layout, &database, &self->description.region);
+    }
+    return !self->files.failed;
 }
 
 bool store_open (store_t *self, const char *directory)
@@ -58,7 +119,7 @@ bool store_open (store_t *self, const char *directory)
     if (flock (self->lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
         return ctl_refuse ("another txctl is changing %s: wait for it", directory);
     return description_read (&self->description, files_path (&self->files, ".", DESCRIPTION_FILE)) &&
-           s_read_state (self);
+           s_read_state (self) && s_read_edited_passwords (self);
 }
 
 void store_close (store_t *self)
@@ -69,12 +130,12 @@ void store_close (store_t *self)
         close (self->lock);
 }
 
-char *store_use_operator (store_t *self)
+char *store_use_operator (store_t *self, const layout_t *layout)
 {
     errinfo_t error;
     unsetenv ("TXCOORD_KEY");
     unsetenv ("TXCOORD_KEYRING");
-    const char *directory = layout_principal (&self->layout, PRINCIPAL_OPERATOR, NULL)->directory;
+    const char *directory = layout_operator (layout)->directory;
     setenv ("TXCOORD_CONFIG", files_path (&self->files, directory, TOOL_CONFIG_FILE), 1);
     char *endpoints = tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (NULL, &error) : NULL;
     if (!endpoints)
@@ -127,6 +188,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
     if (self->files.failed)
         return CTL_USAGE;
 
+    bool is_prepared = !sets_passwords && description_is_prepared (&self->description, database->name);
     text_t section;
     setup_options_t setup = {
         .database = {.url = database->url,
@@ -137,18 +199,23 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
         .plugins = options->setup.plugins,
         .rm = database->name,
         .is_served = *database->verified_agents && *old->url && strcmp (old->work, database->work) == 0,
+        .is_prepared = is_prepared,
         .passwords = files_path (&self->files, ".", below),
         .passwords_as =
             region_printf (region, "${CONFIG_DIR}%s",
                            render_password_directory (&self->description.wanted, database->name, region)),
         .out = text_open (&section)};
-    fprintf (stderr, "%s %s\n", sets_passwords ? "Setting the new passwords in" : "Preparing the database",
-             database->name);
+    if (!is_prepared)
+        fprintf (stderr, "%s %s\n",
+                 sets_passwords ? "Setting the new passwords in" : "Preparing the database", database->name);
     ctl_status_t status = ctl_setup_database (&setup);
     database->section = text_keep (&section, region);
     if (status != CTL_OK && status != CTL_FOUND) {
-        ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply",
-                    self->files.directory);
+        if (is_prepared)
+            ctl_refuse ("then run txctl apply %s", self->files.directory);
+        else
+            ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply",
+                        self->files.directory);
         return status;
     }
 
@@ -158,7 +225,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
     return self->files.failed ? CTL_USAGE : CTL_OK;
 }
 
-ctl_status_t store_verified (store_t *self, const ctl_options_t *options)
+ctl_status_t store_set_passwords (store_t *self, const ctl_options_t *options)
 {
     DATABASES_EACH (&self->layout, database) {
         if (!database->has_new_passwords || database->phase != DATABASE_SERVED)
@@ -172,17 +239,28 @@ ctl_status_t store_verified (store_t *self, const ctl_options_t *options)
         if (status != CTL_OK)
             return status;
     }
-    self->layout = plan_verified (&self->layout, &self->description.region);
     return CTL_OK;
 }
 
+void store_note_verified (store_t *self)
+{
+    s_keep_as_verified (self);
+    self->layout = plan_verified (&self->layout, &self->description.region);
+}
+
 /* --- writing ------------------------------------------------------------------------------------- */
+
+/* Returns the revision that all daemons are known to have although a later one was written, or NULL. */
+static const layout_t *s_running (const store_t *self)
+{
+    return self->installed.is_untouched ? self->installed.verified : NULL;
+}
 
 /* Returns an object with the text for each path, and lists the paths in the layout. */
 static json_t *s_render (store_t *self)
 {
     region_t *region = &self->description.region;
-    rendering_t rendering = render (&self->description, &self->layout);
+    rendering_t rendering = render (&self->description, &self->layout, s_running (self));
     bundle_add (&rendering);
 
     const char *directory, *name;
@@ -212,6 +290,8 @@ static void s_write (store_t *self)
 {
     const char *old_paths = self->layout.paths, *path;
     json_t *files = s_render (self), *state = fields_write (layout_fields(), &self->layout), *text;
+    if (!self->layout.is_verified && self->installed.verified)
+        json_object_set_new (state, VERIFIED_KEY, fields_write (layout_fields(), self->installed.verified));
     char *state_text = json_dumps (state, JSON_INDENT (2));
 
     files_replace (&self->files, STATE_FILE, 0600, state_text);
@@ -228,13 +308,79 @@ static void s_write (store_t *self)
     json_decref (files);
 }
 
+/* Only a changed description can be refused.  Otherwise a change that was forced could not be finished. */
+static bool s_check (store_t *self, const layout_t *next, const ctl_options_t *options)
+{
+    const char *before = self->layout.description;
+    bool is_changed = !before || strcmp (before, next->description) != 0;
+    preflight_options_t preflight = {.directory = self->files.directory,
+                                     .plugins = options->setup.plugins,
+                                     .may_refuse = is_changed && !options->force,
+                                     .needs_all_logins = self->has_edited_password && !options->force};
+    return preflight_check (&self->description, next, &preflight);
+}
+
+/* Only an administrator can set a password in a database. */
+static bool s_check_prepared_passwords (store_t *self)
+{
+    DATABASES_EACH (&self->description.wanted, wanted) {
+        const described_database_t *present = layout_database (&self->layout, wanted->name);
+        bool is_raised = present && wanted->version > present->version;
+        if (is_raised && description_is_prepared (&self->description, wanted->name))
+            return ctl_refuse (
+                "%s has prepared = 1, so txctl cannot set its passwords. Take the number back, "
+                "let the administrator change them, and write them into their files in "
+                "%s/" LAYOUT_PASSWORDS "/%s",
+                wanted->name, self->files.directory, wanted->name);
+    }
+    return true;
+}
+
+static bool s_plan (store_t *self, const ctl_options_t *options, layout_t *planned)
+{
+    if (!s_check_prepared_passwords (self))
+        return false;
+    if (!plan_next (&self->layout, self->installed, &self->description.wanted, planned,
+                    &self->description.region))
+        return false;
+    if (self->is_checked)
+        return true;
+
+    self->is_checked = true;
+    return s_check (self, planned, options);
+}
+
+ctl_status_t store_preview (store_t *self, const ctl_options_t *options)
+{
+    region_t *region = &self->description.region;
+    layout_t planned = {0};
+    if (!s_plan (self, options, &planned))
+        return CTL_USAGE;
+
+    self->layout = planned;
+    self->layout.databases.n = 0;
+    DATABASES_EACH (&planned, one) {
+        described_database_t database = *one;
+        if (!*database.section) {
+            printf ("The database %s must be set up. Its settings and logins are checked afterwards.\n",
+                    database.name);
+            database.section = region_printf (region, "    %s\n", database.name);
+        }
+        layout_add_database (&self->layout, &database, region);
+    }
+
+    json_decref (s_render (self));
+    return CTL_OK;
+}
+
 ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
 {
     region_t *region = &self->description.region;
     layout_t planned = {0};
-    if (!plan_next (&self->layout, &self->description.wanted, &planned, region))
+    if (!s_plan (self, options, &planned))
         return CTL_USAGE;
 
+    bool has_set_up = false;
     layout_t next = planned;
     next.databases.n = 0;
     DATABASES_EACH (&planned, one) {
@@ -242,8 +388,13 @@ ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
         ctl_status_t status = *database.section ? CTL_OK : s_set_up (self, options, &database, false);
         if (status != CTL_OK)
             return status;
+        has_set_up = has_set_up || !*one->section;
         layout_add_database (&next, &database, region);
     }
+
+    /* The first check had to leave out the databases that were not set up. */
+    if (has_set_up && !s_check (self, &next, options))
+        return CTL_USAGE;
 
     self->layout = next;
     s_write (self);

@@ -9,6 +9,7 @@
 #define TXCTL_APPLY_STORE_H
 
 #include "txctl/apply/description.h"
+#include "txctl/apply/plan.h"
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
@@ -18,6 +19,10 @@ typedef struct store {
     json_t *state; /* owns the texts of the layout that was read */
     description_t description;
     layout_t layout; /* revision 0: the cluster is new */
+    installed_t installed;
+    bool has_edited_password; /* the operator has written a new password into a file */
+    bool is_checked; /* this run has checked the settings and the logins, apart from databases without a setup
+                      */
     bool has_tasks;  /* a setup has left something to do for the administrator */
 } store_t;
 
@@ -25,15 +30,20 @@ typedef struct store {
 bool store_open (store_t *self, const char *directory);
 void store_close (store_t *self);
 
-/* Makes all later requests use the key of the directory's operator, whatever the environment says.  Returns
+/* Makes all later requests use the key of this layout's operator, whatever the environment says.  Returns
  * the endpoints of the replicas, which the caller frees.  NULL: stderr has the reason. */
-char *store_use_operator (store_t *self);
+char *store_use_operator (store_t *self, const layout_t *layout);
 
-/* Notes that all daemons have the revision, and gives the databases the passwords that have waited for
- * this. */
-ctl_status_t store_verified (store_t *self, const ctl_options_t *options);
+/* Gives the databases the passwords that have waited until all daemons have the revision. */
+ctl_status_t store_set_passwords (store_t *self, const ctl_options_t *options);
 
-/* Plans the next layout, sets its new databases up, and writes all files. */
+/* Notes in memory that all daemons have the revision. */
+void store_note_verified (store_t *self);
+
+/* Plans and checks the next layout, and makes it the store's.  Changes no file and no database. */
+ctl_status_t store_preview (store_t *self, const ctl_options_t *options);
+
+/* Plans and checks the next layout, sets its new databases up, and writes all files. */
 ctl_status_t store_advance (store_t *self, const ctl_options_t *options);
 
 #endif

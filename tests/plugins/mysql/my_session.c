@@ -50,6 +50,8 @@ static int s_setup (void **state)
     fx_create ("TABLE", "watched", "(a INT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB");
     if (!fx_is_mysql)
         fx_admin ("%s", s_spoil);
+    else /* Only this test's comparison of sessions needs the right. */
+        fx_admin ("GRANT SELECT ON performance_schema.user_variables_by_thread TO txagent@localhost");
     s_make ("FUNCTION", "moves", function, "SET time_zone = '+05:00', sql_select_limit = 1; RETURN 1");
     s_make ("FUNCTION", "variable", function, "SELECT 7 INTO @tenant; RETURN 1");
     s_make ("FUNCTION", "takes", function, "RETURN GET_LOCK('theirs', 0)");

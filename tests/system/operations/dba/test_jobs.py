@@ -101,7 +101,7 @@ def start_job(site, kind, who, commands, database="bank", **variables):
                           site.pg_port) if kind == "pg" else ("mysql+pymysql", "mariadb", site.port)
     return site.start_shell(commands, who, KIND=kind, COLUMN=f"c{site.runs}", ENV_PY=ALEMBIC_ENVIRONMENT,
                             POM=FLYWAY_POM,
-                            URL=f"{scheme}://{user}@127.0.0.1:{port}/bank",
+                            URL=f"{scheme}://{user}@127.0.0.1:{port}/{database}",
                             JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}",
                             PG_CLONE=site.postgres.url(database="bank_copy"),
                             MY_CLONE=site.mariadb.url(database="bank_copy"), **variables)
@@ -142,6 +142,36 @@ def test_a_job(site, name):
         for who in users:
             for victim in f"agent_{kind}", "txcoord":
                 run_with_kill(site, victim, lambda who=who: start_job(site, kind, who, commands))
+
+
+ALEMBIC_WITH_SCHEMA = """alembic init scripts; sed -i "s|^sqlalchemy.url.*|sqlalchemy.url = $URL|" alembic.ini
+    cp schema.sql scripts/versions/txcoord.sql
+    revision () {
+        printf 'import pathlib\\nfrom alembic import op\\nrevision = "%s"\\ndown_revision = %s\\n%s\\n' "$@"
+    }
+    revision one None "$UPGRADE" >scripts/versions/one.py
+    revision two '"one"' "$UPGRADE" >scripts/versions/two.py
+    revision three '"two"' 'def upgrade(): op.execute("CREATE TABLE orders (id INT)")' >scripts/versions/three.py
+    alembic upgrade head"""
+FLYWAY_WITH_SCHEMA = """echo "$POM" >pom.xml; cp schema.sql V1__txcoord.sql; mv schema.sql V2__again.sql
+    echo 'CREATE TABLE orders (id INT)' >V3__orders.sql
+    mvn -B -q flyway:migrate -Dflyway.url="$JDBC" -Dflyway.locations=filesystem:. -Dflyway.group=true"""
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("migrate", [ALEMBIC_WITH_SCHEMA, FLYWAY_WITH_SCHEMA], ids=["alembic", "flyway"])
+def test_the_schema_runs_twice_as_a_migration_in_any_database(site, kind, migrate):
+    name = f"bank_{os.urandom(4).hex()}"
+    scheme, create = ("postgres", f"createdb {name}") if kind == "pg" else \
+        (MY_SHELL, f"{MY_SHELL} -e 'CREATE DATABASE {name}'")
+    commands = f"{create}; txctl setup --script schema {scheme}:///production >schema.sql; {migrate}"
+    start_job(site, kind, OWNER, commands, name, UPGRADE=PROCEDURES["alembic-revision"]).finish()
+
+    if kind == "pg":
+        assert site.postgres.psql("-c", "SELECT schemaname, tableowner FROM pg_tables WHERE tablename = 'orders'",
+                                  "-c", "SELECT txcoord.version()", database=name).split() == ["public|owner", "1"]
+    else:
+        assert site.mariadb.sql("SELECT COUNT(*) FROM txcoord_database LEFT JOIN orders ON TRUE", name).strip() == "1"
 
 
 def test_what_migrations_need_in_mariadb_is_named(site):

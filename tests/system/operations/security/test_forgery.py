@@ -4,6 +4,7 @@
 The victim is the key shop.  The attackers are the key mallory, its account, which may also enlist, and the account
 guest, which may only log in.  The tests tell the attackers the victim's tokens, which is more than they could read.
 """
+import concurrent.futures
 import contextlib
 import hashlib
 import re
@@ -14,7 +15,7 @@ import pymysql
 import pytest
 
 import txcoord
-from accounts import BALANCE, Bank
+from accounts import BALANCE, Bank, ask
 from advice import await_problem
 from cluster import balances, poll
 from databases import MYSQLD, procedures_of
@@ -24,6 +25,7 @@ pytestmark = pytest.mark.damages
 
 ERRORS = psycopg2.Error, pymysql.Error
 FORMAT_ID = 0x54584331
+DIGITS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_"  # of the numbers in a session's name
 PROCEDURES = procedures_of("bank")
 
 
@@ -407,12 +409,72 @@ def test_a_locked_table_lets_no_forged_name_vote(site, shop, kind):
 
 
 def test_the_name_of_a_session_does_not_tell_its_token(site, shop):
-    digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_"
     with site.pg_login("txagent_shop") as own, site.pg_login("guest") as guest, shop.begin(timeout=60) as tx:
         tx.enlist("bank_pg", own)
         (name,), = run(guest, "SELECT application_name FROM pg_stat_activity WHERE application_name LIKE 'txc:%'")
-        shown = sum(digits.index(digit) << 6 * place for place, digit in enumerate(reversed(name[15:26])))
+        shown = sum(DIGITS.index(digit) << 6 * place for place, digit in enumerate(reversed(name[15:26])))
         assert int(run(own, "SHOW txcoord.branch")[0][0][-16:], 16) == site.token("pg", tx.gtrid) != shown
+
+
+def without_signature(site, name):
+    """Returns the name that the library of 0.5 would have given to the session."""
+    rm = site.rm_key("pg") % 2**64
+    return "txc:" + "".join(DIGITS[rm >> 6 * position & 63] for position in reversed(range(11))) + name[15:]
+
+
+def await_a_search_for_deadlocks(site, shop, threads):
+    """Causes a real deadlock between the two databases, and returns when the coordinator has broken it."""
+    update = f"UPDATE acct SET bal = bal WHERE id = {next(site.accounts)}"
+    with contextlib.closing(shop.begin(timeout=60)) as one, contextlib.closing(shop.begin(timeout=60)) as other:
+        one.execute("bank_pg", update)
+        other.execute("bank_my", update)
+        waits = [threads.submit(one.execute, "bank_my", update), threads.submit(other.execute, "bank_pg", update)]
+        assert sum("deadlock" in str(wait.exception()) for wait in waits) == 1
+
+
+@pytest.mark.parametrize("forge", [lambda site, name: name, without_signature], ids=["copied", "unsigned"])
+def test_a_deadlock_under_a_copied_name_ends_no_transaction(site, shop, forge):
+    """Mallory stages the cycle: the victim waits for `first`, which waits for `second`, which waits for the victim."""
+    own_row, row_of_first, row_of_second, row_of_holder = (
+        f"UPDATE acct SET bal = bal WHERE id = {next(site.accounts)}" for _ in range(4))
+    with concurrent.futures.ThreadPoolExecutor(5) as threads, contextlib.ExitStack() as stack:
+        own, waiter, holder = (stack.enter_context(site.pg_login(f"txagent_{name}"))
+                               for name in ("shop", "mallory", "mallory"))
+        mallory = stack.enter_context(site.client("mallory"))
+        victim, first, second = (stack.enter_context(contextlib.closing(client.begin(timeout=60)))
+                                 for client in (shop, mallory, mallory))
+        victim.enlist("bank_pg", own)
+        run(own, own_row)
+        take_name = f"SET application_name = '{forge(site, run(own, 'SHOW application_name')[0][0])}'"
+
+        run(holder, take_name, "BEGIN", row_of_holder)
+        first.execute("bank_pg", row_of_first)
+        second.execute("bank_my", row_of_second)
+        victim_waits = threads.submit(run, waiter, take_name, row_of_first)
+        first_waits = threads.submit(first.execute, "bank_my", row_of_second)
+        second_waits = threads.submit(second.execute, "bank_pg", row_of_holder)
+        poll(lambda: len(site.postgres.rows("SELECT pid FROM pg_locks WHERE NOT granted")) == 2, 30, "both wait")
+
+        # The coordinator chooses its victim at random, so none of the three may be rolled back.
+        for _ in range(2):
+            await_a_search_for_deadlocks(site, shop, threads)
+        run(holder, "ROLLBACK")
+        for wait, tx in (second_waits, second), (first_waits, first), (victim_waits, victim):
+            wait.result()
+            tx.commit()
+
+
+def test_a_key_reads_no_user_variable_of_another_session(site):
+    table = "performance_schema.user_variables_by_thread" if MYSQLD else "information_schema.USER_VARIABLES"
+    with site.my_login("root") as root, site.client("mallory") as mallory:
+        run(root, "SET @password = 'secret'")
+        assert run(root, f"SELECT COUNT(*) FROM {table} WHERE VARIABLE_NAME = 'password'") == ((1,),)
+        try:
+            seen = ask(mallory, "bank_my", f"SELECT COUNT(*) FROM {table}")
+        except txcoord.Error as error:
+            assert "command denied" in str(error)
+        else:
+            assert seen == 0
 
 
 # --- requests

@@ -44,10 +44,19 @@ class Directory:
         (self.path / "cluster.cfg").write_text(self.read("cluster.cfg").replace(old, new, 1))
 
     def apply(self, *options, status=0):
-        return run("src/txctl/txctl", "apply", self.path, *options, status=status)
+        """The time-out is short, because no daemon will answer."""
+        return run("src/txctl/txctl", "apply", self.path, "--timeout=1ms", *options, status=status)
+
+    def digest(self):
+        return json.loads(self.read("state.json"))["keyring"]
 
     def verify(self):
-        return self.apply("--verified", json.loads(self.read("state.json"))["keyring"])
+        return self.apply("--verified", self.digest())
+
+    def texts(self):
+        """Returns the files of daemons and programs.  The scripts are left out, because they have the history."""
+        return {path: path.read_text() for path in self.path.rglob("*")
+                if path.is_file() and path.name not in ("install", "state.json", "cluster.cfg")}
 
     def public(self, name):
         return zmq.curve_public(self.read(name).split()[-1].encode()).decode()
@@ -108,6 +117,7 @@ def test_a_replica_that_was_never_verified_can_be_taken_back(tmp_path):
 def test_an_old_description_replaces_no_key(machines):
     machines.edit("    shop\n", "    shop\n        key = 2\n")
     machines.apply()
+    machines.verify()
     machines.edit("key = 2", "key = 1")
     assert "has the number 2 already" in machines.apply(status=1)
 
@@ -147,6 +157,84 @@ def test_a_change_that_is_taken_back_still_needs_a_restart(machines):
     machines.apply()
     machines.edit("pay2.example", "pay.example")
     assert restarts(machines.apply()) == [ALL_AGENTS]
+
+
+MISTAKES = pytest.mark.parametrize("old, new", [
+    ("    shop\n", "    shpo\n"),
+    ("    anna\n", "    ana\n"),
+    ("    shop\n", "    shop\n        key = 2\n"),
+    ("    b\n", "    b\n        replica_key = 2\n"),
+    ("a, b, c", "a, b, d"),
+    ("pay.example", "pay2.example"),
+    ("databases\n", "databases\n    more\n        settings\n            plugin = http\n"),
+    ("    pay\n", "    pya\n")], ids=lambda text: "".join(filter(str.isalnum, text))[:12])
+
+
+@MISTAKES
+def test_the_old_description_gives_the_old_files_if_nothing_was_installed(machines, old, new):
+    description, before, digest = machines.read("cluster.cfg"), machines.texts(), machines.digest()
+    machines.edit(old, new)
+    machines.apply()
+    (machines.path / "cluster.cfg").write_text(description)
+    said = machines.apply("--verified", digest)
+    if new == "a, b, d":  # No daemon runs on d that could tell whether this machine has taken its step.
+        assert "must be stopped on d" in said
+    else:
+        assert "Nothing is left to do" in said and machines.texts() == before
+
+
+@MISTAKES
+def test_the_old_description_gives_the_old_keys_whatever_was_installed(machines, old, new):
+    def keys():
+        return {path: text for path, text in machines.texts().items() if path.suffix == ".key"}
+    description, before = machines.read("cluster.cfg"), keys()
+    machines.edit(old, new)
+    machines.apply()
+    (machines.path / "cluster.cfg").write_text(description)
+    assert steps(machines.apply())
+    machines.verify()
+    assert keys() == before
+
+
+def test_an_undo_does_not_verify_the_mistake_that_all_daemons_have(machines):
+    key = machines.public("shop/shop.key")
+    machines.edit("    shop\n", "    shpo\n")
+    machines.apply()
+    machines.edit("    shpo\n", "    shop\n")
+    assert steps(machines.verify())
+    assert machines.public("shop/shop.key") == key and key in machines.read("a/keyring")
+
+
+def test_a_key_that_was_taken_back_is_not_handed_out_again(machines):
+    first_revision, first = machines.digest(), machines.public("shop/shop.key")
+    machines.edit("    shop\n", "    shop\n        key = 2\n")
+    machines.apply()
+    second = machines.public("shop/shop.key")
+    machines.edit("key = 2", "key = 1")
+    machines.apply("--verified", first_revision)
+
+    machines.edit("key = 1", "key = 2")
+    machines.apply()
+    assert steps(machines.verify()) and "Nothing is left" in machines.verify()
+    assert first not in machines.read("a/keyring") and second not in machines.read("a/keyring")
+    assert machines.public("shop/shop.key") in machines.read("a/keyring")
+
+
+def test_a_plan_shows_the_difference_and_writes_nothing(machines):
+    before = machines.texts(), machines.read("state.json")
+    machines.edit("    shop\n", "    shpo\n")
+    said = run("src/txctl/txctl", "plan", machines.path, "--timeout=1ms")
+    assert "  - applications/shop/databases = *\n" in said and "  + applications/shpo/databases = *\n" in said
+    assert "shop is revoked" in said
+    assert (machines.texts(), machines.read("state.json")) == before
+
+
+def test_the_files_of_a_program_stay_until_its_revocation_is_verified(machines):
+    machines.edit("    shop\n", "    shpo\n")
+    machines.apply()
+    assert (machines.path / "shop/shop.key").exists()
+    machines.verify()
+    assert not (machines.path / "shop").exists()
 
 
 def test_two_files_give_all_others(machines):

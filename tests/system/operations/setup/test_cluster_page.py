@@ -66,6 +66,65 @@ def test_a_daemon_reads_only_its_own_secrets(site):
     assert readable("nobody") == []
 
 
+def test_the_install_script_follows_no_link_of_a_daemon(site):
+    machine, as_daemon = "ssh root@10.77.0.3", "runuser -u txcoord --"
+    site.must(f"{machine} 'mkdir /etc/precious; echo text >/etc/precious/file; cd /var/lib/txcoord;"
+              f"{as_daemon} mv log real; {as_daemon} ln -s /etc/precious log'")
+    try:
+        said = site.run(f"{machine} sh -s init <cluster/host3/install").stdout
+        assert site.must(f"{machine} stat -c %U /etc/precious").split() == ["root"]
+        assert "symbolic link" in said
+    finally:
+        site.must(f"{machine} 'cd /var/lib/txcoord; rm -r log /etc/precious; mv real log'")
+
+
+def test_a_mistake_that_no_daemon_has_is_taken_back_without_a_step(site):
+    before = files(site, "cluster/host1"), files(site, "cluster/application")
+    site.must("cp cluster/cluster.cfg good.cfg; sed -i 's/^    application$/    aplication/' cluster/cluster.cfg")
+    site.edit(f" databases\n+    mistake\n+        url = {SERVER}/orders")
+    assert "+ databases/mistake/url" in site.must("txctl plan cluster")
+    assert "application is revoked" in site.must("txctl apply cluster")
+
+    said = site.must("cp good.cfg cluster/cluster.cfg; txctl apply cluster")
+    assert "taken back" in said and "Nothing is left to do" in said
+    for old, directory in zip(before, ("host1", "application")):
+        assert files(site, f"cluster/{directory}") | {"install": ""} == old | {"install": ""}
+    site.transfer()
+    site.must(f"txctl setup --remove {SERVER}/orders")
+
+
+@pytest.mark.parametrize("hosts", ["1", "1 2 3"])
+def test_a_revocation_that_machines_have_is_taken_back(site, hosts):
+    site.must("cp cluster/cluster.cfg good.cfg; sed -i 's/^    application$/    aplication/' cluster/cluster.cfg")
+    site.must(f"txctl apply cluster; for n in {hosts}; do ssh root@10.77.0.$n sh <cluster/host$n/install; done")
+    key = site.must("cat given/application/application.key")
+    site.take_steps(site.must("cp good.cfg cluster/cluster.cfg; txctl apply cluster"))
+    assert site.must("cat cluster/application/application.key") == key
+    site.transfer()
+
+
+@pytest.mark.parametrize("difference, says", [
+    ("+txcoord\n+    session\n+        lease = long\n databases", "session/lease"),
+    (" databases\n     bank_pg\n+        settings\n+            conections = 5", "conections")])
+def test_a_wrong_setting_is_found_before_a_revision_is_written(site, difference, says):
+    before = files(site, "cluster")
+    site.edit(difference)
+    try:
+        assert says in site.refused("txctl plan cluster") and says in site.refused("txctl apply cluster")
+    finally:
+        (site.home / "cluster/cluster.cfg").write_text(before["cluster.cfg"])
+    assert files(site, "cluster") == before
+
+
+def test_no_agent_is_restarted_whose_password_was_changed_elsewhere(site):
+    site.postgres.psql("-c", "ALTER ROLE txagent PASSWORD 'elsewhere'")
+    assert "Warning: a login" in site.must("txctl plan cluster")
+    site.edit(" databases\n     bank_pg\n+        settings\n+            statement_cache = 50")
+    assert "could not log in again" in site.refused("txctl apply cluster")
+    site.take_steps(site.must("echo elsewhere >cluster/passwords/bank_pg/txagent.password; txctl apply cluster"))
+    site.transfer()
+
+
 def test_a_key_has_only_its_role(site):
     assert "committed" not in site.refused(TRANSFER)
     for who in ("TXCOORD_CONFIG=cluster/application/client.cfg", "TXCOORD_CONFIG=cluster/console/client.cfg",
@@ -97,7 +156,7 @@ def test_a_refused_reload_fails_and_is_a_finding_until_it_is_mended(site, unit, 
         site.refused(f"ssh root@10.77.0.3 systemctl reload {unit}")
         poll(is_reported, PATIENCE, "txctl status names the daemon")
         poll(lambda: 'check="reload"' in site.must("curl -sf 10.77.0.3:7480/metrics"), PATIENCE, "so do the metrics")
-        site.refused("txctl verify --timeout 1ms")
+        assert "reload has failed" in site.refused("txctl verify --timeout 3s")
     finally:
         site.must("ssh root@10.77.0.3 sh <cluster/host3/install")
     site.await_health()
@@ -126,7 +185,7 @@ def test_a_name_keeps_its_server(site):
 def test_a_change_that_needs_a_restart_fails_the_reload(site):
     site.must("ssh root@10.77.0.3 'cat >/etc/txcoord/txagent.key' <cluster/host1/txagent.key")
     site.refused("ssh root@10.77.0.3 systemctl reload txagent")
-    assert "needs a restart" in site.refused("txctl verify --timeout 1ms")
+    assert "needs a restart" in site.refused("txctl verify --timeout 3s")
     site.must("ssh root@10.77.0.3 sh <cluster/host3/install")
 
 
@@ -143,7 +202,7 @@ def test_a_password_waits_for_the_last_machine(site):
     site.must("ssh root@10.77.0.3 sh <cluster/host3/install; ssh root@10.77.0.3 systemctl restart txagent")
     assert "revoked keys" in site.refused("ssh root@10.77.0.3 sh <old_install")
     for host in ("10.77.0.1", "10.77.0.2"):
-        assert f"{host}:7410: it has not taken" in site.refused("txctl apply cluster --timeout 1ms")
+        assert f"{host}:7410: it has not taken" in site.refused("txctl apply cluster --timeout 3s")
         site.must(f"ssh root@{host} systemctl restart txagent")
         site.await_health()
     site.transfer()
@@ -203,6 +262,33 @@ for address in 127.0.0.1 ::1; do : </dev/tcp/$address/7400 </dev/tcp/$address/74
 """)
     site.must("chmod 755 . by_hand; chown -R nobody 'a copy' 'an application'")
     assert "committed" in site.must("unshare --pid --mount-proc --kill-child setpriv --reuid=nobody bash -e by_hand")
+
+
+def test_a_prepared_database_needs_no_administrator(site):
+    site.postgres.psql("-c", "CREATE DATABASE ready", database="postgres")
+    for script in "schema", "roles --work ready":
+        site.must(f"txctl setup --script {script} postgres:///ready >script.sql")
+        site.postgres.psql("-f", str(site.home / "script.sql"), database="ready")
+    site.postgres.psql("-c", "ALTER ROLE ready PASSWORD 'one'", "-c", "ALTER ROLE ready_recovery PASSWORD 'two'")
+
+    operator = "unset PGPASSWORD; export PGPASSFILE=/none"
+    said = site.refused(f"{operator}; txctl init ready --prepared --replicas localhost --work ready "
+                        "bank=postgres://10.77.0.254/ready")
+    work, recovery = re.findall(r"belongs into (\S+)", said)
+    assert "login" in site.must(f"{operator}; echo wrong >{work}; echo two >{recovery}; txctl apply ready")
+    assert "no revision was written" in site.refused(f"{operator}; echo typo >{work}; txctl apply ready")
+    assert "login" not in site.must(f"{operator}; echo one >{work}; txctl apply ready --timeout 1ms")
+
+    site.must("cp -r ready/localhost ready_copy")
+    start = "".join(blocks("cluster.md", "Without systemd")).replace("/srv/txcoord", "ready_copy")
+    (site.home / "start_ready").write_text(start + r"""
+export TXCOORD_CONFIG=ready/application/client.cfg
+until txsql -c '\begin' -c '@bank SELECT 1' -c '\commit'; do [ $SECONDS -lt 120 ]; sleep 0.1; done
+""")
+    assert "committed" in site.must("unshare --pid --mount-proc --kill-child bash -e start_ready")
+
+    site.must("sed -i 's/prepared = 1/&\\n        password = 2/' ready/cluster.cfg")
+    assert "cannot set its passwords" in site.refused("txctl apply ready")
 
 
 def test_a_cluster_on_one_machine_may_use_a_local_database(site):

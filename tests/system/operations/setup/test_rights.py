@@ -11,7 +11,7 @@ import pytest
 import txcoord
 from cluster import Failure, balances, poll
 from databases import MYSQLD, printed_sql, setup_command
-from owned import KINDS, MY_SHELL, Owned
+from owned import KINDS, MY_SHELL, PROCEDURES, Owned
 
 
 @pytest.fixture(scope="module")
@@ -202,13 +202,34 @@ def test_other_groups_and_keys_cannot_take_the_role_of_a_branch(site, client):
             pg.execute(f"SET ROLE {group}")
 
 
-@pytest.mark.parametrize("revoke", ["REVOKE txcoord_bank FROM owner", "REVOKE pg_signal_backend FROM txagent_recovery"])
-def test_a_refusal_has_the_grant_that_is_missing(site, client, revoke):
-    ask(site, revoke)
+def revoke_membership(site, option, membership):
+    """From PostgreSQL 16, this revokes only one option, which a plain GRANT does not give back."""
+    has_options = int(ask(site, "SHOW server_version_num")) >= 160000
+    ask(site, f"REVOKE {f'{option} OPTION FOR ' if option and has_options else ''}{membership}")
+
+
+@pytest.mark.parametrize("option", ["SET", "INHERIT"])
+def test_the_setup_prints_the_grant_that_repairs_a_membership(site, option):
+    revoke_membership(site, option, "txcoord_bank FROM txagent_recovery")
+    ask(site, re.search(r"To give it back, run:\s+(.*)", site.setup("pg", status=3).stderr)[1])
+    site.setup("pg")
+
+
+def test_the_remedy_revokes_a_membership_that_another_role_has_granted(site):
+    ask(site, """CREATE ROLE deputy; GRANT owner TO deputy WITH ADMIN OPTION;
+        SET ROLE deputy; GRANT owner TO txagent_recovery""")
+    ask(site, site.doctor("privileges")["remedy"])
+    assert not site.doctor("privileges")
+
+
+@pytest.mark.parametrize("option, membership", [(None, "txcoord_bank FROM owner"), ("SET", "txcoord_bank FROM owner"),
+                                                ("INHERIT", "pg_signal_backend FROM txagent_recovery")])
+def test_a_refusal_has_the_grant_that_is_missing(site, client, option, membership):
+    revoke_membership(site, option, membership)
     with connect(site, "owner") as pg:
         with pytest.raises(txcoord.Error) as caught:
             transfer(site, client, pg)
-        ask(site, re.search(r'GRANT .*"', caught.value.text)[0])
+        ask(site, re.search(r'GRANT .*"( WITH \w+ TRUE)?', caught.value.text)[0])
         transfer(site, client, pg)
 
 
@@ -217,27 +238,52 @@ def test_a_refusal_has_the_grant_that_is_missing(site, client, revoke):
 
 def test_a_script_stops_where_it_would_do_harm(site):
     def run(arguments, shell, status):
-        return site.shell(f"txctl setup --script {arguments} >script.sql; {shell} <script.sql", status=status)
+        return site.shell(f"txctl setup --script roles {arguments} >script.sql; {shell} <script.sql", status=status)
 
     assert "another database" in run("--recovery=stray postgres:///other", "psql -v ON_ERROR_STOP=1", 3)
-    if not MYSQLD:
+    assert "name owner is taken" in run("--recovery=owner postgres:///bank", "psql -v ON_ERROR_STOP=1", 3)
+    if MYSQLD:
+        assert "x'{secret}'" in run("--recovery=stray mysql:///bank", MY_SHELL, 1)
+    else:
         assert "the name is taken" in run("--recovery=owner@% --group=stray mariadb:///bank", MY_SHELL, 1)
 
 
-def test_an_administrator_needs_to_give_txctl_no_password():
-    def script(url):
-        return subprocess.run(setup_command(url, "--script", "--work=txagent"), capture_output=True, text=True,
+def test_the_schema_leaves_the_session_as_it_was(site):
+    site.shell("createdb other_name; txctl setup --script schema postgres:///bank >schema.sql", "owner")
+    state = "-c \"SELECT current_user, current_setting('search_path')\""
+    said = site.shell(f"""psql -qAt -v ON_ERROR_STOP=1 -d other_name -1 -c 'SET LOCAL search_path = shop, public' \
+        -c 'SET LOCAL ROLE owner' -f ../owner/schema.sql {state} -c 'CREATE TABLE orders ()'""")
+    assert said.strip() == "owner|shop, public"
+
+
+def test_the_scripts_need_no_password_and_can_be_repeated_after_a_drop():
+    def script(name, url):
+        return subprocess.run(setup_command(url, "--script", name, "--work=txagent"), capture_output=True, text=True,
                               check=True).stdout
+
+    def run_scripts():
+        site.shell(PROCEDURES["scripts-pg"] + PROCEDURES[f"scripts-{MY_SHELL}"])
+
+    for scheme in "postgres", MY_SHELL:
+        assert script("roles", f"{scheme}:///bank") == script("roles", f"{scheme}:///bank"), "it has no secret"
+        assert script("schema", f"{scheme}:///bank") == script("schema", f"{scheme}:///other")
 
     with Owned() as site:
         site.start_servers()
-        for url, shell in ("postgres:///bank", "psql -v ON_ERROR_STOP=1"), (f"{MY_SHELL}:///bank", MY_SHELL):
-            assert script(url) == script(url), "the script has no secret"
-            site.shell(f"{shell} <{site.write('script.sql', script(url))}")
+        run_scripts()
         site.mariadb.sql("ALTER USER txagent@localhost, txagent_recovery@localhost ACCOUNT UNLOCK")
-        if MYSQLD:  # The secrets remain for txctl.
-            site.setup("my")
+        site.shell(f"dropdb bank; {MY_SHELL} -e 'DROP DATABASE bank'")
+        site.create("bank")
+        run_scripts()
+        run_scripts()
         for kind in KINDS:
             site.server(kind).grant_tables()
         site.start_daemons()
         assert site.transfer()
+        assert not site.doctor("user_variables")
+
+        if MYSQLD:  # The script also takes away the right that version 0.5 has granted.
+            site.mariadb.sql("GRANT SELECT ON performance_schema.user_variables_by_thread TO txagent@localhost")
+            assert "all sessions" in site.doctor("user_variables")["text"]
+            run_scripts()
+            assert not site.doctor("user_variables") and site.transfer()

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * preflight.h - finds wrong settings and refused logins before a revision is written.
+ *
+ * Only the daemons know all their settings.  So the files of the next layout go into a temporary directory,
+ * where the programs txcoord and txagent of this machine check them.  What this machine lacks, such as a
+ * plugin, is left to the script `install`, which checks the settings again.
+ */
+#ifndef TXCTL_APPLY_PREFLIGHT_H
+#define TXCTL_APPLY_PREFLIGHT_H
+
+#include "txctl/apply/description.h"
+
+typedef struct preflight_options {
+    const char *directory; /* of the cluster, for messages */
+    const char *plugins;   /* directories, separated by ':'; NULL for the default */
+    bool may_refuse;       /* false: all findings are warnings */
+    bool needs_all_logins; /* a refused login is an error, even if its agent will not restart */
+} preflight_options_t;
+
+/* False: the revision would give a daemon wrong settings, or restart an agent that cannot log in again.
+ * stderr has the reason, and also the warnings.  Databases that are not set up yet are left out. */
+bool preflight_check (description_t *description, const layout_t *next, const preflight_options_t *options);
+
+#endif
