@@ -94,14 +94,14 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "A setting or an account of {{ $labels.rm }} can lose or fail transactions"
-          action: "txctl doctor names the setting and the remedy. To accept it, set accept in txagent.cfg."
+          action: "txctl doctor names the setting and the remedy. To accept it, set accept in cluster.cfg."
       - alert: TxcoordNoFreeConnection
         expr: txcoord_rm_requests_waiting > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Statements wait for a free connection to {{ $labels.rm }}"
-          action: "txctl waits shows whether locks are the cause. Otherwise raise connections in txagent.cfg."
+          action: "txctl waits shows whether locks are the cause. Otherwise raise connections in cluster.cfg."
       - alert: TxcoordOldTransaction
         expr: txcoord_rm_oldest_open_seconds > 300
         labels: {severity: warning}

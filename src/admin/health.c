@@ -300,7 +300,7 @@ static const finding_kind_t s_not_served = {
     .check = "served",
     .result = RESULT_FAILED,
     .consequence = "transactions that use it cannot commit",
-    .remedy = "follow the error's advice, or check that the database runs, and its section in txagent.cfg",
+    .remedy = "follow the error's advice, or check that the database runs, and its settings in cluster.cfg",
 };
 static const finding_kind_t s_without_agent = {
     .check = "served",
