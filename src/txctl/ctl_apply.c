@@ -77,7 +77,7 @@ static bool s_find_installed (store_t *store, const ctl_options_t *options, ctl_
     if (!s_ask_what_is_installed (store, options, found))
         return false;
     if (!*found->problems && plan_takes_back (&store->layout, store->installed, &store->description.wanted))
-        found->problems = "  All daemons have it, but " DESCRIPTION_FILE " takes it back.\n";
+        found->problems = "  All daemons have it, but " DESCRIPTION_FILE " has changed again.\n";
     return true;
 }
 
@@ -95,6 +95,11 @@ static ctl_status_t s_report_verified (store_t *store, ctl_verification_t found)
     if (found.has_other_files) {
         printf (" But a daemon has other files now:\n%s", found.problems);
         steps_print (&store->description, &store->layout, store->files.directory);
+        return CTL_FOUND;
+    }
+
+    if (store->has_refused_login) {
+        puts (" But a login is refused: see the warning above.");
         return CTL_FOUND;
     }
 
@@ -206,8 +211,12 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
     steps_print_difference (&store->description, store->installed.verified);
     if (store->has_tasks)
         puts ("First do what the lines with \"To do\" say.");
+    if (store->has_refused_login)
+        puts ("First see to the login that is refused, in the warning above.");
     steps_print (&store->description, layout, store->files.directory);
-    return store->has_tasks || layout->revision == revision ? CTL_FOUND : CTL_OK;
+
+    bool needs_attention = store->has_tasks || store->has_refused_login || layout->revision == revision;
+    return needs_attention ? CTL_FOUND : CTL_OK;
 }
 
 ctl_status_t ctl_apply (const ctl_options_t *options, int n, char **words)

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
@@ -205,6 +206,22 @@ static void s_print_transaction (const answer_transaction_t *transaction)
     s_print_terminators (transaction);
 }
 
+/* The coordinator learns of a transaction only with its commit.  Until then, only agents know it. */
+static bool s_show_if_open (cluster_t *cluster, const char *gtrid)
+{
+    errinfo_t error;
+    const cluster_open_t *all = cluster_list_open (cluster, &error);
+    for (size_t i = 0; all && i < all->open.n; i++) {
+        if (strcmp (all->open.items[i].gtrid, gtrid) != 0)
+            continue;
+        puts ("This transaction is open: its commit was not requested yet.\n");
+        s_print_open ((cluster_open_transaction_list_t){.items = &all->open.items[i], .n = 1});
+        putchar ('\n');
+        return true;
+    }
+    return false;
+}
+
 ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
@@ -212,7 +229,12 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
     cluster_t cluster = ctl_cluster (options);
     const answer_show_t *answer = cluster_ask (&cluster, "show", words[0], answer_show_fields(), &error);
     if (!answer) {
-        /* The transaction may still be open, or be known only to agents. */
+        if (!options->json && s_show_if_open (&cluster, words[0])) {
+            ctl_tell_branches (options, words[0]);
+            return CTL_OK;
+        }
+
+        /* The transaction may be known only to agents. */
         ctl_status_t status = ctl_told (error.code, &error);
         bool may_have_branches = status == CTL_REFUSED && error.code != TXC_EPROTO;
         return may_have_branches && ctl_tell_branches (options, words[0]) ? CTL_OK : status;

@@ -23,14 +23,18 @@ static const char s_sessions[] =
 /* For operators, this also finds prepared transactions with other locks than those of rows.  pg_locks has
  * these locks under the virtual transaction that also holds the lock of the transaction id.  In the last
  * join, `own` is this lock of the transaction id, `held` is any other lock of the same prepared transaction,
- * and `wanted` is the lock that the session waits for. */
+ * and `wanted` is the lock that the session waits for.
+ *
+ * pg_locks covers the whole server.  Sessions of other databases are left out, because their own agents
+ * report them, and only those know to which transaction they belong. */
 /* clang-format off */
 static const char s_described[] =
     "WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),"
     " sessions AS MATERIALIZED (SELECT pid, concat('session ', pid, ', ', usename, ', ', application_name,"
     "     ', ' || nullif(state, 'active'), ': ', query) AS text FROM pg_stat_activity),"
     " waits AS (SELECT DISTINCT pid, waitstart, blocker"
-    "     FROM locks CROSS JOIN LATERAL unnest(pg_blocking_pids(pid)) blocker WHERE NOT granted)"
+    "     FROM locks CROSS JOIN LATERAL unnest(pg_blocking_pids(pid)) blocker WHERE NOT granted"
+    "     AND pid IN (SELECT pid FROM pg_stat_activity WHERE datname = current_database()))"
     " SELECT waits.pid, blocker, gid,"
     "     greatest(0, extract(epoch FROM clock_timestamp() - waitstart) * 1000)::bigint,"
     "     (SELECT text FROM sessions WHERE sessions.pid = waits.pid),"

@@ -56,6 +56,14 @@ layout_t plan_verified (const layout_t *present, region_t *region)
     return next;
 }
 
+static bool s_revokes_key_of_program (const layout_t *layout)
+{
+    PRINCIPALS_EACH (layout, principal)
+        if (principal->phase == PRINCIPAL_LEAVING && !principal_is_in_cluster (principal))
+            return true;
+    return false;
+}
+
 bool plan_takes_back (const layout_t *present, installed_t installed, const layout_t *wanted)
 {
     const char *before = installed.verified ? installed.verified->description : NULL;
@@ -63,6 +71,10 @@ bool plan_takes_back (const layout_t *present, installed_t installed, const layo
         return false;
     if (strcmp (wanted->description, before) == 0)
         return strcmp (present->description, before) != 0;
+
+    /* The correction of a misspelled name can be misspelled, too.  The revoked key must outlive that. */
+    if (s_revokes_key_of_program (present) && strcmp (wanted->description, present->description) != 0)
+        return true;
 
     /* A line that the revision has removed or changed is back. */
     for (size_t size; *before; before += size + 1) {

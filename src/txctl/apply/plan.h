@@ -32,8 +32,9 @@ typedef struct installed {
  * their new passwords. */
 layout_t plan_verified (const layout_t *present, region_t *region);
 
-/* True if the wanted description undoes a part of a revision that is not verified.  That revision must then
- * stay unverified even if all daemons have it, because its verification would make it final. */
+/* True if the wanted description undoes a part of a revision that is not verified, or may be an attempt to
+ * undo a revocation.  That revision must then stay unverified even if all daemons have it, because its
+ * verification would make it final. */
 bool plan_takes_back (const layout_t *present, installed_t installed, const layout_t *wanted);
 
 /* False: the cluster cannot be changed in this way, and stderr says why. */

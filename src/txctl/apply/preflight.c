@@ -27,6 +27,7 @@ typedef struct preflight {
     region_t *region;
     layout_t layout;     /* with only the databases that can be checked here */
     json_t *directories; /* see rendering_t */
+    bool has_refused_login;
 } preflight_t;
 
 /* What a daemon's program has found. */
@@ -134,7 +135,7 @@ static bool s_report_settings (const preflight_t *self, const layout_principal_t
 }
 
 /* A running agent keeps its connections after a password was changed.  It would lose them with a restart. */
-static bool s_report_logins (const preflight_t *self, const layout_principal_t *agent, const char *output)
+static bool s_report_logins (preflight_t *self, const layout_principal_t *agent, const char *output)
 {
     const char *remedy = region_printf (
         self->region,
@@ -155,8 +156,11 @@ static bool s_report_logins (const preflight_t *self, const layout_principal_t *
             "the agent %s would restart, and could not log in again, so no revision was written. %s. "
             "If only this machine is refused, add --force",
             agent->name, remedy);
-    fprintf (stderr, "Warning: a login of the agent %s is refused on this machine. %s.\n", agent->name,
-             remedy);
+    fprintf (
+        stderr,
+        "Warning: a login of the agent %s is refused. %s. If only this machine is refused, add --force.\n",
+        agent->name, remedy);
+    self->has_refused_login = true;
     return true;
 }
 
@@ -172,7 +176,7 @@ static bool s_has_twin (const preflight_t *self, const layout_principal_t *agent
     return false;
 }
 
-static bool s_check_agent (const preflight_t *self, const layout_principal_t *agent)
+static bool s_check_agent (preflight_t *self, const layout_principal_t *agent)
 {
     /* txctl has the passwords only of the databases that it has set up. */
     const char *logins = "";
@@ -227,7 +231,8 @@ static bool s_has_plugin (const preflight_t *self, const described_database_t *d
     return is_here;
 }
 
-bool preflight_check (description_t *description, const layout_t *next, const preflight_options_t *options)
+preflight_result_t preflight_check (description_t *description, const layout_t *next,
+                                    const preflight_options_t *options)
 {
     preflight_t self = {
         .description = description, .options = options, .region = &description->region, .layout = *next};
@@ -248,5 +253,7 @@ bool preflight_check (description_t *description, const layout_t *next, const pr
             is_valid = s_check_agent (&self, principal);
 
     json_decref (self.directories);
-    return is_valid;
+    if (!is_valid)
+        return PREFLIGHT_FAILED;
+    return self.has_refused_login ? PREFLIGHT_LOGIN_REFUSED : PREFLIGHT_PASSED;
 }

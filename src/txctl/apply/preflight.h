@@ -18,8 +18,15 @@ typedef struct preflight_options {
     bool needs_all_logins; /* a refused login is an error, even if its agent will not restart */
 } preflight_options_t;
 
-/* False: the revision would give a daemon wrong settings, or restart an agent that cannot log in again.
- * stderr has the reason, and also the warnings.  Databases that are not set up yet are left out. */
-bool preflight_check (description_t *description, const layout_t *next, const preflight_options_t *options);
+typedef enum preflight_result {
+    PREFLIGHT_PASSED,
+    PREFLIGHT_LOGIN_REFUSED, /* but the revision does no harm, because it does not restart this agent */
+    PREFLIGHT_FAILED         /* a daemon would get wrong settings, or restart and not log in again */
+} preflight_result_t;
+
+/* stderr has the reason of a failure, and also the warnings.  Databases that are not set up yet are left
+ * out. */
+preflight_result_t preflight_check (description_t *description, const layout_t *next,
+                                    const preflight_options_t *options);
 
 #endif

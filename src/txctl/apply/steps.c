@@ -110,8 +110,9 @@ static void s_print_key_change (const layout_principal_t *principal, const layou
                     : "");
 
     if (described && described->version != principal->version)
-        printf ("- The %s %s cannot get the key number %" PRIu64 " before this revision is verified.\n", kind,
-                principal->name, described->version);
+        printf ("- The %s %s gets its key number %" PRIu64
+                " in a further revision, because this one must first tell all daemons the new key.\n",
+                kind, principal->name, described->version);
 }
 
 static void s_print_secrets_and_databases (const layout_t *layout, const layout_t *wanted)
@@ -120,11 +121,17 @@ static void s_print_secrets_and_databases (const layout_t *layout, const layout_
         s_print_key_change (principal, wanted);
     DATABASES_EACH (layout, database) {
         if (database->has_new_passwords && database->phase == DATABASE_SERVED)
-            printf ("- The agents of %s get new passwords. The last step sets them in the database.\n",
+            printf ("- The passwords of the agents of %s change. The last step sets them in the database, "
+                    "and needs its administrator's password.\n",
                     database->name);
         if (database->phase == DATABASE_RETIRING)
-            printf ("- Applications can no longer use %s. Its agents stay until the next revision.\n",
-                    database->name);
+            printf (
+                "- Applications can no longer use %s. Its agents stay until the next revision, to end the "
+                "branches that it may have.\n"
+                "  Keep the database until then, and afterwards clean it with txctl setup --remove. If it is "
+                "gone already,\n"
+                "  see \"Remove a database\" in doc/operations/changes.md.\n",
+                database->name);
     }
 }
 

@@ -317,7 +317,9 @@ static bool s_check (store_t *self, const layout_t *next, const ctl_options_t *o
                                      .plugins = options->setup.plugins,
                                      .may_refuse = is_changed && !options->force,
                                      .needs_all_logins = self->has_edited_password && !options->force};
-    return preflight_check (&self->description, next, &preflight);
+    preflight_result_t result = preflight_check (&self->description, next, &preflight);
+    self->has_refused_login = result == PREFLIGHT_LOGIN_REFUSED && !options->force;
+    return result != PREFLIGHT_FAILED;
 }
 
 /* Only an administrator can set a password in a database. */
@@ -362,7 +364,9 @@ ctl_status_t store_preview (store_t *self, const ctl_options_t *options)
     DATABASES_EACH (&planned, one) {
         described_database_t database = *one;
         if (!*database.section) {
-            printf ("The database %s must be set up. Its settings and logins are checked afterwards.\n",
+            bool is_prepared = description_is_prepared (&self->description, database.name);
+            printf (is_prepared ? "txctl apply will read the passwords of %s, and check its logins.\n"
+                                : "txctl apply will set the database %s up, and then check its logins.\n",
                     database.name);
             database.section = region_printf (region, "    %s\n", database.name);
         }

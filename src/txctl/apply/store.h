@@ -24,6 +24,7 @@ typedef struct store {
     bool is_checked; /* this run has checked the settings and the logins, apart from databases without a setup
                       */
     bool has_tasks;  /* a setup has left something to do for the administrator */
+    bool has_refused_login; /* the check has warned of one, and the operator has not given --force */
 } store_t;
 
 /* Locks and reads the directory.  False: stderr has the reason.  store_close must follow in both cases. */

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What operators and applications are told of transactions that cannot end: the cause, for how long, and what to do."""
+import contextlib
 import json
 import os
 import re
 import subprocess
 import threading
 
+import psycopg2
 import pytest
 
 import txcoord
@@ -65,6 +67,32 @@ def cluster():
         cluster.start_databases(rows=10)
         cluster.start_daemons()
         yield cluster
+
+
+def test_a_wait_in_another_database_of_the_server_is_not_listed(cluster):
+    """It would be listed under the wrong name, with the advice to end a session that may be a healthy transaction."""
+    def connect():
+        return contextlib.closing(psycopg2.connect(cluster.postgres.conninfo("postgres", database="postgres")))
+
+    lock = "SELECT pg_advisory_xact_lock(1)"
+    with connect() as holder, connect() as waiter:
+        holder.cursor().execute(lock)
+        waiting = threading.Thread(target=waiter.cursor().execute, args=(lock,))
+        waiting.start()
+        try:
+            poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_locks WHERE NOT granted") == "1", 30,
+                 "the second session waits")
+            assert "pg_advisory" not in output(cluster, "waits")
+        finally:
+            holder.rollback()
+            waiting.join()
+
+
+def test_an_open_transaction_is_shown_without_an_error(cluster):
+    with txcoord.Client(cluster.endpoint) as client, client.begin(timeout=60) as tx:
+        tx.execute("bank_pg", "UPDATE acct SET bal = bal WHERE id = 1")
+        code, out, err = cluster.txctl("show", tx.gtrid)
+    assert (code, err) == (0, "") and "is open" in out and tx.gtrid in out
 
 
 def test_locks_of_others(cluster):

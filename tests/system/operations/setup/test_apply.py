@@ -91,7 +91,7 @@ def test_a_spare_key_is_not_used_before_all_daemons_know_it(tmp_path):
     pods, file = Directory(tmp_path, PODS), "txcoord-agent-pay/txcoord-agent-pay-0.key"
     old = pods.public(file)
     pods.edit("agent_key = 1", "agent_key = 2")
-    assert "before this revision is verified" in pods.apply(status=3)
+    assert "in a further revision" in pods.apply(status=3)
     assert "another revision" in pods.apply("--verified", "1" * 16, status=1)
     assert pods.public(file) == old
     pods.verify()
@@ -202,6 +202,17 @@ def test_an_undo_does_not_verify_the_mistake_that_all_daemons_have(machines):
     machines.apply()
     machines.edit("    shpo\n", "    shop\n")
     assert steps(machines.verify())
+    assert machines.public("shop/shop.key") == key and key in machines.read("a/keyring")
+
+
+def test_a_second_slip_does_not_make_the_first_one_final(machines):
+    key = machines.public("shop/shop.key")
+    machines.edit("    shop\n", "    shpo\n")
+    machines.apply()
+    machines.edit("    shpo\n", "    shopp\n")
+    assert "shop is revoked" in machines.verify()
+    machines.edit("    shopp\n", "    shop\n")
+    machines.apply()
     assert machines.public("shop/shop.key") == key and key in machines.read("a/keyring")
 
 

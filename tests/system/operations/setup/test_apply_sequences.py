@@ -57,7 +57,7 @@ class Cluster:
     def __init__(self, path):
         self.path, self.machines, self.said = path, {}, ""
         self.digests = {}  # the digest of each keyring that txctl has written
-        self.verified = None  # the keyring of the last verified revision
+        self.verified = None  # the digest of the last verified revision
         self.write(FIRST)
         self.finish()
 
@@ -76,7 +76,8 @@ class Cluster:
         keyrings = {files["keyring"] for files in self.machines.values()}
         latest = self.read("keyring") if self.digests else None
         common = keyrings.pop() if len(keyrings) == 1 and len(self.machines) == len(HOSTS) else None
-        told = ["--verified", self.digests[common]] if common and common in (latest, self.verified) else []
+        is_known = common and (common == latest or self.digests[common] == self.verified)
+        told = ["--verified", self.digests[common]] if is_known else []
 
         done = subprocess.run(["src/txctl/txctl", "apply", self.path, "--timeout=1ms", *told], text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -86,8 +87,9 @@ class Cluster:
             return False
 
         self.said = done.stdout
-        self.verified = common if told else self.verified
-        self.digests[self.read("keyring")] = json.loads(self.read("state.json"))["keyring"]
+        state = json.loads(self.read("state.json"))
+        self.verified = state.get("verified", state)["keyring"]
+        self.digests[self.read("keyring")] = state["keyring"]
         return True
 
     def install(self, at_most):

@@ -118,7 +118,8 @@ def test_a_wrong_setting_is_found_before_a_revision_is_written(site, difference,
 
 def test_no_agent_is_restarted_whose_password_was_changed_elsewhere(site):
     site.postgres.psql("-c", "ALTER ROLE txagent PASSWORD 'elsewhere'")
-    assert "Warning: a login" in site.must("txctl plan cluster")
+    assert "Warning: a login" in site.refused("txctl plan cluster")
+    assert "Nothing is left to do" in site.must("txctl plan cluster --force")
     site.edit(" databases\n     bank_pg\n+        settings\n+            statement_cache = 50")
     assert "could not log in again" in site.refused("txctl apply cluster")
     site.take_steps(site.must("echo elsewhere >cluster/passwords/bank_pg/txagent.password; txctl apply cluster"))
@@ -275,7 +276,7 @@ def test_a_prepared_database_needs_no_administrator(site):
     said = site.refused(f"{operator}; txctl init ready --prepared --replicas localhost --work ready "
                         "bank=postgres://10.77.0.254/ready")
     work, recovery = re.findall(r"belongs into (\S+)", said)
-    assert "login" in site.must(f"{operator}; echo wrong >{work}; echo two >{recovery}; txctl apply ready")
+    assert "login" in site.refused(f"{operator}; echo wrong >{work}; echo two >{recovery}; txctl apply ready")
     assert "no revision was written" in site.refused(f"{operator}; echo typo >{work}; txctl apply ready")
     assert "login" not in site.must(f"{operator}; echo one >{work}; txctl apply ready --timeout 1ms")
 
