@@ -58,7 +58,10 @@ static txc_rm_status_t s_blame_holder (txc_rm_conn_t *conn, const char *instance
     if (my_value (conn, sql, user, sizeof user, error) == MY_LOST)
         return TXC_RM_LOST;
 
-    if (user[0] && strcmp (user, my_info (conn->my).user) != 0)
+    /* While a session runs one of txcoord's procedures, MariaDB lists it under their definer, who has the
+     * name of their database. */
+    bool is_ours = strcmp (user, my_info (conn->my).user) == 0 || strcmp (user, conn->schema) == 0;
+    if (user[0] && !is_ours)
         return my_fail (
             error, TXC_RM_ERROR, TXC_ELOCKED,
             "the account %.80s has the agent's lock. It may belong to an agent of another cluster. "

@@ -5,6 +5,9 @@
  */
 #include "config.h"
 
+#include <inttypes.h>
+
+#include "base/id.h"
 #include "my_fixture.h"
 
 #include <sys/stat.h>
@@ -325,6 +328,40 @@ static void second_agent_is_refused (void **state)
     fx_rm->connection->close (&second);
 }
 
+/* An operator would be told to kill the session of a healthy agent. */
+static void holder_in_one_of_our_procedures_counts_as_an_agent (void **state)
+{
+    (void) state;
+    fx_needs_mariadb();
+    char schema[64], sql[128];
+    snprintf (schema, sizeof schema, "%s",
+              fx_value ("SELECT CONCAT('txcoord_', LEFT(SHA2('bank', 256), 16))"));
+    fx_admin ("CREATE DEFINER=%s@localhost PROCEDURE %s.linger () DO SLEEP(600)", schema, schema);
+    fx_admin ("GRANT EXECUTE ON PROCEDURE %s.linger TO %s@localhost", schema, schema);
+
+    MYSQL *holder = fx_admin_connection();
+    unsigned long session = mysql_thread_id (holder);
+    uint64_t scope = digest64 (digest64 (0, "bank", sizeof "bank"), "bank", strlen ("bank"));
+    assert_int_equal (fx_try (holder, "DO GET_LOCK('txcoord.rm%016" PRIx64 "', 24)", scope), 0);
+    snprintf (sql, sizeof sql, "CALL %s.linger()", schema);
+    assert_int_equal (mysql_send_query (holder, sql, strlen (sql)), 0);
+    snprintf (sql, sizeof sql, "SELECT USER FROM information_schema.PROCESSLIST WHERE ID = %lu", session);
+    fx_wait (schema, sql);
+
+    s_warnings_t warnings;
+    txc_rm_error_t error;
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
+    txc_rm_status_t status = s_check (conn, &warnings, &error);
+    fx_disconnect (&conn);
+    fx_admin ("KILL %lu", session);
+    fx_wait_gone (session);
+    mysql_close (holder);
+    fx_admin ("DROP PROCEDURE %s.linger", schema);
+
+    assert_status (status, TXC_RM_ERROR);
+    assert_non_null (strstr (error.text, "another agent serves"));
+}
+
 static void silent_agent_does_not_keep_its_lock (void **state)
 {
     (void) state;
@@ -463,6 +500,7 @@ int my_check_tests (void)
         cmocka_unit_test_setup (sql_mode_of_the_server_stops_neither_script_nor_agent, fx_fresh),
         cmocka_unit_test_setup (second_run_of_the_script_keeps_the_identity, fx_fresh),
         cmocka_unit_test_setup (second_agent_is_refused, fx_fresh),
+        cmocka_unit_test_setup (holder_in_one_of_our_procedures_counts_as_an_agent, fx_fresh),
         cmocka_unit_test_setup (silent_agent_does_not_keep_its_lock, fx_fresh),
         cmocka_unit_test_setup (check_ends_only_the_other_agents_of_this_resource_manager, fx_fresh),
         cmocka_unit_test_setup (bank_is_as_described, fx_fresh),
