@@ -159,6 +159,10 @@ size_t net_unsent (net_t *self, uint64_t route);
 /* False if the route has been forgotten. */
 bool net_has_route (const net_t *self, uint64_t route);
 
+/* Forgets the route of a peer of the listening socket if its connection is closed.  ZeroMQ tells that only to
+ * a sender, so the peer gets a frame without messages. */
+void net_check_route (net_t *self, uint64_t route);
+
 /* Gives all collected frames to ZeroMQ.  Never waits: if ZeroMQ's queue is full, a frame is dropped and
  * counted. */
 void net_flush (net_t *self);

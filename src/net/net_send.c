@@ -256,6 +256,14 @@ size_t net_unsent (net_t *self, uint64_t number)
     return route ? send_quota_used (route->send_quota) : 0;
 }
 
+void net_check_route (net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    route_t *route = routes_find (&self->routes, number);
+    if (route && !route->socket)
+        net_probe (self, route);
+}
+
 bool net_has_route (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);

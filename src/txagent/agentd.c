@@ -536,6 +536,8 @@ static uint64_t s_next_ms (const agentd_t *self)
 
     if (self->reads_large)
         next = earlier_ms (next, self->now_ms + BUDGET_MS);
+    if (self->clients_ms)
+        next = earlier_ms (next, self->clients_ms);
     if (self->watchdog_ms)
         next = earlier_ms (next, self->watchdog_due_ms);
     return next;
@@ -558,9 +560,52 @@ static void s_tell_paused (agentd_t *self)
     }
 }
 
+typedef struct s_clients {
+    const net_t *net;
+    buffer_t routes;       /* uint64_t: those of open branches that are not known to be closed */
+    buffer_t disconnected; /* branch_id_t: the other open branches */
+} s_clients_t;
+
+static bool s_note_client (void *arg, const branch_view_t *view)
+{
+    s_clients_t *clients = arg;
+    if (view->route == 0)
+        return true;
+
+    if (net_has_route (clients->net, view->route))
+        buffer_add (&clients->routes, &view->route, sizeof view->route);
+    else
+        buffer_add (&clients->disconnected, &view->id, sizeof view->id);
+    return true;
+}
+
+/* Rolls back the open branches of applications that have exited, so that their locks end soon. */
+static void s_check_clients (agentd_t *self)
+{
+    if (self->clients_ms == 0 || self->now_ms < self->clients_ms)
+        return;
+
+    s_clients_t clients = {.net = self->net};
+    agent_each (self->agent, s_note_client, &clients);
+    const branch_id_t *ids = ARRAY_OF (branch_id_t, clients.disconnected);
+    for (uint32_t i = 0; i < ARRAY_COUNT (branch_id_t, clients.disconnected); i++)
+        agentd_step (self, &(agent_event_t){.type = AGENT_DISCONNECTED, .id = ids[i]});
+
+    /* Neighbours often belong to one application, which needs only one check. */
+    const uint64_t *routes = ARRAY_OF (uint64_t, clients.routes);
+    for (uint32_t i = 0; i < ARRAY_COUNT (uint64_t, clients.routes); i++)
+        if (i == 0 || routes[i] != routes[i - 1])
+            net_check_route (self->net, routes[i]);
+
+    self->clients_ms = clients.routes.size > 0 ? self->now_ms + CLIENTS_MS : 0;
+    free (clients.routes.bytes);
+    free (clients.disconnected.bytes);
+}
+
 static void s_run_timers (agentd_t *self)
 {
     s_tell_paused (self);
+    s_check_clients (self);
     if (agent_next_ms (self->agent) <= self->now_ms) {
         agent_event_t event = {.type = AGENT_TICK};
         agentd_step (self, &event);

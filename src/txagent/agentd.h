@@ -23,6 +23,11 @@
 #include "daemon/reload.h"
 #include "txagent/agentd_config.h"
 
+/* The pause between two checks of the applications' connections.  One check finds that a connection is
+ * closed, and the next one rolls its branches back.  A library that has only reconnected keeps a branch if it
+ * sends a statement there in between. */
+enum { CLIENTS_MS = 500 };
+
 typedef struct agentd {
     uint32_t magic;
     config_t *config;
@@ -42,6 +47,8 @@ typedef struct agentd {
     /* When the core is next told of the workers that have paused in a large result, for lack of memory
      * (budget.h). 0: it knows that there are none. */
     uint64_t readers_ms;
+    uint64_t
+        clients_ms; /* when the connections of applications with open branches are next checked; 0: not */
     int signals;
     uint64_t now_ms; /* of this turn */
     bool unfinished; /* the loop's last turn has left work, so the loop must not wait */

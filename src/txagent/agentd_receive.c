@@ -67,6 +67,8 @@ void agentd_received (void *arg, const msg_t *message)
     /* Each Exec says whether its client wants large results held back for now, or sent again. */
     if (message->type == MSG_EXEC)
         budget_hold_back (self->budget, message->route, message->exec.pauses_results);
+    if (message->type == MSG_EXEC && self->clients_ms == 0)
+        self->clients_ms = self->now_ms + CLIENTS_MS;
 
     msg_t copy;
     if (coordinator) { /* any replica: the core recognises the leader by its epoch */

@@ -742,6 +742,9 @@ static int s_event (agent_t *self, const agent_event_t *event)
     case AGENT_REVOKED:
         open_revoke (self->open, &event->id);
         return TXC_OK;
+    case AGENT_DISCONNECTED:
+        open_disconnected (self->open, &event->id);
+        return TXC_OK;
     case AGENT_DRAIN:
         stop_begin (self->stop, event->drain_ms);
         return TXC_OK;

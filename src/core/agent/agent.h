@@ -44,9 +44,11 @@ typedef enum agent_event_type {
      * clear the gap.  TXC_ENOTREADY: the database is not served; TXC_EPROTO: it has a gap, and older branches
      * there are still in doubt */
     AGENT_REPAIRED,
-    AGENT_REVOKED, /* the key that has begun the open branch id is revoked: roll the branch back */
-    AGENT_PAUSED,  /* `paused`: all statements at the resource manager id.rm that wait for memory now */
-    AGENT_DRAIN    /* begin the planned stop, in which open branches have drain_ms to end */
+    AGENT_REVOKED,      /* the key that has begun the open branch id is revoked: roll the branch back */
+    AGENT_DISCONNECTED, /* the application of the open branch id has closed its connection: roll the branch
+                           back */
+    AGENT_PAUSED,       /* `paused`: all statements at the resource manager id.rm that wait for memory now */
+    AGENT_DRAIN         /* begin the planned stop, in which open branches have drain_ms to end */
 } agent_event_type_t;
 
 typedef struct agent_event {

@@ -816,7 +816,7 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
 
     branch_statement_t *repeated = statements_find (&branch->statements, exec);
     if (repeated) {
-        repeated->route = exec->route;
+        repeated->route = branch->route = exec->route;
         if (repeated->state == STATEMENT_DONE)
             s_reply (self, branch, repeated);
         else if (branch->state == WAITING && !branch->permit->is_holder)
@@ -1276,6 +1276,14 @@ void open_revoke (open_t *self, const branch_id_t *id)
         s_give_up_because (self, branch, TXC_EPERM, "the key that began the branch was revoked");
 }
 
+void open_disconnected (open_t *self, const branch_id_t *id)
+{
+    branch_t *branch = s_find (self, id);
+    if (branch && s_is_taking_work (branch))
+        s_give_up_because (self, branch, TXC_ECONN,
+                           "the application's connection to the agent was closed before it committed");
+}
+
 void open_close (open_t *self)
 {
     LIST_EACH (&self->open, link) {
@@ -1509,6 +1517,7 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
     *view = (branch_view_t){.id = branch->id,
                             .number = branch->number,
                             .key = branch->key,
+                            .route = s_is_taking_work (branch) ? branch->route : 0,
                             .age_ms = context->now_ms - branch->began_ms,
                             .waits_ms = context->now_ms - branch->since_ms,
                             .rm = context->config.rms[branch->id.rm].name,

@@ -87,6 +87,10 @@ bool open_release (open_t *self, const branch_id_t *id, int code, const char *wh
 /* Rolls the branch back, unless it is being prepared or ended. */
 void open_revoke (open_t *self, const branch_id_t *id);
 
+/* Rolls the branch back if it still takes statements.  Its application has probably exited, and the session
+ * would show that only when its lease is over. */
+void open_disconnected (open_t *self, const branch_id_t *id);
+
 /* Rolls back the branches at this resource manager that have not voted yes.  Call this when another agent has
  * taken it over, or the agent has joined another cluster.  With keeps_votes, read-only branches keep their
  * locks, because their votes can still count. */

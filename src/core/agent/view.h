@@ -23,6 +23,7 @@ typedef struct branch_view {
     branch_id_t id;
     uint64_t number; /* work_t.branch; 0: the branch is open on a connection of its application */
     uint64_t key;    /* key_grant_t.key of the first statement while the branch is open; otherwise 0 */
+    uint64_t route;  /* to the application, while the branch takes statements; otherwise 0 */
     uint64_t age_ms;
     uint64_t waits_ms; /* for how long it has been in this state */
     const char *rm;
