@@ -226,7 +226,7 @@ def open_shell(cluster):
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",
         "PYTHONPATH": os.path.join(top, "clients", "python"),
-        "TXCOORD_LIBRARY": os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.2"),
+        "TXCOORD_LIBRARY": os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.3"),
         "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={cluster.mariadb.socket}",
         "PGHOST": cluster.postgres.folder, "PGUSER": "postgres", "PGDATABASE": "bank"}
     print(f"""

@@ -82,7 +82,7 @@ def pytest_collection(session):
         raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, "
                                 "or give --build=DIRECTORY")
     os.environ["TXC_BUILD"] = os.getcwd()
-    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.2"))
+    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.3"))
 
 
 # --- reports

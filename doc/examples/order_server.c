@@ -51,26 +51,26 @@ static void close_if_served (struct bufferevent *connection, void *arg)
     }
 }
 
-static void answer (customer_t *customer, int id, int rc, txc_error_info_t error)
+static void answer (customer_t *customer, int id, const txc_report_t *report)
 {
     struct evbuffer *output = bufferevent_get_output (customer->connection);
-    if (rc == TXC_OK)
+    txc_error_info_t error = report->error;
+    if (report->outcome == TXC_OK)
         evbuffer_add_printf (output, "%d committed\n", id);
-    else if (rc < 0 || rc == TXC_ROLLED_BACK)
-        evbuffer_add_printf (output, "%d %s: %.*s\n", id,
-                             txc_error_is_retryable (&error) ? "retry" : "refused",
+    else if (!report->may_be_committed)
+        evbuffer_add_printf (output, "%d %s: %.*s\n", id, report->may_retry ? "retry" : "refused",
                              (int) strcspn (error.text, "\n"), error.text);
     else /* It may be committed, so the customer must not order again. */
         evbuffer_add_printf (output, "%d unknown: ask txctl show %s\n", id, error.gtrid);
 }
 
-/* Takes the code of txc_tx_oneshot or txc_tx_poll. */
+/* Takes the code of txc_tx_commit or txc_tx_poll. */
 static void go_on (txc_tx_t *tx, int rc)
 {
     if (rc == TXC_PENDING)
         return;
     order_t *order = txc_tx_data (tx);
-    answer (order->customer, order->id, rc, txc_tx_error (tx));
+    answer (order->customer, order->id, txc_tx_report (tx));
     txc_tx_destroy (&tx);
     order->customer->n_orders--;
     close_if_served (order->customer->connection, order->customer);
@@ -81,7 +81,7 @@ static void take_order (customer_t *customer, int id, int item, int cents)
 {
     txc_tx_t *tx = txc_tx_begin (client, &options);
     if (!tx) {
-        answer (customer, id, txc_last_error().code, txc_last_error());
+        answer (customer, id, txc_tx_report (NULL));
         return;
     }
     order_t *order = malloc (sizeof *order);
@@ -95,7 +95,8 @@ static void take_order (customer_t *customer, int id, int item, int cents)
     txc_statement_t statements[] = {
         {shop, "UPDATE stock SET n = n - 1 WHERE item = $1 AND n > 0", 1, &stock, TXC_ROWS (1), 0},
         {billing, "INSERT INTO invoices (order_id, cents) VALUES (?, ?)", 2, invoice, TXC_ANY_ROWS, 0}};
-    go_on (tx, txc_tx_oneshot (tx, cents > 0 ? 2 : 1, statements, NULL));
+    txc_tx_exec_at_commit (tx, cents > 0 ? 2 : 1, statements); /* After an error, the commit rolls back. */
+    go_on (tx, txc_tx_commit (tx));
 }
 
 /* The descriptor stays readable while more transactions are ready, so the customers get their turn, too. */

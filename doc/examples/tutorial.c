@@ -17,7 +17,8 @@ static int transfer (txc_tx_t *tx, const char *from, const char *to)
         {.rm = from, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"},
         {.rm = to, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"}};
     txc_result_t *results[4];
-    int rc = txc_tx_oneshot (tx, 4, statements, results);
+    txc_tx_exec_list (tx, 4, statements, results); /* After an error, the commit rolls back, and says why. */
+    int rc = txc_tx_commit (tx);
     if (rc == TXC_OK)
         printf ("committed %s\n%s has %s, %s has %s\n", txc_tx_gtrid (tx), from,
                 txc_result_value (results[2], 0, 0, NULL), to, txc_result_value (results[3], 0, 0, NULL));

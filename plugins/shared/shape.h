@@ -25,6 +25,9 @@
 
 enum { SHAPE_NAME_MAX = 256 };
 
+/* The error of a statement whose sink has refused a row. */
+#define SINK_REFUSED_TEXT "a row, or a result that must travel whole, is larger than the agent's result_size"
+
 #define SHAPE_WRONG_TEXT "the database has given an unexpected answer to a query of txcoord"
 
 size_t shape_columns (const char *shape);

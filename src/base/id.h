@@ -20,6 +20,12 @@
 
 #include "base/bounds.h"
 
+/* Names of some resource managers of one transaction. */
+typedef struct rm_names {
+    uint32_t n;
+    char all[BRANCHES_MAX][RM_NAME_MAX + 1];
+} rm_names_t;
+
 /* The protocol that ends the transaction.  It is a part of the gtrid, because recovery depends on it.  The
  * letters are consecutive, like the values of txc_mode_t. */
 typedef enum commit_mode {

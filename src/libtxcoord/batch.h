@@ -49,7 +49,7 @@ typedef struct batch_call {
     /* The kind.  With different resource managers, the failure of one would delay those who do not use it. */
     const txc_tx_options_t *options;
     int n_rms;
-    const char *const *rms; /* sorted */
+    const char *const *rms; /* in the order in which the call visits them */
 
     int n_statements;
     size_t size; /* of the encoded statements, in bytes */

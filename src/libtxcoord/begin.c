@@ -103,10 +103,13 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
 
 /* Only this thread can end the branches on the application's connections.  Left open, they would become a
  * part of the next transaction there. */
-static void s_end_enlisted (txc_tx_t *self)
+void tx_give_connections_back (txc_tx_t *self)
 {
+    if (!enlist_has_callbacks (self))
+        return;
+
     if (!self->options.nonblocking) {
-        if (self->state == TX_STATE_COMMITTING)
+        if (self->state == TX_STATE_COMMITTING || self->state == TX_STATE_ONESHOT)
             (void) !txc_tx_commit (self); /* The program has given up the outcome. */
         else if (self->state == TX_STATE_DETACHING)
             tx_operate (self, TX_STATE_DETACHING);
@@ -116,14 +119,14 @@ static void s_end_enlisted (txc_tx_t *self)
     if (self->state != TX_STATE_SUSPENDED)
         enlist_suspend (self);
     enlist_abandon (self);
+    enlist_release (self);
 }
 
 static void s_leave_core (txc_tx_t *self)
 {
     loop_t *loop = &self->engine->loop;
     tx_disarm (self);
-    if (enlist_has_callbacks (self))
-        s_end_enlisted (self);
+    tx_give_connections_back (self);
 
     loop_lock (loop);
     if (self->shot)
@@ -145,6 +148,7 @@ void txc_tx_destroy (txc_tx_t **self_p)
     MAGIC_CHECK (self, TX_MAGIC);
 
     int guest_state = guest_enter();
+    unfinished_destroy (&self->unfinished);
 
     /* In a forked child, the running calls belong to the parent, as the engine does. */
     if (!engine_is_inherited (self->engine))

@@ -34,6 +34,11 @@ void client_set_last_error (const errinfo_t *error)
     s_last_gtrid[0] = '\0';
 }
 
+errinfo_t client_last_error (void)
+{
+    return s_last_error;
+}
+
 void client_set_last_gtrid (const char *gtrid)
 {
     copy_text (s_last_gtrid, sizeof s_last_gtrid, gtrid);
@@ -200,9 +205,12 @@ static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *o
 
 static txc_client_t *s_connect (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
+    if (!endpoints)
+        endpoints = secure_getenv ("TXCOORD");
     if (!endpoints || !*endpoints) {
-        error_set (error, TXC_EINVAL,
-                   "the coordinator's endpoint is missing, for example \"tcp://host:port\"");
+        error_set (
+            error, TXC_EINVAL,
+            "the coordinator's endpoint is missing: pass one such as \"tcp://host:port\", or set $TXCOORD");
         return NULL;
     }
 

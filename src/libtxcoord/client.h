@@ -32,6 +32,9 @@ void client_set_last_error (const errinfo_t *error);
 /* Adds the id of a transaction to the last error. */
 void client_set_last_gtrid (const char *gtrid);
 
+/* Returns a copy of the error that txc_last_error describes. */
+errinfo_t client_last_error (void);
+
 /* Returns the public view of an error, which borrows its texts. */
 txc_error_info_t client_error_info (const errinfo_t *error, const char *gtrid);
 

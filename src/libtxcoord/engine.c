@@ -113,6 +113,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     atomic_init (&self->references, 1);
     self->session_cache = cache;
     shots_init (&self->shots, &self->loop, options);
+    self->wants_whole_results = options->whole_results != 0;
 
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);

@@ -18,7 +18,8 @@
 typedef struct engine {
     unsigned magic;
     atomic_uint references;
-    unsigned generation; /* of the process, see fork.h */
+    unsigned generation;      /* of the process, see fork.h */
+    bool wants_whole_results; /* the option whole_results */
     loop_t loop;
     /* An engine has one key, so transactions of different keys never meet in a batch. */
     shots_t shots;

@@ -8,13 +8,13 @@ EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 
 # For all public libraries.  contrib/abi says when the version must change.
 # nodelete: a thread can return into a library after dlclose: from DNS, or to end its transaction of <tx.h>.
-library_ldflags = $(AM_LDFLAGS) -version-info 2:0:0 -no-undefined -Wl,-z,nodelete
+library_ldflags = $(AM_LDFLAGS) -version-info 3:0:0 -no-undefined -Wl,-z,nodelete
 
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
 src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/batch.c src/libtxcoord/batch.h \
-	src/libtxcoord/oneshot.c src/libtxcoord/shots.c src/libtxcoord/shots.h \
+	src/libtxcoord/at_commit.c src/libtxcoord/report.c src/libtxcoord/report.h src/libtxcoord/shots.c src/libtxcoord/shots.h \
 	src/libtxcoord/call.h src/libtxcoord/options.c src/libtxcoord/options.h src/os/guest.h \
 	src/libtxcoord/resources.c src/libtxcoord/resources.h src/libtxcoord/statements.c src/libtxcoord/statements.h \
 	src/libtxcoord/client.c src/libtxcoord/client.h \
@@ -33,7 +33,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/begin.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/propagation.c src/libtxcoord/snapshot.c \
-	src/libtxcoord/statement_list.c \
+	src/libtxcoord/statement_list.c src/libtxcoord/unfinished.c src/libtxcoord/unfinished.h \
 	src/libtxcoord/run.c
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo

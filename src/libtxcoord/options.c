@@ -29,7 +29,7 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
         error_set (
             error, TXC_EINVAL,
             "traceparent must have the form 00-TRACE-PARENT-FLAGS of W3C Trace Context, in lower case");
-    else if ((unsigned) options->commit_return > TXC_DECISION_LOGGED)
+    else if ((unsigned) options->commit_return > TXC_ONLY_COMPLETED)
         error_set (error, TXC_EINVAL, "commit_return %d is not one of txc_commit_return_t",
                    (int) options->commit_return);
     else if (options->reserved)
@@ -65,6 +65,14 @@ client_event_t options_begin_event (const txc_tx_options_t *options)
                             .mode = (uint8_t) (MODE_2PC + options->mode),
                             .flags = options->recorded ? FLAG_RECORDED : 0,
                             .timeout_ms = options->timeout_ms};
+}
+
+bool options_settle_for_decision (txc_tx_options_t *self, const client_t *core, uint64_t tx)
+{
+    if (self->commit_return != TXC_COMPLETED || client_unapplied (core, tx).n == 0)
+        return false;
+    self->commit_return = TXC_DECISION_LOGGED;
+    return true;
 }
 
 client_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms)

@@ -100,7 +100,7 @@ int txc_tx_detach_start (txc_tx_t *self)
         return tx_fail (self, TXC_EPROTO, "only a called service detaches: commit this transaction");
 
     bool is_commit = true; /* Detaching prepares the branches, as a commit does. */
-    tx_adopt_connection_error (self, is_commit);
+    tx_adopt_errors (self, is_commit);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_DETACHING;
     return TXC_OK;

@@ -24,7 +24,8 @@ enum { RESULT_MAGIC = 0x7c04e501 };
 
 struct txc_result {
     unsigned magic;
-    rows_t *rows; /* NULL: the statement gave no result */
+    rows_t *rows;   /* NULL: the statement gave no result */
+    uint64_t query; /* see result_query */
 };
 
 int results_new (const blob_t *body, int n, txc_result_t **results)
@@ -49,6 +50,65 @@ int results_new (const blob_t *body, int n, txc_result_t **results)
     }
 
     free (rows);
+    return rc;
+}
+
+/* Returns a handle that owns the rows.  NULL: there is no memory, and the rows are freed. */
+static txc_result_t *s_result_new (rows_t *rows)
+{
+    txc_result_t *self = calloc (1, sizeof *self);
+    if (!self) {
+        rows_destroy (&rows);
+        return NULL;
+    }
+
+    MAGIC_SET (self, RESULT_MAGIC);
+    self->rows = rows;
+    return self;
+}
+
+int results_read (const blob_t *body, int n, rows_heading_t *heading, txc_result_t **results)
+{
+    *heading = (rows_heading_t){.progress = PROGRESS_DONE};
+    if (results)
+        memset (results, 0, (size_t) n * sizeof *results);
+    if (!body)
+        return TXC_OK;
+    if (!results)
+        return rows_answer_read (blob_data (body), blob_size (body), n, heading, NULL);
+
+    rows_t **rows = malloc ((size_t) n * sizeof *rows);
+    if (!rows)
+        return TXC_ENOMEM;
+
+    int rc = rows_answer_read (blob_data (body), blob_size (body), n, heading, rows);
+    for (int i = 0; i < n; i++)
+        if (rows[i] && (results[i] = s_result_new (rows[i])) == NULL)
+            rc = TXC_ENOMEM;
+    for (int i = 0; i < n && rc != TXC_OK; i++)
+        txc_result_destroy (&results[i]);
+
+    free (rows);
+    return rc;
+}
+
+uint64_t result_mark_as_piece (txc_result_t *self)
+{
+    static _Atomic uint64_t count;
+    self->query = ++count;
+    return self->query;
+}
+
+uint64_t result_query (const txc_result_t *self)
+{
+    MAGIC_CHECK (self, RESULT_MAGIC);
+    return self->query;
+}
+
+int result_append (txc_result_t *self, txc_result_t **piece_p)
+{
+    int rc = rows_append (self->rows, (*piece_p)->rows);
+    txc_result_destroy (piece_p);
     return rc;
 }
 

@@ -51,6 +51,7 @@ static int s_native_is_retryable (int native)
         2006, /* CR_SERVER_GONE_ERROR */
         2013, /* CR_SERVER_LOST */
         2055, /* CR_SERVER_LOST_EXTENDED */
+        2057, /* CR_NEW_STMT_METADATA: a table has changed since the statement was prepared */
     };
     for (size_t i = 0; i < sizeof list / sizeof *list; i++)
         if (native == list[i])
@@ -122,9 +123,4 @@ int txc_error_is_retryable (const txc_error_info_t *error)
         /* In particular, after TXC_UNKNOWN, TXC_MIXED or TXC_HAZARD, the transaction may have committed. */
         return 0;
     }
-}
-
-int txc_may_be_committed (int result)
-{
-    return result >= TXC_OK && result != TXC_ROLLED_BACK;
 }

@@ -19,54 +19,19 @@ enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
 /* A try with less time would only replace the real error with a time-out. */
 enum { LEAST_TRY_MS = 10 };
 
-/* The resource managers for which txc_run_must_discard returns 1.  If `n` has reached BRANCHES_MAX, it does
- * so for all. */
-static _Thread_local struct {
-    char rms[BRANCHES_MAX][RM_NAME_MAX + 1];
-    uint32_t n;
-} s_discards;
+static _Thread_local report_t s_report;
 
-static uint32_t s_find_discard (const char *rm)
+const txc_report_t *txc_run_report (void)
 {
-    uint32_t i = 0;
-    while (i < s_discards.n && strcmp (s_discards.rms[i], rm) != 0)
-        i++;
-    return i;
+    if (!s_report.public.discard) /* This thread has not called txc_run yet. */
+        report_refusal (&s_report, &(errinfo_t){0});
+    return &s_report.public;
 }
 
-int txc_run_must_discard (const char *rm)
+/* Rolls the transaction back because the work has returned this code.  Returns the outcome. */
+static int s_give_up (txc_tx_t *tx, int code)
 {
-    return rm && (s_discards.n == BRANCHES_MAX || s_find_discard (rm) < s_discards.n);
-}
-
-static void s_note_discards (const txc_tx_t *tx)
-{
-    for (const enlisted_t *one = tx->enlisted; one && s_discards.n < BRANCHES_MAX; one = one->next) {
-        uint32_t i = s_find_discard (one->script.rm);
-
-        /* The list lasts over all tries.  The latest one decides, because the program may have replaced the
-         * connection. */
-        if (i < s_discards.n)
-            memmove (s_discards.rms[i], s_discards.rms[--s_discards.n], sizeof *s_discards.rms);
-        if (txc_tx_must_discard (tx, one->script.rm))
-            copy_text (s_discards.rms[s_discards.n++], sizeof *s_discards.rms, one->script.rm);
-    }
-}
-
-/* Ends the transaction after the work has returned this code.  Returns the outcome. */
-static int s_end_work (txc_tx_t *tx, int code)
-{
-    if (tx->state == TX_STATE_OVER) /* A later call of the work has only been told that it is too late. */
-        tx->error = tx->reason;
-    if (tx->outcome != TXC_PENDING)
-        return tx->outcome;
-
-    if (tx->options.batch) /* the work has not run txc_tx_oneshot, so there is no transaction */
-        return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
-    if (code == TXC_OK)
-        return txc_tx_commit (tx);
-
-    tx_adopt_connection_error (tx, false);
+    tx_adopt_errors (tx, false);
     errinfo_t reason = tx->error;
 
     /* The core keeps an earlier reason, such as a deadlock. */
@@ -93,47 +58,73 @@ static int s_end_work (txc_tx_t *tx, int code)
     return TXC_ROLLED_BACK;
 }
 
-/* Ends and destroys the transaction, and sets the last error.  Returns the outcome. */
-static int s_end_try (txc_tx_t **tx_p, int code, bool *is_retryable)
+/* Ends the transaction after the work has returned this code, and leaves the outcome in it. */
+static void s_end_work (txc_tx_t *tx, int code)
 {
-    txc_tx_t *tx = *tx_p;
-    int outcome = s_end_work (tx, code);
+    tx->is_in_work = false;
+    if (tx->state == TX_STATE_OVER) /* The work has rolled back itself. */
+        return;
 
-    if (outcome == TXC_OK)
-        memset (&tx->error, 0, sizeof tx->error);
-    else if (tx->error.code == TXC_OK)
-        tx->error.code = outcome;
+    int outcome = code == TXC_OK ? txc_tx_commit (tx) : s_give_up (tx, code);
+    if (outcome < 0) /* The commit was refused, for example because a step of the work is still pending. */
+        outcome = s_give_up (tx, outcome);
 
-    txc_error_info_t error = txc_tx_error (tx);
-    if (outcome == TXC_ROLLED_BACK && tx->cancel.state != CANCEL_REQUESTED)
-        *is_retryable = txc_error_is_retryable (&error);
+    /* Nobody can ask this handle again, so an answer that is not final becomes its result. */
+    if (tx->state != TX_STATE_OVER) {
+        tx->outcome = outcome;
+        tx->reason = tx->error;
+    }
+}
 
-    client_set_last_error (&tx->error);
+typedef struct attempt {
+    txc_tx_t *tx;
+    void *arg; /* of the work */
+} attempt_t;
+
+/* Ends and destroys the transaction, and leaves its report in s_report and in the last error. */
+static void s_end_try (attempt_t *self, int code)
+{
+    txc_tx_t *tx = self->tx;
+    s_end_work (tx, code);
+    tx->work_result = code;
+    if (!engine_is_inherited (tx->engine))
+        tx_give_connections_back (tx);
+
+    /* The callback may run a transaction of its own, so this one's report is stored afterwards. */
+    if (tx->options.after_try)
+        tx->options.after_try (tx, self->arg);
+    report_describe (&s_report, tx);
+    client_set_last_error (&s_report.error);
     client_set_last_gtrid (tx->gtrid);
-    s_note_discards (tx);
-    txc_tx_destroy (tx_p);
-    return outcome;
+    txc_tx_destroy (&self->tx);
 }
 
 /* The transaction still exists only if an exception of C++ has left the work. */
-static void s_unwind (txc_tx_t **tx_p)
+static void s_unwind (attempt_t *self)
 {
-    bool is_retryable;
-    if (*tx_p)
-        s_end_try (tx_p, TXC_ECANCELED, &is_retryable);
+    if (self->tx)
+        s_end_try (self, TXC_ECANCELED);
 }
 
-/* Runs the transaction once.  Returns the outcome, and whether another try can help. */
-static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
-                  bool *is_retryable)
+static int s_refuse (const errinfo_t *error)
 {
-    *is_retryable = false;
-    __attribute__ ((cleanup (s_unwind))) txc_tx_t *tx = txc_tx_begin (client, options);
-    if (!tx)
-        return txc_last_error().code;
+    report_refusal (&s_report, error);
+    client_set_last_error (error);
+    return error->code;
+}
 
-    int code = work (tx, arg);
-    return s_end_try (&tx, code, is_retryable);
+/* Runs the transaction once.  Returns the outcome, or the error with which it could not begin. */
+static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg)
+{
+    __attribute__ ((cleanup (s_unwind))) attempt_t attempt = {txc_tx_begin (client, options), arg};
+    if (!attempt.tx) {
+        errinfo_t error = client_last_error();
+        return s_refuse (&error);
+    }
+
+    attempt.tx->is_in_work = true;
+    s_end_try (&attempt, work (attempt.tx, arg));
+    return s_report.public.outcome;
 }
 
 static void s_leave_guest (const int *state)
@@ -162,22 +153,18 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
 {
     errinfo_t error;
     txc_tx_options_t options;
-    s_discards.n = 0;
     int rc = options_read (&options, given, size, &error);
     if (rc == TXC_OK && (!work || options.nonblocking))
         rc = error_set (&error, TXC_EINVAL,
                         "txc_run needs a function, and does not take the option nonblocking");
-    if (rc != TXC_OK) {
-        client_set_last_error (&error);
-        return rc;
-    }
+    if (rc != TXC_OK)
+        return s_refuse (&error);
 
     __attribute__ ((cleanup (s_leave_guest), unused)) int guest_state = guest_enter();
     uint64_t deadline_ms = shell_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
-        bool is_retryable;
-        rc = s_try (client, &options, work, arg, &is_retryable);
-        if (!is_retryable || tries == options.tries)
+        rc = s_try (client, &options, work, arg);
+        if (rc != TXC_ROLLED_BACK || !s_report.public.may_retry || tries == options.tries)
             break;
 
         uint64_t pause_us = s_pause_us (tries);

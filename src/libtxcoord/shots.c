@@ -10,10 +10,12 @@
 #include "libtxcoord/options.h"
 #include "wire/statement.h"
 
-_Static_assert((int) BATCH_STATEMENTS <= (int) STATEMENT_LIST_MAX && (int) BATCH_BYTES <= (int) STATEMENT_MAX,
+_Static_assert((int) BATCH_STATEMENTS <= (int) STATEMENT_LIST_MAX &&
+                   (int) BATCH_BYTES <= (int) STATEMENT_LIST_BYTES,
                "a batch fits into one EXEC");
 
-/* The transaction of one shot, or of a batch.  All its shots have the same resource managers. */
+/* The transaction of one shot, or of a batch.  The shots of a batch are grouped, and have the same resource
+ * managers in the same order.  So their parts correspond. */
 typedef struct run {
     list_t link;
     shots_t *all;
@@ -22,9 +24,9 @@ typedef struct run {
     uint64_t tx;                /* the core's handle; 0: the batch has not begun */
     uint64_t deadline_ms;
     uint8_t databases;      /* see s_databases */
-    int n_sent, n_answered; /* resource managers */
+    int n_sent, n_answered; /* parts */
     client_call_t call;     /* begins or commits the transaction */
-    client_call_t execs[];  /* one for each resource manager */
+    client_call_t execs[];  /* one for each part */
 } run_t;
 
 void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
@@ -49,22 +51,9 @@ void shot_destroy (shot_t **self_p)
     shot_t *self = *self_p;
     *self_p = NULL;
     s_drop_results (self);
-    for (int rm = 0; rm < self->set.n_rms; rm++)
-        blob_destroy (&self->groups[rm].body);
     statement_set_fini (&self->set);
     free (self->results);
     free (self);
-}
-
-void shots_blame (int n, shot_t *const *shots, const errinfo_t *error)
-{
-    uint32_t number = 0;
-    for (int i = 0; i < n; i++) {
-        statement_set_t *set = &shots[i]->set;
-        for (int index = 0; index < set->n; index++)
-            if (strcmp (set->rms[set->all[index].rm], error->rm) == 0 && ++number == error->statement)
-                set->failed = index;
-    }
 }
 
 static void s_pass_turn (shots_t *self, shot_t *leader)
@@ -95,8 +84,8 @@ static void s_call (run_t *run, client_event_t event, client_call_t *call, void 
 static void s_run_free (run_t *run)
 {
     s_leave_queue (run->all, run->shots[0]);
-    for (int rm = 0; rm < run->n_sent; rm++)
-        blob_destroy (&run->execs[rm].body);
+    for (int part = 0; part < run->n_sent; part++)
+        blob_destroy (&run->execs[part].body);
     for (int i = 0; i < run->n; i++)
         if (!run->shots[i]->caller)
             shot_destroy (&run->shots[i]);
@@ -129,6 +118,7 @@ static void s_answer (const run_t *run, shot_t *shot)
         return;
     gtrid_t gtrid = client_gtrid (run->all->loop->shell.core, run->tx);
     gtrid_format (&gtrid, shot->gtrid);
+    shot->unapplied = client_unapplied (run->all->loop->shell.core, run->tx);
 
     /* The text could be about the statement of another call. */
     if (run->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK)
@@ -139,9 +129,6 @@ static void s_answer (const run_t *run, shot_t *shot)
 static void s_finish (void *arg)
 {
     run_t *run = arg;
-    if (run->call.code == TXC_ROLLED_BACK)
-        shots_blame (run->n, run->shots, &run->call.error);
-
     for (int i = 0; i < run->n; i++) {
         s_answer (run, run->shots[i]);
         if (run->shots[i]->caller)
@@ -163,62 +150,91 @@ static void s_set_rollback_only (run_t *run, const errinfo_t *reason)
     s_call (run, (client_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = run->tx, .error = reason}, NULL, NULL);
 }
 
-/* Hands the results of one resource manager to the shots that want theirs. */
-static int s_take_results (run_t *run, int rm)
+/* Hands the results of one part to the shots. */
+static int s_take_results (run_t *run, int part)
 {
-    bool is_wanted = false;
     int count = 0;
-    for (int i = 0; i < run->n; i++) {
-        if (run->shots[i]->results != NULL)
-            is_wanted = true;
-        count += run->shots[i]->groups[rm].n;
-    }
+    for (int i = 0; i < run->n; i++)
+        count += run->shots[i]->set.parts[part].n;
 
-    if (!is_wanted)
+    if (count == 0) /* The part has only had a piece of a statement. */
         return TXC_OK;
 
     txc_result_t **results = malloc ((size_t) count * sizeof *results);
     txc_result_t **next = results;
-    int rc = results ? results_new (run->execs[rm].body, count, results) : TXC_ENOMEM;
+    int rc = results ? results_new (run->execs[part].body, count, results) : TXC_ENOMEM;
     for (int i = 0; i < run->n && rc == TXC_OK; i++) {
         shot_t *shot = run->shots[i];
-        for (int index = 0; index < shot->set.n; index++) {
-            if (shot->set.all[index].rm != rm)
-                continue;
-            if (shot->results)
-                shot->results[index] = *next++;
-            else
-                txc_result_destroy (next++);
-        }
+        statement_set_place (&shot->set, &shot->set.parts[part], next, shot->results);
+        next += shot->set.parts[part].n;
     }
     free (results);
     return rc;
+}
+
+/* Notes which statement of which shot the error of this part names. */
+static void s_blame (run_t *run, int part)
+{
+    /* The failure of one resource manager also fails the parts of the others. */
+    const errinfo_t *error = &run->execs[part].error;
+    const statement_set_t *leader = &run->shots[0]->set;
+    if (strcmp (error->rm, leader->rms[leader->parts[part].rm]) != 0)
+        return;
+
+    uint32_t number = error->statement;
+    for (int i = 0; i < run->n; i++) {
+        statement_set_t *set = &run->shots[i]->set;
+        if (number <= (uint32_t) set->parts[part].n) {
+            set->failed = statement_set_index (set, &set->parts[part], number);
+            return;
+        }
+        number -= (uint32_t) set->parts[part].n;
+    }
+}
+
+static void s_end_part (run_t *run, int part)
+{
+    client_call_t *exec = &run->execs[part];
+    if (exec->code == TXC_OK) {
+        exec->code = s_take_results (run, part);
+        if (exec->code != TXC_OK)
+            error_set (&exec->error, exec->code, "the statements ran, but their results cannot be read: %s",
+                       txc_strerror (exec->code));
+    } else
+        s_blame (run, part);
+
+    if (exec->code != TXC_OK)
+        s_set_rollback_only (run, &exec->error);
+}
+
+/* If the wait has ended after the decision, a second request gets the answer "committed" at once. */
+static void s_on_commit (void *arg)
+{
+    run_t *run = arg;
+    txc_tx_options_t options = run->shots[0]->options;
+    const client_t *core = run->all->loop->shell.core;
+    if (run->call.code == TXC_UNKNOWN && options_settle_for_decision (&options, core, run->tx))
+        s_call (run, options_commit_event (&options, run->tx, 0), &run->call, s_finish);
+    else
+        s_finish (run);
 }
 
 /* Reads the results first, because the transaction must roll back if that fails. */
 static void s_commit (run_t *run)
 {
     shot_t *leader = run->shots[0];
-    for (int rm = 0; rm < run->n_sent; rm++) {
-        client_call_t *exec = &run->execs[rm];
-        if (exec->code == TXC_OK) {
-            exec->code = s_take_results (run, rm);
-            if (exec->code != TXC_OK)
-                error_set (&exec->error, exec->code,
-                           "the statements ran, but their results cannot be read: %s",
-                           txc_strerror (exec->code));
-        }
-        if (exec->code != TXC_OK)
-            s_set_rollback_only (run, &exec->error);
-    }
+    for (int part = 0; part < run->n_sent; part++)
+        s_end_part (run, part);
 
     if (batch_may_overlap (&leader->batch, shell_now_ms()))
         s_pass_turn (run->all, leader);
     if (leader->caller)
         loop_forbid_cancel (run->all->loop, leader->caller);
 
-    uint64_t limit_ms = run->deadline_ms + leader->options.grace_ms;
-    s_call (run, options_commit_event (&leader->options, run->tx, limit_ms), &run->call, s_finish);
+    /* Only a transaction of its own can wait again, so a batch ignores a shorter limit. */
+    uint64_t limit_ms =
+        leader->options.batch ? run->deadline_ms + leader->options.grace_ms : leader->limit_ms;
+    s_call (run, options_commit_event (&leader->options, run->tx, limit_ms), &run->call, s_on_commit);
 }
 
 static void s_on_exec (void *arg);
@@ -226,20 +242,20 @@ static void s_on_exec (void *arg);
 /* With this digest, an agent keeps connections for other shots while those with a slow database pile up. */
 static uint8_t s_databases (const statement_set_t *set)
 {
-    uint64_t digest = 0;
+    uint64_t digest = 0; /* a sum, because the order does not matter */
     for (int rm = 0; rm < set->n_rms; rm++)
-        digest = digest64 (digest, set->rms[rm], strlen (set->rms[rm]));
+        digest += digest64 (0, set->rms[rm], strlen (set->rms[rm]));
     return (uint8_t) mix64 (digest);
 }
 
-/* Sends the statements of the next resource manager.  False: there is no memory for them. */
+/* Sends the next part.  False: there is no memory for it. */
 static bool s_send_next (run_t *run)
 {
     const statement_set_t *set = &run->shots[0]->set;
-    int rm = run->n_sent;
+    const statement_part_t *part = &set->parts[run->n_sent];
     blob_t *bodies[BATCH_CALLS];
     for (int i = 0; i < run->n; i++)
-        bodies[i] = run->shots[i]->groups[rm].body;
+        bodies[i] = run->shots[i]->set.parts[run->n_sent].body;
 
     blob_t *body = statement_list_join (run->n, bodies);
     if (!body) {
@@ -248,10 +264,11 @@ static bool s_send_next (run_t *run)
     }
 
     /* The only branch is not prepared, so that it can commit in one phase. */
+    bool prepares = part->is_last_of_rm && (set->n_rms > 1 || part->has_last_flag);
     client_event_t event = {.op = OP_EXEC,
                             .tx = run->tx,
-                            .rm = set->rms[rm],
-                            .flags = set->n_rms > 1 ? FLAG_LAST : 0,
+                            .rm = set->rms[part->rm],
+                            .flags = prepares ? FLAG_LAST : 0,
                             .databases = run->databases,
                             .body = body};
     s_call (run, event, &run->execs[run->n_sent++], s_on_exec);
@@ -259,16 +276,17 @@ static bool s_send_next (run_t *run)
     return true;
 }
 
-/* Sends more statements, or commits.  After a failed statement, the core refuses the later ones. */
+/* Sends more statements, or commits.  After a failed statement, the commit is a rollback. */
 static void s_execute (run_t *run)
 {
     const shot_t *leader = run->shots[0];
 
     /* The calls of a failed batch run again at about the same time, and often need the same rows.  So they
-     * visit the databases one by one, in sorted order, which avoids a deadlock. */
-    bool is_ordered = !leader->options.parallel || leader->batch.is_alone;
-    while (run->n_sent < leader->set.n_rms && s_send_next (run))
-        if (is_ordered)
+     * visit the databases one by one, which avoids a deadlock. */
+    bool is_parallel = leader->options.parallel && leader->set.is_grouped && !leader->batch.is_alone;
+    bool has_failed = run->n_sent > 0 && run->execs[run->n_sent - 1].code != TXC_OK;
+    while (!has_failed && run->n_sent < leader->set.n_parts && s_send_next (run))
+        if (!is_parallel)
             break;
     if (run->n_answered == run->n_sent)
         s_commit (run);
@@ -330,11 +348,11 @@ static int s_launch (shots_t *self, shot_t *leader)
      * limit, and leave room for others. */
     if (self->n_runs + self->n_runs_of[databases] / 4 >= self->max_transactions)
         return error_set (&leader->error, TXC_ELIMIT,
-                          "%u one-shot transactions already wait for these databases: raise "
+                          "%u commits with statements already wait for these databases: raise "
                           "max_transactions, or begin fewer",
                           self->n_runs_of[databases]);
 
-    run_t *run = calloc (1, sizeof *run + (size_t) leader->set.n_rms * sizeof *run->execs);
+    run_t *run = calloc (1, sizeof *run + (size_t) leader->set.n_parts * sizeof *run->execs);
     if (!run)
         return error_no_memory (&leader->error);
 

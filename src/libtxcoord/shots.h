@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * shots.h - runs one-shot transactions, alone or in batches.
+ * shots.h - runs commits that carry statements, alone or in batches.
  *
- * A shot is one call of txc_tx_oneshot.  Its states:
+ * A shot is the statements of txc_tx_exec_at_commit together with their commit.  Its states:
  *
  *   NEW           It has not joined a queue yet, or must run again after its batch has failed.
  *   AWAITS_BATCH  It waits until it leads a batch, or is taken into one (batch.h).
@@ -31,12 +31,12 @@ enum { SHOT_NOT_RUN = 201 };
 typedef struct shot {
     /* The caller allocates a shot with calloc, and sets these. */
     statement_set_t set;
-    statement_group_t groups[BRANCHES_MAX]; /* one for each resource manager of the set */
-    bool may_share;                         /* the shot may be in a batch with others */
-    txc_result_t **results;   /* from calloc, one for each statement; NULL: they are not wanted */
+    bool may_share;           /* the shot may be in a batch with others */
+    txc_result_t **results;   /* from calloc, one for each statement */
     txc_tx_options_t options; /* its name is `label` */
     char label[LABEL_MAX + 1];
     uint64_t deadline_ms;
+    uint64_t limit_ms; /* when the commit stops waiting */
     /* The `cancel` of the txc_tx_t that has made the call.  It leads to the waiter that is woken, and without
      * the option batch to the core's transaction.  NULL: the program has destroyed that txc_tx_t. */
     cancel_t *caller;
@@ -47,7 +47,8 @@ typedef struct shot {
     /* The answer.  Only with the option batch is it final; otherwise the caller continues the commit. */
     int code;
     errinfo_t error;
-    char gtrid[GTRID_MAX + 1];
+    char gtrid[GTRID_MAX + 1]; /* This and the next member are set only with the option batch. */
+    rm_names_t unapplied;
 } shot_t;
 
 typedef struct shots {
@@ -71,8 +72,5 @@ void shots_release (shots_t *self, shot_t *shot);
 
 /* Frees a shot that is in no queue and in no run, with the results that it still has. */
 void shot_destroy (shot_t **self_p);
-
-/* Sets `failed` of the shot whose statement an agent's error names.  These shots have run together. */
-void shots_blame (int n, shot_t *const *shots, const errinfo_t *error);
 
 #endif

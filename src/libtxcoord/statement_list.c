@@ -2,11 +2,9 @@
 /*
  * statement_list.c - runs a list of statements, and collects its results.
  *
- * The list runs in rounds.  In a round, each resource manager gets one message with its statements.  The next
- * round begins when all of them have answered.
- *
- * A round ends where the list changes the resource manager.  So the list takes its locks in the same order as
- * single statements would.  With the option parallel, the whole list is one round.
+ * The list runs in rounds, and the next round begins when all agents of the present one have answered.  A
+ * round is one part of the list (statements.h).  With the option parallel, all parts of a grouped list are
+ * one round.
  */
 #include "config.h"
 
@@ -14,26 +12,28 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "libtxcoord/transaction.h"
 
-/* The agent limits the results of one message.  This limit, in bytes, keeps a list of many rounds from
- * multiplying that. */
-enum { EARLIER_RESULTS_MAX = 16 << 20 };
-
-/* The message of one resource manager in a round. */
+/* The message of one part. */
 typedef struct request {
     client_call_t call;
-    int rm; /* an index in the set */
-    int n;  /* statements */
+    const statement_part_t *part;
+    bool is_read;  /* its answer was taken */
+    bool has_rows; /* that answer says that further rows must be fetched */
 } request_t;
 
 struct list_run {
     statement_set_t set;
     txc_result_t **results; /* of the rounds that have ended; NULL: the program wants none */
-    size_t results_size;    /* in bytes */
-    int first, end;         /* the present round has the statements first to end - 1 */
-    int n_requests;
-    request_t *requests; /* has room for each resource manager */
+    int n_sent;             /* parts */
+    int n_requests;         /* of the present round */
+    request_t *requests;    /* has room for each resource manager */
+    blob_t *fetch;          /* the body of a request for further rows; NULL until one is needed */
+
+    bool gives_pieces;   /* the program fetches further rows itself */
+    bool undoes_failure; /* it follows a failed statement, so it must begin with a rollback to a savepoint */
+    bool may_go_on;      /* it has failed, but the program can roll back to a savepoint */
 };
 
 static void s_drop_requests (list_run_t *self)
@@ -57,6 +57,7 @@ void list_run_destroy (list_run_t **self_p)
         txc_result_destroy (&self->results[i]);
 
     statement_set_fini (&self->set);
+    blob_destroy (&self->fetch);
     free (self->requests);
     free (self->results);
     free (self);
@@ -71,62 +72,84 @@ static bool s_allocate (list_run_t *self, bool wants_results)
     return self->results != NULL;
 }
 
-int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size)
+/* Makes self the transaction's list if its statements could be read, which rc tells. */
+static int s_install (txc_tx_t *tx, list_run_t *self, int rc)
 {
     ASSERT (!tx->list);
-    list_run_t *self = calloc (1, sizeof *self);
-    if (!self)
-        return error_no_memory (&tx->error);
-
-    int rc = statement_set_init (&self->set, n, statements, size, &tx->error);
     if (rc == TXC_OK && !s_allocate (self, tx->results != NULL))
         rc = error_no_memory (&tx->error);
-    tx->failed_statement = self->set.failed;
+    tx_blame (tx, self->set.failed);
     if (rc != TXC_OK)
         list_run_destroy (&self);
     tx->list = self;
     return rc;
 }
 
+/* Deals with the unfinished statements at the resource managers of a new list. */
+static int s_follow_unfinished (txc_tx_t *tx, list_run_t *self)
+{
+    for (int i = 0; i < self->set.n_rms; i++) {
+        const char *rm = self->set.rms[i];
+        const unfinished_t *earlier = unfinished_find (tx->unfinished, rm);
+        if (earlier && earlier->state == UNFINISHED_TAKES_DATA)
+            return error_set (&tx->error, TXC_EPROTO,
+                              "a COPY at \"%s\" still takes data: call txc_tx_copy_end", rm);
+
+        if (earlier && earlier->state == UNFINISHED_FAILED)
+            self->undoes_failure = true;
+        else
+            unfinished_remove (&tx->unfinished, rm);
+    }
+    return TXC_OK;
+}
+
+int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size, bool gives_pieces)
+{
+    list_run_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return error_no_memory (&tx->error);
+
+    self->gives_pieces = gives_pieces;
+    statement_form_t form = {
+        .may_group = tx->options.parallel,
+        .options = {.takes_pieces = gives_pieces || !tx->engine->wants_whole_results, .takes_failure = true}};
+    int rc = statement_set_init (&self->set, n, statements, size, form, &tx->error);
+    if (rc == TXC_OK)
+        rc = s_follow_unfinished (tx, self);
+    return s_install (tx, self, rc);
+}
+
+int list_run_continue (txc_tx_t *tx, const char *rm, piece_t piece)
+{
+    list_run_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return error_no_memory (&tx->error);
+
+    self->gives_pieces = piece.kind == PIECE_FETCH;
+    return s_install (tx, self, statement_set_init_piece (&self->set, rm, piece, &tx->error));
+}
+
 /* --- the beginning of a round ---------------------------------------------------------- */
 
-/* Sends the statements that the round has for this resource manager, if there are any. */
-static void s_send (txc_tx_t *tx, int rm)
+static void s_send (txc_tx_t *tx, request_t *request, const statement_part_t *part, blob_t *body)
 {
-    list_run_t *self = tx->list;
-    request_t *request = &self->requests[self->n_requests];
-    statement_group_t group = statement_set_group (&self->set, rm, self->first, self->end);
-    if (group.n == 0)
-        return;
-
-    *request = (request_t){.call.waiter = &tx->waiter, .rm = rm, .n = group.n};
-    self->n_requests++;
-    if (!group.body) {
-        request->call.code = error_no_memory (&request->call.error);
-        request->call.done = true;
-        return;
-    }
-
+    *request = (request_t){.call.waiter = &tx->waiter, .part = part};
     client_event_t event = {.op = OP_EXEC,
                             .tx = tx->handle,
-                            .rm = self->set.rms[rm],
-                            .flags = group.has_last ? FLAG_LAST : 0,
-                            .body = group.body};
+                            .rm = tx->list->set.rms[part->rm],
+                            .flags = part->has_last_flag ? FLAG_LAST : 0,
+                            .body = body};
     loop_begin (&tx->engine->loop, &event, &request->call);
-    blob_destroy (&group.body);
 }
 
 static void s_begin_round (txc_tx_t *tx)
 {
     list_run_t *self = tx->list;
-    const statement_set_t *set = &self->set;
-    self->first = self->end;
-    if (tx->options.parallel)
-        self->end = set->n;
-    while (self->end < set->n && set->all[self->end].rm == set->all[self->first].rm)
-        self->end++;
-    for (int rm = 0; rm < set->n_rms; rm++)
-        s_send (tx, rm);
+    s_drop_requests (self);
+    do {
+        const statement_part_t *part = &self->set.parts[self->n_sent++];
+        s_send (tx, &self->requests[self->n_requests++], part, part->body);
+    } while (self->set.is_grouped && self->n_sent < self->set.n_parts);
 }
 
 /* --- the end of a round ---------------------------------------------------------------- */
@@ -159,48 +182,162 @@ static int s_failed_statement (const list_run_t *self, const request_t *request)
 {
     if (request->call.code == TXC_EBRANCH) /* This error can describe a statement of an earlier list. */
         return -1;
-    uint32_t number = 0;
-    for (int i = self->first; i < self->end; i++)
-        if (self->set.all[i].rm == request->rm && ++number == request->call.error.statement)
-            return i;
-    return -1;
+    return statement_set_index (&self->set, request->part, request->call.error.statement);
 }
 
-static int s_read_results (list_run_t *self, const request_t *request)
+/* Gives a statement's place the next piece of its result, and takes that piece. */
+static int s_keep_result (txc_result_t **place, txc_result_t **piece_p)
 {
-    txc_result_t **results = malloc ((size_t) request->n * sizeof *results);
-    txc_result_t **next = results;
-    int rc = results ? results_new (request->call.body, request->n, results) : TXC_ENOMEM;
-    for (int i = self->first; rc == TXC_OK && i < self->end; i++)
-        if (self->set.all[i].rm == request->rm)
-            self->results[i] = *next++;
+    if (*place)
+        return result_append (*place, piece_p);
 
-    free (results);
-    self->results_size += blob_size (request->call.body);
+    *place = *piece_p;
+    *piece_p = NULL;
+    return TXC_OK;
+}
+
+/* Reads the answer to a request, and keeps its results if the program wants them. */
+static int s_read_answer (list_run_t *self, const request_t *request, rows_heading_t *heading)
+{
+    const statement_part_t *part = request->part;
+    if (!self->results || part->n == 0)
+        return results_read (request->call.body, part->n, heading, NULL);
+
+    txc_result_t **pieces = malloc ((size_t) part->n * sizeof *pieces);
+    if (!pieces)
+        return TXC_ENOMEM;
+
+    int rc = results_read (request->call.body, part->n, heading, pieces);
+    for (int i = part->first, n_seen = 0; i < part->end; i++) {
+        if (self->set.all[i].rm != part->rm)
+            continue;
+
+        txc_result_t **piece_p = &pieces[n_seen++];
+        if (rc == TXC_OK && *piece_p)
+            rc = s_keep_result (&self->results[i], piece_p);
+        txc_result_destroy (piece_p);
+    }
+    free (pieces);
     return rc;
 }
 
-static int s_end_round (txc_tx_t *tx)
+/* Takes an error after which the branch is still open, because it has a savepoint. */
+static int s_take_failure (txc_tx_t *tx, const request_t *request, const errinfo_t *error)
+{
+    list_run_t *self = tx->list;
+    const char *rm = self->set.rms[request->part->rm];
+    tx->error = *error;
+    copy_text (tx->error.rm, sizeof tx->error.rm, rm);
+    tx_note_refused_write (tx);
+
+    /* An earlier failure stays the reason, unless the first statement of this request has undone it. */
+    const unfinished_t *earlier = unfinished_find (tx->unfinished, rm);
+    bool is_consequence = earlier && earlier->state == UNFINISHED_FAILED && error->statement <= 1;
+    if (!is_consequence) {
+        unfinished_t *failed = unfinished_set (&tx->unfinished, rm, UNFINISHED_FAILED);
+        if (!failed)
+            return tx->error.code;
+        failed->error = tx->error;
+    }
+
+    tx->failed_statement = statement_set_index (&self->set, request->part, error->statement);
+    self->may_go_on = true;
+    return tx->error.code;
+}
+
+/* Notes what a request without an error has left at its resource manager. */
+static int s_take_progress (txc_tx_t *tx, request_t *request, rows_progress_t progress)
+{
+    list_run_t *self = tx->list;
+    const char *rm = self->set.rms[request->part->rm];
+    if (request->part->n == 0) /* The request has only had a piece of a statement or of its data. */
+        return TXC_OK;
+
+    /* After a failure, only a rollback to a savepoint succeeds. */
+    unfinished_remove (&tx->unfinished, rm);
+    if (!unfinished_first (tx->unfinished, UNFINISHED_FAILED) && self->undoes_failure)
+        tx->failed_statement = -1;
+
+    request->has_rows = progress == PROGRESS_HAS_ROWS && !self->gives_pieces;
+    if (progress == PROGRESS_DONE || request->has_rows)
+        return TXC_OK;
+
+    unfinished_state_t state = progress == PROGRESS_HAS_ROWS ? UNFINISHED_HAS_ROWS : UNFINISHED_TAKES_DATA;
+    unfinished_t *statement = unfinished_set (&tx->unfinished, rm, state);
+    if (!statement)
+        return error_no_memory (&tx->error);
+    if (state == UNFINISHED_HAS_ROWS && self->results && self->results[0])
+        statement->query = result_mark_as_piece (self->results[0]);
+    return TXC_OK;
+}
+
+static int s_take_answer (txc_tx_t *tx, request_t *request)
+{
+    rows_heading_t heading;
+    int rc = s_read_answer (tx->list, request, &heading);
+    request->is_read = true;
+    request->has_rows = false;
+    if (rc == TXC_ELIMIT)
+        return tx_fail (tx, rc, "the result is too large to be kept whole: read it with txc_tx_query");
+    if (rc != TXC_OK)
+        return error_set (&tx->error, rc, "the statement ran, but its result cannot be read: %s",
+                          txc_strerror (rc));
+
+    if (heading.progress == PROGRESS_FAILED)
+        return s_take_failure (tx, request, &heading.error);
+    return s_take_progress (tx, request, heading.progress);
+}
+
+static int s_take_answers (txc_tx_t *tx)
 {
     list_run_t *self = tx->list;
     const request_t *failed = s_find_failure (self);
     if (failed) {
-        tx->failed_statement = s_failed_statement (self, failed);
+        tx_blame (tx, s_failed_statement (self, failed));
         return tx_take_result (tx, &failed->call);
     }
 
-    for (int i = 0; self->results && i < self->n_requests; i++) {
-        int rc = s_read_results (self, &self->requests[i]);
-        if (rc != TXC_OK)
-            return error_set (&tx->error, rc, "the statement ran, but its result cannot be read: %s",
-                              txc_strerror (rc));
-    }
+    int rc = TXC_OK;
+    for (int i = 0; rc == TXC_OK && i < self->n_requests; i++)
+        if (!self->requests[i].is_read)
+            rc = s_take_answer (tx, &self->requests[i]);
+    return rc;
+}
 
-    s_drop_requests (self);
-    if (self->end < self->set.n && self->results_size > EARLIER_RESULTS_MAX)
-        return error_set (&tx->error, TXC_ELIMIT,
-                          "the first %d results of the list are larger than %d MiB: divide the list",
-                          self->end, EARLIER_RESULTS_MAX >> 20);
+static bool s_has_rows (const list_run_t *self)
+{
+    for (int i = 0; i < self->n_requests; i++)
+        if (self->requests[i].has_rows)
+            return true;
+    return false;
+}
+
+/* Asks for the next piece of each result that has further rows. */
+static int s_fetch_rows (txc_tx_t *tx)
+{
+    list_run_t *self = tx->list;
+    if (!self->fetch)
+        self->fetch = piece_pack ((piece_t){.kind = PIECE_FETCH});
+    if (!self->fetch)
+        return error_no_memory (&tx->error);
+
+    for (int i = 0; i < self->n_requests; i++) {
+        request_t *request = &self->requests[i];
+        if (!request->has_rows)
+            continue;
+        blob_destroy (&request->call.body);
+        s_send (tx, request, request->part, self->fetch);
+    }
+    return TXC_OK;
+}
+
+/* A COPY that waits for its data has no result yet, so it gets an empty one. */
+static int s_fill_results (txc_tx_t *tx)
+{
+    list_run_t *self = tx->list;
+    for (int i = 0; self->results && i < self->set.n; i++)
+        if (!self->results[i] && results_new (NULL, 1, &self->results[i]) != TXC_OK)
+            return error_no_memory (&tx->error);
     return TXC_OK;
 }
 
@@ -209,7 +346,7 @@ static int s_finish (txc_tx_t *tx, int rc)
     list_run_t *self = tx->list;
     if (rc == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
-    else
+    else if (!self->may_go_on)
         tx_set_rollback_only (tx);
 
     for (int i = 0; rc == TXC_OK && self->results && i < self->set.n; i++) {
@@ -222,14 +359,20 @@ static int s_finish (txc_tx_t *tx, int rc)
 
 int list_run_advance (txc_tx_t *tx)
 {
-    const list_run_t *self = tx->list;
+    list_run_t *self = tx->list;
 
     /* A new list counts as having answered an empty round, so this loop also begins the first one. */
     while (s_is_answered (self)) {
-        int rc = s_end_round (tx);
-        if (rc != TXC_OK || self->end == self->set.n)
+        int rc = s_take_answers (tx);
+        if (rc == TXC_OK && s_has_rows (self))
+            rc = s_fetch_rows (tx);
+        else if (rc == TXC_OK && self->n_sent == self->set.n_parts)
+            return s_finish (tx, s_fill_results (tx));
+        else if (rc == TXC_OK)
+            s_begin_round (tx);
+
+        if (rc != TXC_OK)
             return s_finish (tx, rc);
-        s_begin_round (tx);
     }
     return TX_WAITS;
 }

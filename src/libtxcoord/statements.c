@@ -38,7 +38,7 @@ static int s_pack_failed (errinfo_t *error, int rc)
         return error_set (error, rc,
                           "the statement was not sent: with its parameters it is larger than %d bytes, or it "
                           "has more than %d parameters",
-                          STATEMENT_MAX, PARAMS_MAX);
+                          LARGE_STATEMENT_MAX, PARAMS_MAX);
     if (rc == TXC_EINVAL)
         return error_set (error, rc,
                           "the statement is empty, or a parameter's type is not one of txc_type_t");
@@ -77,24 +77,20 @@ static int s_encode (const txc_statement_t *statement, blob_t **body, errinfo_t 
 
 /* --- lists ------------------------------------------------------------------------ */
 
-/* Notes the resource manager of the i-th statement, and keeps the list of resource managers sorted. */
+/* Notes the resource manager of the i-th statement. */
 static int s_note_rm (statement_set_t *self, int i, const char *rm, errinfo_t *error)
 {
     int at = 0;
-    while (at < self->n_rms && strcmp (self->rms[at], rm) < 0)
+    while (at < self->n_rms && strcmp (self->rms[at], rm) != 0)
         at++;
-    self->all[i].rm = (uint8_t) at;
-    if (at < self->n_rms && strcmp (self->rms[at], rm) == 0)
-        return TXC_OK;
-    if (self->n_rms == BRANCHES_MAX)
+    if (at == BRANCHES_MAX)
         return error_set (error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
 
-    memmove (&self->rms[at + 1], &self->rms[at], (size_t) (self->n_rms - at) * sizeof *self->rms);
-    copy_text (self->names[self->n_rms], sizeof *self->names, rm);
-    self->rms[at] = self->names[self->n_rms++];
-    for (int earlier = 0; earlier < i; earlier++)
-        if (self->all[earlier].rm >= at)
-            self->all[earlier].rm++;
+    self->all[i].rm = (uint8_t) at;
+    if (at == self->n_rms) {
+        copy_text (self->names[at], sizeof *self->names, rm);
+        self->rms[self->n_rms++] = self->names[at];
+    }
     return TXC_OK;
 }
 
@@ -107,10 +103,6 @@ static int s_add (statement_set_t *self, int i, const txc_statement_t *statement
         return rc;
 
     self->size += blob_size (one->body);
-    if (self->size > STATEMENT_MAX)
-        return error_set (error, TXC_ELIMIT,
-                          "the statements with their parameters are larger than %d bytes together",
-                          STATEMENT_MAX);
     return s_note_rm (self, i, statement->rm, error);
 }
 
@@ -130,14 +122,144 @@ static int s_check_last (statement_set_t *self, errinfo_t *error)
     return TXC_OK;
 }
 
+/* --- parts ------------------------------------------------------------------------ */
+
+/* Returns the end of the longest part that begins with the statement `first`, in a list that is not grouped.
+ */
+static int s_end_of_part (const statement_set_t *self, int first)
+{
+    size_t size = blob_size (self->all[first].body);
+    int end = first + 1;
+    for (; end < self->n && end - first < STATEMENT_LIST_MAX; end++) {
+        size += blob_size (self->all[end].body);
+        if (self->all[end].rm != self->all[first].rm || size > STATEMENT_LIST_BYTES)
+            break;
+    }
+    return end;
+}
+
+/* True if the statements of each resource manager fit into one message. */
+static bool s_can_group (const statement_set_t *self)
+{
+    size_t sizes[BRANCHES_MAX] = {0};
+    int counts[BRANCHES_MAX] = {0};
+    for (int i = 0; i < self->n; i++) {
+        int rm = self->all[i].rm;
+        sizes[rm] += blob_size (self->all[i].body);
+        if (++counts[rm] > STATEMENT_LIST_MAX || sizes[rm] > STATEMENT_LIST_BYTES)
+            return false;
+    }
+    return true;
+}
+
+/* A body that is too large for a message is divided into pieces of this size.  The last one can be twice as
+ * large, so that a body of a little more needs no further message. */
+enum { UPLOAD_BYTES = STATEMENT_LIST_BYTES };
+
+/* Adds a part like `whole` for each piece of the bytes.  Only the last of them has the results.  False: there
+ * is no memory. */
+static bool s_add_pieces (statement_set_t *self, statement_part_t whole, piece_t rest)
+{
+    for (; rest.size >= 2 * UPLOAD_BYTES; rest.size -= UPLOAD_BYTES) {
+        piece_t piece = rest;
+        piece.size = UPLOAD_BYTES;
+        if (piece.kind == PIECE_LAST_DATA)
+            piece.kind = PIECE_DATA;
+        rest.data = (const char *) rest.data + UPLOAD_BYTES;
+
+        blob_t *body = piece_pack (piece);
+        if (!body)
+            return false;
+        self->parts[self->n_parts++] =
+            (statement_part_t){.rm = whole.rm, .first = whole.first, .end = whole.first, .body = body};
+    }
+
+    whole.body = piece_pack (rest);
+    self->parts[self->n_parts++] = whole;
+    return whole.body != NULL;
+}
+
+/* Returns the body of a part with these statements and options.  `bodies` has room for one more.  NULL: there
+ * is no memory. */
+static blob_t *s_join (blob_t **bodies, int n, statement_options_t options)
+{
+    if (!options.takes_pieces && !options.takes_failure)
+        return statement_list_join (n, bodies);
+
+    bodies[n] = statement_options_pack (options);
+    blob_t *joined = bodies[n] ? statement_list_join (n + 1, bodies) : NULL;
+    blob_destroy (&bodies[n]);
+    return joined;
+}
+
+/* False: there is no memory. */
+static bool s_add_part (statement_set_t *self, int rm, int first, int end)
+{
+    statement_part_t part = {.rm = rm, .first = first, .end = end};
+    blob_t *bodies[STATEMENT_LIST_MAX + 1];
+    for (int i = first; i < end; i++) {
+        if (self->all[i].rm != rm)
+            continue;
+        bodies[part.n++] = self->all[i].body;
+        part.has_last_flag = self->all[i].is_last;
+    }
+
+    /* The core takes no request after a branch's last statement. */
+    blob_t *body = s_join (bodies, part.n, part.has_last_flag ? (statement_options_t){0} : self->options);
+
+    /* A large list must not be in memory twice. */
+    for (int i = first; i < end; i++)
+        if (self->all[i].rm == rm)
+            blob_destroy (&self->all[i].body);
+
+    size_t size = blob_size (body);
+    if (size <= STATEMENT_MAX) {
+        part.body = body;
+        self->parts[self->n_parts++] = part;
+        return body != NULL;
+    }
+
+    bool is_added = s_add_pieces (self, part, (piece_t){PIECE_STATEMENTS, blob_data (body), size, size});
+    blob_destroy (&body);
+    return is_added;
+}
+
+static void s_mark_last_parts (statement_set_t *self)
+{
+    bool has_later_part[BRANCHES_MAX] = {false};
+    for (statement_part_t *part = self->parts + self->n_parts; part-- > self->parts;) {
+        part->is_last_of_rm = !has_later_part[part->rm];
+        has_later_part[part->rm] = true;
+    }
+}
+
+/* False: there is no memory. */
+static bool s_divide (statement_set_t *self)
+{
+    self->parts = malloc (((size_t) self->n + self->size / UPLOAD_BYTES) * sizeof *self->parts);
+    if (!self->parts)
+        return false;
+
+    for (int rm = 0; self->is_grouped && rm < self->n_rms; rm++)
+        if (!s_add_part (self, rm, 0, self->n))
+            return false;
+
+    for (int first = 0, end; !self->is_grouped && first < self->n; first = end) {
+        end = s_end_of_part (self, first);
+        if (!s_add_part (self, self->all[first].rm, first, end))
+            return false;
+    }
+
+    s_mark_last_parts (self);
+    return true;
+}
+
 int statement_set_init (statement_set_t *self, int n, const txc_statement_t *statements, size_t item_size,
-                        errinfo_t *error)
+                        statement_form_t form, errinfo_t *error)
 {
     *self = (statement_set_t){.failed = -1};
     if (n < 1 || !statements)
         return error_set (error, TXC_EINVAL, "the list of statements is missing or empty");
-    if (n > STATEMENT_LIST_MAX)
-        return error_set (error, TXC_ELIMIT, "a list has at most %d statements", STATEMENT_LIST_MAX);
 
     self->all = calloc ((size_t) n, sizeof *self->all);
     if (!self->all)
@@ -154,28 +276,55 @@ int statement_set_init (statement_set_t *self, int n, const txc_statement_t *sta
         if (rc != TXC_OK)
             self->failed = i;
     }
-    return rc == TXC_OK ? s_check_last (self, error) : rc;
+    if (rc == TXC_OK)
+        rc = s_check_last (self, error);
+    if (rc != TXC_OK)
+        return rc;
+
+    /* If a list with several resource managers fails, one savepoint cannot undo it. */
+    self->options = form.options;
+    if (self->n_rms > 1)
+        self->options.takes_failure = false;
+
+    self->is_grouped = form.may_group && s_can_group (self);
+    return s_divide (self) ? TXC_OK : error_no_memory (error);
+}
+
+int statement_set_init_piece (statement_set_t *self, const char *rm, piece_t piece, errinfo_t *error)
+{
+    *self = (statement_set_t){.failed = -1, .all = calloc (1, sizeof *self->all)};
+    self->parts = malloc ((1 + piece.size / UPLOAD_BYTES) * sizeof *self->parts);
+    if (!self->all || !self->parts)
+        return error_no_memory (error);
+
+    self->n = 1;
+    s_note_rm (self, 0, rm, error);
+    statement_part_t part = {.end = 1, .n = piece.kind == PIECE_DATA ? 0 : 1};
+    return s_add_pieces (self, part, piece) ? TXC_OK : error_no_memory (error);
 }
 
 void statement_set_fini (statement_set_t *self)
 {
     for (int i = 0; i < self->n; i++)
         blob_destroy (&self->all[i].body);
+    for (int i = 0; i < self->n_parts; i++)
+        blob_destroy (&self->parts[i].body);
     free (self->all);
+    free (self->parts);
 }
 
-statement_group_t statement_set_group (const statement_set_t *self, int rm, int first, int end)
+int statement_set_index (const statement_set_t *self, const statement_part_t *part, uint32_t number)
 {
-    statement_group_t group = {0};
-    blob_t *bodies[STATEMENT_LIST_MAX];
-    for (int i = first; i < end; i++) {
-        if (self->all[i].rm != rm)
-            continue;
-        bodies[group.n++] = self->all[i].body;
-        group.has_last = self->all[i].is_last;
-    }
+    for (int i = part->first; i < part->end && number > 0; i++)
+        if (self->all[i].rm == part->rm && --number == 0)
+            return i;
+    return -1;
+}
 
-    if (group.n > 0)
-        group.body = statement_list_join (group.n, bodies);
-    return group;
+void statement_set_place (const statement_set_t *self, const statement_part_t *part,
+                          txc_result_t *const *of_part, txc_result_t **of_list)
+{
+    for (int i = part->first; i < part->end; i++)
+        if (self->all[i].rm == part->rm)
+            of_list[i] = *of_part++;
 }

@@ -62,7 +62,7 @@ static int s_call_core (txc_tx_t *self)
     return tx_end_call (self);
 }
 
-/* --- one shot ------------------------------------------------------------------------------------ */
+/* --- statements that travel with the commit ------------------------------------------------------ */
 
 /* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
 static bool s_advance_shot (txc_tx_t *self, uint64_t *until_ms)
@@ -77,22 +77,12 @@ static bool s_advance_shot (txc_tx_t *self, uint64_t *until_ms)
     return is_done;
 }
 
-/* Gives the application the results of self->shot, and frees it. */
-static void s_end_shot (txc_tx_t *self, int outcome)
+static void s_end_shot (txc_tx_t *self)
 {
-    shot_t *shot = self->shot;
     if (self->options.batch)
-        memcpy (self->gtrid, shot->gtrid, sizeof self->gtrid);
-    else if (outcome == TXC_ROLLED_BACK)
-        shots_blame (1, &shot, &self->error);
-
+        memcpy (self->gtrid, self->shot->gtrid, sizeof self->gtrid);
     tx_note_refused_write (self);
-    self->failed_statement = shot->set.failed;
-    for (int i = 0; outcome == TXC_OK && shot->results && i < shot->set.n; i++) {
-        self->results[i] = shot->results[i];
-        shot->results[i] = NULL;
-    }
-    shot_destroy (&self->shot);
+    tx_blame (self, self->shot->set.failed);
 }
 
 /* --- the results --------------------------------------------------------------------------------- */
@@ -114,11 +104,32 @@ static void s_end (txc_tx_t *self, int outcome)
     enlist_release (self);
 }
 
-static void s_suspend (txc_tx_t *self)
+/* True if the decision to commit is known, and the options now say that it is enough. */
+static bool s_settle_for_decision (txc_tx_t *self)
 {
+    bool is_enough =
+        options_settle_for_decision (&self->options, loop_lock (&self->engine->loop), self->handle);
+    loop_unlock (&self->engine->loop);
+    return is_enough;
+}
+
+/* Returns the answer of a commit that has reached its limit.  If the decision is known, only an enlisted
+ * connection is still silent.  Another commit can wait for it, and otherwise the program must discard it. */
+static int s_suspend (txc_tx_t *self)
+{
+    bool is_decided = client_unapplied (loop_lock (&self->engine->loop), self->handle).n > 0;
+    loop_unlock (&self->engine->loop);
+    bool is_enough =
+        is_decided && self->options.commit_return != TXC_ONLY_COMPLETED && enlist_awaited_rm (self);
+    bool is_committed = is_enough || self->outcome == TXC_OK;
+    if (is_committed)
+        memset (&self->error, 0, sizeof self->error);
+
     self->state = TX_STATE_SUSPENDED;
-    self->outcome = TXC_UNKNOWN;
+    self->outcome = is_committed ? TXC_OK : TXC_UNKNOWN;
+    self->reason = self->error;
     enlist_suspend (self);
+    return self->outcome;
 }
 
 /* After an error without effect, or while the outcome is not known yet, commit can be called again. */
@@ -127,16 +138,22 @@ static int s_commit_result (txc_tx_t *self, int rc)
     /* The core rolls every snapshot back.  The commit succeeds if no error has caused this. */
     if (self->snapshot && rc == TXC_ROLLED_BACK && self->error.code == TXC_ROLLED_BACK)
         rc = TXC_OK;
+
+    /* An earlier call has told the program the decision, and a later loss of knowledge does not take it back.
+     */
+    if (rc == TXC_UNKNOWN && self->outcome == TXC_OK && s_is_final (self, rc))
+        rc = TXC_OK;
     if (rc == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
     if (self->shot)
-        s_end_shot (self, rc);
-    if (self->options.batch)
+        s_end_shot (self);
+    if (self->options.batch) {
+        rc = rc < 0 ? TXC_ROLLED_BACK : rc; /* After an error, no commit was requested. */
         s_end (self, rc);
-    else if (rc < 0)
+    } else if (rc < 0)
         self->state = TX_STATE_OPEN;
     else if (rc == TXC_UNKNOWN && !s_is_final (self, rc))
-        s_suspend (self);
+        rc = s_suspend (self);
     else
         s_end (self, rc);
     return rc;
@@ -237,6 +254,9 @@ static int s_advance_end (txc_tx_t *self, wait_t *wait)
             continue;
         }
 
+        if (rc == TXC_UNKNOWN && self->state == TX_STATE_COMMITTING && s_settle_for_decision (self))
+            continue;
+
         /* The cleanup rolls back enlisted branches that are still open, and restores their roles.  The next
          * round of the loop runs these steps, and gets the same outcome from the core. */
         if (!self->enlisted || !s_is_final (self, rc) || !enlist_start_cleanup (self))
@@ -252,6 +272,9 @@ static int s_advance_commit (txc_tx_t *self, wait_t *wait)
 
 static int s_advance_rollback (txc_tx_t *self, wait_t *wait)
 {
+    if (self->options.batch) /* Nothing was sent. */
+        return s_rollback_result (self, TXC_ROLLED_BACK);
+
     int rc = s_advance_end (self, wait);
     return rc == TX_WAITS ? rc : s_rollback_result (self, rc);
 }
@@ -280,6 +303,9 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
     int rc;
     *wait = (wait_t){.until_ms = NEVER_MS};
     switch (self->state) {
+    case TX_STATE_OVER:
+        self->error = self->reason;
+        return self->outcome;
     case TX_STATE_ONESHOT:
         return s_advance_oneshot (self, wait);
     case TX_STATE_COMMITTING:
@@ -396,7 +422,9 @@ static int s_step_with_binding (txc_tx_t *self, bool blocks, txc_step_t **steps)
     if (!steps)
         return TXC_EINVAL;
     *steps = NULL;
-    int rc = s_check_pending (self);
+
+    /* txc_tx_commit_start accepts a transaction that has ended, and this step then repeats the outcome. */
+    int rc = tx_is_in (self, TX_STATE_OVER) ? TXC_OK : s_check_pending (self);
     return rc == TXC_OK ? s_step (self, blocks, steps) : rc;
 }
 
@@ -451,6 +479,8 @@ void txc_client_pause_results (txc_client_t *client, int pauses)
 /* Checks those options of txc_tx_begin that mean nothing to the core. */
 static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_t *options)
 {
+    if (self->shot)
+        return tx_fail (self, TXC_EPROTO, "a snapshot must begin before the first statement");
     if (self->options.nonblocking && options->during)
         return tx_fail (self, TXC_EINVAL,
                         "the option during needs a transaction without the option nonblocking");

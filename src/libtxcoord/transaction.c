@@ -68,7 +68,13 @@ int tx_fail (txc_tx_t *self, int code, const char *text)
     return error_set (&self->error, code, "%s", text);
 }
 
-int tx_enter_oneshot (txc_tx_t *self)
+void tx_blame (txc_tx_t *self, int index)
+{
+    if (self->failed_statement < 0)
+        self->failed_statement = index;
+}
+
+int tx_enter_with_batch (txc_tx_t *self)
 {
     if (!self)
         return TXC_EINVAL;
@@ -92,12 +98,13 @@ int tx_enter_oneshot (txc_tx_t *self)
 
 int tx_enter (txc_tx_t *self)
 {
-    int rc = tx_enter_oneshot (self);
+    int rc = tx_enter_with_batch (self);
     if (rc != TXC_OK || !self->options.batch)
         return rc;
     /* The refused call may be txc_tx_guard or a rollback.  A program that overlooks the refusal must not
      * commit without it. */
-    tx_fail (self, TXC_EPROTO, "a transaction with the option batch can only be run with txc_tx_oneshot");
+    tx_fail (self, TXC_EPROTO,
+             "a transaction with the option batch takes only txc_tx_exec_at_commit, and its end");
     return tx_set_rollback_only (self);
 }
 
@@ -177,8 +184,8 @@ int tx_set_rollback_only (txc_tx_t *self)
     if (self->options.batch) {
         self->state = TX_STATE_OVER;
         self->reason = self->error;
-        self->outcome = self->error.code;
-        return self->outcome;
+        self->outcome = TXC_ROLLED_BACK;
+        return self->error.code;
     }
 
     errinfo_t reason = self->error;
@@ -206,9 +213,25 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
         tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
 }
 
-void tx_adopt_connection_error (txc_tx_t *self, bool is_commit)
+static void s_adopt_unfinished (txc_tx_t *self, bool is_commit)
+{
+    const unfinished_t *failed = unfinished_first (self->unfinished, UNFINISHED_FAILED);
+    if (failed)
+        tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &failed->error}, NULL);
+
+    const unfinished_t *copy = unfinished_first (self->unfinished, UNFINISHED_TAKES_DATA);
+    if (!copy || !is_commit)
+        return;
+    errinfo_t error;
+    error_set (&error, TXC_EPROTO,
+               "a COPY at \"%s\" still takes data: call txc_tx_copy_end before the commit", copy->rm);
+    tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &error}, NULL);
+}
+
+void tx_adopt_errors (txc_tx_t *self, bool is_commit)
 {
     errinfo_t kept = self->error;
+    s_adopt_unfinished (self, is_commit);
     for (const enlisted_t *one = self->enlisted; one; one = one->next) {
         /* If the last script was the beginning, only the program's own SQL has run since. */
         bool is_open = one->state == CONNECTION_IDLE && one->script.op == SCRIPT_BEGIN;
@@ -224,7 +247,7 @@ int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
     if (rc != TXC_OK)
         return rc;
 
-    tx_adopt_connection_error (self, false);
+    tx_adopt_errors (self, false);
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
                reason ? reason : "the program has set the transaction to rollback-only");

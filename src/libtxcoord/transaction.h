@@ -9,7 +9,8 @@
  *   snapshot.c        keeps the facts of a transaction that reads a snapshot
  *   steps.c           drives each operation, and waits for it
  *   exec.c            has the functions for statements and savepoints
- *   oneshot.c         runs all statements and the commit in one call
+ *   at_commit.c       keeps the statements that travel with the commit
+ *   report.c          describes how the transaction has ended
  *   commit.c          has the functions that commit and roll back
  *   begin.c           begins and destroys a transaction
  *   propagation.c     carries a transaction across services
@@ -27,6 +28,8 @@
 
 #include "libtxcoord/engine.h"
 #include "libtxcoord/enlist/enlist.h"
+#include "libtxcoord/report.h"
+#include "libtxcoord/unfinished.h"
 
 enum { TX_MAGIC = 0x7c07a5ac, TX_WAITS = 200 };
 
@@ -36,12 +39,13 @@ typedef enum tx_state {
     TX_STATE_EXECUTING,
     TX_STATE_SNAPSHOT,
     TX_STATE_ENLISTING,
-    TX_STATE_ONESHOT, /* goes on as COMMITTING, unless the transaction has the option batch */
+    TX_STATE_ONESHOT, /* a commit runs its statements; it goes on as COMMITTING, unless it has the option
+                         batch */
     TX_STATE_COMMITTING,
     TX_STATE_DETACHING,
     TX_STATE_ROLLING_BACK,
 
-    TX_STATE_SUSPENDED, /* a commit has returned TXC_UNKNOWN at its limit; only another commit can follow */
+    TX_STATE_SUSPENDED, /* a commit has returned at its limit; only another commit can follow */
     TX_STATE_OVER       /* committed, rolled back, or detached */
 } tx_state_t;
 
@@ -63,12 +67,14 @@ struct txc_tx {
     void *data; /* of txc_tx_set_data */
 
     /* The work */
-    list_run_t *list;        /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
-    enlisted_t *enlisted;    /* the application's connections in it */
-    shot_t *shot;            /* while txc_tx_oneshot runs */
-    txc_result_t **results;  /* the argument of the running list or one shot */
-    tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
+    list_run_t *list;         /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
+    unfinished_t *unfinished; /* queries, COPYs and failed statements */
+    enlisted_t *enlisted;     /* the application's connections in it */
+    shot_t *shot;             /* of txc_tx_exec_at_commit; it stays for its results */
+    txc_result_t **results;   /* the argument of the running list */
+    tx_snapshot_t *snapshot;  /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
+    bool is_in_work;                            /* txc_run has called its work, which must not commit */
     bool has_statements;                        /* a function that runs statements was called */
 
     /* The started operation */
@@ -83,19 +89,29 @@ struct txc_tx {
     int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
     errinfo_t error;      /* of the last call */
     errinfo_t reason;     /* the error with which the transaction has ended */
-    int failed_statement; /* of the latest list or one shot; -1: none */
+    int failed_statement; /* as in txc_report_t */
+    int work_result;      /* the same */
+    report_t report;      /* for txc_tx_report */
 };
 
 /* Makes the handle for a transaction of BEGIN or JOIN.  Takes that transaction and the reference to engine,
  * also if it returns NULL and sets *error.  options: from options_read. */
 txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *options, errinfo_t *error);
 
+/* Ends or abandons the branches on the program's connections, so that the transaction never touches these
+ * again. */
+void tx_give_connections_back (txc_tx_t *self);
+
 /* Begins a function on the transaction: clears the last error.  TXC_OK; TXC_EINVAL, TXC_EFORKED, or
  * TXC_EPROTO if it is not open, or has the option batch. */
 int tx_enter (txc_tx_t *self);
 
 /* Does the same, but accepts the option batch. */
-int tx_enter_oneshot (txc_tx_t *self);
+int tx_enter_with_batch (txc_tx_t *self);
+
+/* Notes the index of a statement that has failed, or -1.  The first failure counts, as it does for the
+ * reason. */
+void tx_blame (txc_tx_t *self, int index);
 
 /* Sets the last error and returns its code. */
 int tx_fail (txc_tx_t *self, int code, const char *text);
@@ -104,9 +120,11 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
  * program that overlooks a refused call must not commit the rest of its work. */
 int tx_set_rollback_only (txc_tx_t *self);
 
-/* The program gives the transaction up, or commits it.  If a deadlock or a lost session on one of its own
- * connections has caused that, this becomes the reason, so that txc_run tries again. */
-void tx_adopt_connection_error (txc_tx_t *self, bool is_commit);
+/* The program gives the transaction up, or commits it.  Tells the core of the errors that it has not seen: a
+ * failed statement that was not undone, a COPY without an end, and a deadlock or a lost session on one of the
+ * program's own connections.  The first one becomes the reason, by which txc_run decides whether to try
+ * again. */
+void tx_adopt_errors (txc_tx_t *self, bool is_commit);
 
 /* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take_result (txc_tx_t *self, const client_call_t *call);
@@ -145,8 +163,12 @@ void tx_disarm (txc_tx_t *self);
  * counts.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
-/* Copies the program's statements into tx->list, or sets the last error.  size: of one statement. */
-int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
+/* Copies the program's statements into tx->list, or sets the last error.  size: of one statement.  With
+ * gives_pieces, the list ends with the first piece of its result. */
+int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size, bool gives_pieces);
+
+/* Does the same for the next request of the unfinished statement at rm. */
+int list_run_continue (txc_tx_t *tx, const char *rm, piece_t piece);
 
 /* Each continues an operation, and returns its result or TX_WAITS. */
 int list_run_advance (txc_tx_t *tx);

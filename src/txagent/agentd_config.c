@@ -46,7 +46,7 @@ const config_key_t agent_keys[] = {
     {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "60s", 0, 3600000, NULL},
     {"rm/?/accept", KEY_NAME, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, "the name of a check of txctl doctor"},
-    {"rm/?/statement_size", KEY_SIZE, 0, "1M", KILO, STATEMENT_MAX + KILO, NULL},
+    {"rm/?/statement_size", KEY_SIZE, 0, "16M", KILO, 1024 * MEGA, NULL},
     {"rm/?/result_size", KEY_SIZE, 0, "16M", KILO, 63 * MEGA, NULL},
     {"rm/?/accounts/?/user", KEY_STRING, KEY_REQUIRED, NULL, 0, 0, "the database account of this key"},
     {"rm/?/accounts/?/password_file", KEY_STRING, 0, NULL, 0, 0, NULL},

@@ -313,6 +313,11 @@ void reader_cancel (reader_t *self)
     self->is_canceled = true;
 }
 
+bool reader_is_canceled (const reader_t *self)
+{
+    return self->is_canceled;
+}
+
 bool reader_is_paused (const reader_t *self)
 {
     return self->paused_ms != 0;

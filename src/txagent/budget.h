@@ -52,6 +52,7 @@ int reader_expect (void *self, int wait_ms);
 /* Ends the pauses of the present item. */
 void reader_cancel (reader_t *self);
 
+bool reader_is_canceled (const reader_t *self);
 bool reader_is_paused (const reader_t *self);
 
 /* The item has ended, and its result of `size` bytes goes to the network.  is_bloated: the connection is

@@ -67,9 +67,14 @@ struct fiber {
     fiber_fn *call; /* NULL: the thread must end */
     void *call_arg;
     atomic_bool has_returned;
+
+    /* For fiber_call_back, the thread sets these and has_returned, and goes on after the next `ordered`. */
+    fiber_fn *callback;
+    void *callback_arg;
 };
 
 static _Thread_local fiber_t *s_running; /* NULL outside of a fiber */
+static _Thread_local fiber_t *s_blocked; /* the fiber for which this thread makes calls, or NULL */
 
 /* --- switches ----------------------------------------------------------------------------- */
 
@@ -154,17 +159,28 @@ static void s_yield (void)
 
 /* --- calls that block ----------------------------------------------------------------------- */
 
+static void s_await_order (fiber_t *self)
+{
+    while (sem_wait (&self->ordered) != 0)
+        ASSERT (errno == EINTR);
+}
+
+static void s_return_to_fiber (fiber_t *self)
+{
+    atomic_store (&self->has_returned, true);
+    eventfd_write (self->scheduler->returned, 1);
+}
+
 static void *s_thread (void *arg)
 {
     fiber_t *self = arg;
+    s_blocked = self;
     for (bool goes_on = true; goes_on;) {
-        while (sem_wait (&self->ordered) != 0)
-            ASSERT (errno == EINTR);
+        s_await_order (self);
         goes_on = self->call && self->keeps_thread;
         if (self->call)
             self->call (self->call_arg);
-        atomic_store (&self->has_returned, true);
-        eventfd_write (self->scheduler->returned, 1);
+        s_return_to_fiber (self);
     }
     return NULL;
 }
@@ -186,6 +202,16 @@ static bool s_start_thread (fiber_t *self)
     return self->has_thread;
 }
 
+/* Suspends the fiber until its thread has ended the call, or calls back. */
+static void s_let_thread_run (fiber_t *self)
+{
+    self->callback = NULL;
+    self->until_ms = UINT64_MAX;
+    atomic_store (&self->has_returned, false);
+    sem_post (&self->ordered);
+    s_suspend (self, BLOCKED, &self->scheduler->waiting);
+}
+
 void fiber_block (fiber_fn *call, void *arg)
 {
     fiber_t *self = s_running;
@@ -199,14 +225,27 @@ void fiber_block (fiber_fn *call, void *arg)
 
     self->call = call;
     self->call_arg = arg;
-    self->until_ms = UINT64_MAX;
-    atomic_store (&self->has_returned, false);
-    sem_post (&self->ordered);
-    s_suspend (self, BLOCKED, &self->scheduler->waiting);
+    for (s_let_thread_run (self); self->callback; s_let_thread_run (self))
+        self->callback (self->callback_arg);
 
     self->has_thread = call && self->keeps_thread;
     if (!self->has_thread)
         pthread_join (self->thread, NULL);
+}
+
+void fiber_call_back (fiber_fn *call, void *arg)
+{
+    if (s_running) {
+        call (arg);
+        return;
+    }
+
+    fiber_t *self = s_blocked;
+    ASSERT (self != NULL);
+    self->callback = call;
+    self->callback_arg = arg;
+    s_return_to_fiber (self);
+    s_await_order (self);
 }
 
 void fiber_end_thread (void)

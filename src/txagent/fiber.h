@@ -44,6 +44,10 @@ void fiber_wake (fiber_t *self);
  * a fiber, on any thread, this is a plain call. */
 void fiber_block (fiber_fn *call, void *arg);
 
+/* Calls a function on the fiber to which the caller belongs, and waits until it returns.  The caller is that
+ * fiber, or a function that it has given to fiber_block.  The function may sleep, but must not block. */
+void fiber_call_back (fiber_fn *call, void *arg);
+
 /* Ends the thread that the running fiber keeps, if there is one, and suspends the fiber meanwhile. */
 void fiber_end_thread (void);
 

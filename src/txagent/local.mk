@@ -8,6 +8,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/fiber.c src/txagent/fiber.h \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/participants.c src/txagent/participants.h \
+	src/txagent/execute.c src/txagent/execute.h \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h src/txagent/progress.c src/txagent/progress.h \
 	src/txagent/restored.c src/txagent/restored.h \

@@ -12,25 +12,10 @@
 #include "base/mem.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
-#include "txagent/budget.h"
+#include "txagent/execute.h"
 #include "txagent/participants.h"
 #include "txagent/recovery.h"
 #include "wire/rows.h"
-#include "wire/statement.h"
-
-/* A prepare has three known results.  Any other answer counts as a lost connection. */
-static txc_rm_status_t s_prepare_answer (txc_rm_status_t status)
-{
-    bool known = status == TXC_RM_OK || status == TXC_RM_READ_ONLY || status == TXC_RM_ROLLED_BACK;
-    return known ? status : TXC_RM_LOST;
-}
-
-static txc_rm_branch_options_t s_options (const job_t *job)
-{
-    return (txc_rm_branch_options_t){.isolation = job->item->work.isolation,
-                                     .read_only = job->item->work.read_only,
-                                     .lock_timeout_ms = job->target->lock_timeout_ms};
-}
 
 /* --- snapshots -------------------------------------------------------------- */
 
@@ -75,7 +60,7 @@ static txc_rm_status_t s_snapshot (job_t *job)
                                               [SNAPSHOT_TAKE] = TXC_RM_TAKE,
                                               [SNAPSHOT_TAKE_POSITION] = TXC_RM_TAKE_POSITION};
     txc_rm_snapshot_t step = steps[job->item->work.snapshot];
-    txc_rm_branch_options_t options = s_options (job);
+    txc_rm_branch_options_t options = job_branch_options (job);
     position_t position = {rows_builder_new (job->target->result_size), job->item->database};
     txc_rm_sink_t sink = {
         .arg = &position, .columns = s_position_columns, .row = s_position_row, .done = s_position_done};
@@ -89,165 +74,16 @@ static txc_rm_status_t s_snapshot (job_t *job)
     return status;
 }
 
-/* --- statements ------------------------------------------------------------- */
-
-/* The statements of an EXEC in the form that plugins take, with a builder for each result. */
-typedef struct execution {
-    int n;
-    txc_rm_statement_t *statements;
-    txc_rm_param_t *params; /* of all statements */
-    txc_rm_sink_t *sinks;
-    rows_builder_t **results;
-    size_t results_size;
-    bool expects_rows; /* of any statement */
-} execution_t;
-
-static void s_execution_init (execution_t *self, const statement_list_t *list, const job_t *job)
-{
-    size_t n = (size_t) list->n, n_params = 0;
-    for (size_t i = 0; i < n; i++)
-        n_params += list->statements[i].n_params;
-    *self = (execution_t){.n = list->n,
-                          .statements = mem_calloc (n, sizeof *self->statements),
-                          .params = mem_calloc (n_params, sizeof *self->params),
-                          .sinks = mem_calloc (n, sizeof *self->sinks),
-                          .results = mem_calloc (n, sizeof *self->results)};
-
-    txc_rm_param_t *param = self->params;
-    for (size_t i = 0; i < n; i++) {
-        const statement_t *statement = &list->statements[i];
-        self->statements[i] =
-            (txc_rm_statement_t){statement->sql, statement->size, (int) statement->n_params, param};
-        for (const value_t *value = statement->params; value < statement->params + statement->n_params;
-             value++)
-            *param++ = (txc_rm_param_t){value->data, value->size, value->type};
-
-        /* A large result waits for the agent's memory, and the limit of its size counts for all results
-         * together. */
-        self->results[i] = rows_builder_new (job->target->result_size);
-        rows_builder_pace (self->results[i], (rows_pacer_t){job->item->reader, reader_grow, reader_expect});
-        rows_builder_share (self->results[i], &self->results_size);
-        self->sinks[i] = (txc_rm_sink_t){self->results[i],    rows_builder_columns,   rows_builder_row,
-                                         rows_builder_done,   rows_builder_insert_id, rows_builder_matched,
-                                         rows_builder_expect, rows_builder_stalled};
-        if (statement->rows != ANY_ROWS)
-            self->expects_rows = true;
-    }
-}
-
-static void s_execution_fini (execution_t *self)
-{
-    for (int i = 0; i < self->n; i++)
-        rows_builder_destroy (&self->results[i]);
-    free (self->statements);
-    free (self->params);
-    free (self->sinks);
-    free (self->results);
-}
-
-/* Returns the index of the first of n statements with an unexpected number of rows, and sets *error.  Returns
- * n if there is none. */
-static int s_check_rows (const statement_list_t *list, const execution_t *execution, int n,
-                         txc_rm_error_t *error)
-{
-    for (int i = 0; i < n; i++) {
-        int64_t expected = list->statements[i].rows, count = rows_builder_count (execution->results[i]);
-        if (expected == ANY_ROWS || expected == count)
-            continue;
-        *error = (txc_rm_error_t){.code = TXC_EROWS};
-        if (count < 0)
-            snprintf (error->text, sizeof error->text,
-                      "the database gives no row count for this statement: remove the expected number");
-        else
-            snprintf (error->text, sizeof error->text,
-                      "the statement's number of rows is %" PRId64 ", but %" PRId64 " was expected", count,
-                      expected);
-        return i;
-    }
-    return n;
-}
-
-static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, const execution_t *execution)
-{
-    const txc_rm_branch_t *branch = job->target->plugin->branch;
-    const work_t *work = &job->item->work;
-    work_done_t *done = &job->item->done;
-    txc_rm_branch_options_t options = s_options (job);
-    txc_rm_status_t prepared = TXC_RM_LOST;
-
-    txc_rm_status_t status =
-        work->first ? branch->start (job->conn, job->xid, &options, &job->error) : TXC_RM_OK;
-    if (status != TXC_RM_OK)
-        return status;
-
-    /* A restarted agent votes yes for every prepared branch, so the rows are checked before the prepare. */
-    bool prepares_at_once = work->last && !execution->expects_rows;
-    int n_done = 0;
-    status = branch->execute (job->conn, execution->n, execution->statements, execution->sinks, &n_done,
-                              prepares_at_once ? &prepared : NULL, &job->error);
-    int n_good = s_check_rows (list, execution, n_done, &job->error);
-    if (n_good < n_done && status != TXC_RM_LOST)
-        status = TXC_RM_ERROR;
-    if (status != TXC_RM_OK) {
-        done->error.statement = n_good < execution->n ? (uint32_t) n_good + 1 : 0;
-        return status;
-    }
-
-    if (work->last) {
-        if (!prepares_at_once)
-            prepared = branch->prepare (job->conn, job->xid, &job->error);
-        target_answer (job->target, job->item, s_prepare_answer (prepared), &job->error);
-
-        /* target_answer has written the result of the prepare into done->status.  But that field is for the
-         * statements, which have succeeded, so the result moves to its own field. */
-        done->prepare_status = done->status;
-        done->status = WORK_OK;
-    }
-
-    int rc = rows_list_finish (execution->n, execution->results, &done->body);
-    if (rc == TXC_OK)
-        return TXC_RM_OK;
-
-    /* After a last statement the branch may be prepared, which ERROR would deny. */
-    return job_fail (job, work->last ? TXC_RM_LOST : TXC_RM_ERROR, rc,
-                     "the result is larger than the agent's result_size");
-}
-
 static txc_rm_status_t s_exec (job_t *job)
 {
-    if (job->item->work.snapshot != SNAPSHOT_NONE)
-        return s_snapshot (job);
-
-    const blob_t *body = job->item->work.body;
-    size_t size = blob_size (body);
-    statement_list_t *list = NULL;
-    int rc = size ? TXC_ELIMIT : TXC_ECORRUPT;
-    if (size && size <= job->target->statement_size)
-        rc = statement_list_unpack (blob_data (body), size, &list);
-    if (rc != TXC_OK)
-        return job_fail (job, TXC_RM_ERROR, rc,
-                         rc == TXC_ELIMIT ? "the statement is larger than the agent's statement_size"
-                                          : "the statement cannot be read");
-
-    execution_t execution;
-    txc_rm_status_t status;
-    s_execution_init (&execution, list, job);
-    if (job->target->plugin->is_service && (execution.n > 1 || execution.expects_rows))
-        status = job_fail (job, TXC_RM_ERROR, TXC_EINVAL,
-                           "a service takes one call in a transaction, without an expected number of rows");
-    else
-        status = s_exec_list (job, list, &execution);
-
-    s_execution_fini (&execution);
-    statement_list_destroy (&list);
-    return status;
+    return job->item->work.snapshot == SNAPSHOT_NONE ? execute_statements (job) : s_snapshot (job);
 }
 
 /* --- the end of a branch ------------------------------------------------------ */
 
 static txc_rm_status_t s_prepare (job_t *job)
 {
-    return s_prepare_answer (job->target->plugin->branch->prepare (job->conn, job->xid, &job->error));
+    return prepare_answer (job->target->plugin->branch->prepare (job->conn, job->xid, &job->error));
 }
 
 static txc_rm_status_t s_commit_one_phase (job_t *job)
@@ -394,7 +230,7 @@ void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
         status = s_operate (&job);
 
     if (status != TXC_RM_OK)
-        target_answer (target, item, status, &job.error);
+        target_answer (target, job.item, status, &job.error);
     if (!connection_ops->is_alive (conn))
-        item->done.connection_lost = true;
+        job.item->done.connection_lost = true;
 }

@@ -282,6 +282,8 @@ static void s_fence (pool_t *self, lost_t *lost)
 static bool s_is_bloated (const pool_t *self, const worker_t *worker)
 {
     const txc_rm_connection_t *connection_ops = self->group.target->plugin->connection;
+    if (worker->has_sent_large)
+        return true;
     return worker->conn && connection_ops->is_bloated && connection_ops->is_bloated (worker->conn);
 }
 
@@ -337,6 +339,12 @@ static void s_run_pinned (pool_t *self, worker_t *worker, item_t *item)
 {
     if (item->work.timeout_ms)
         item->deadline_ms = item->due_ms = s_schedule (self, clock_ms() + item->work.timeout_ms);
+    else if (worker && worker->is_suspended) {
+        /* The worker must first end its statement.  For a rollback it cancels that once by itself. */
+        bool is_rollback = item->work.op == WORK_END;
+        item->deadline_ms = is_rollback ? clock_ms() + CANCEL_AGAIN_MS : worker->suspended_until_ms;
+    }
+
     if (worker)
         s_post (self, worker, item);
     else
@@ -583,6 +591,8 @@ static void s_take_dead (pool_t *self, item_t *item)
 static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
 {
     worker_reap (worker);
+    if (item->has_large_statement && worker->conn)
+        worker->has_sent_large = true;
     reader_end (worker->reader, blob_size (item->done.body), s_is_bloated (self, worker));
     if (worker->branch) {
         worker->holds_prepared = !item->done.connection_lost && s_leaves_prepared (self->group.target, item);
@@ -790,6 +800,13 @@ static void s_discard_items_and_lost (pool_t *self)
 /* Returns true if all workers have ended in time. */
 static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
 {
+    /* A suspended worker ends its statement only for another item. */
+    LIST_EACH (&self->group.workers, node) {
+        worker_t *worker = CONTAINER (node, worker_t, owned);
+        if (worker->is_suspended && !worker->item)
+            s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+    }
+
     for (uint64_t cancel_ms = 0; !worker_group_stop (&self->group); scheduler_run (self->group.scheduler)) {
         uint64_t now_ms = clock_ms();
         if (now_ms >= deadline_ms)

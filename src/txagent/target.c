@@ -22,6 +22,7 @@ const txc_rm_xid_t *target_xid (const target_t *self, const item_t *item, names_
 {
     const branch_id_t *id = &item->work.id;
     const char *rm = item->purpose == ITEM_FOREIGN ? item->foreign_rm : self->name;
+    memcpy (names->traceparent, item->work.traceparent, sizeof names->traceparent);
     names->xid = (txc_rm_xid_t){.format_id = FORMAT_ID,
                                 .gtrid = gtrid_format (&id->gtrid, names->gtrid),
                                 .bqual = bqual_format (rm, id->token, names->bqual),
@@ -30,7 +31,7 @@ const txc_rm_xid_t *target_xid (const target_t *self, const item_t *item, names_
                                         .n = id->gtrid.n,
                                         .token = id->token,
                                         .mode = gtrid_letter (&id->gtrid)},
-                                .traceparent = item->work.traceparent[0] ? item->work.traceparent : NULL};
+                                .traceparent = names->traceparent[0] ? names->traceparent : NULL};
     return &names->xid;
 }
 
@@ -112,6 +113,19 @@ void target_fail (const target_t *self, item_t *item, txc_rm_status_t status, in
     txc_rm_error_t error = {.code = code};
     copy_text (error.text, sizeof error.text, text);
     target_answer (self, item, status, &error);
+}
+
+txc_rm_branch_options_t job_branch_options (const job_t *self)
+{
+    return (txc_rm_branch_options_t){.isolation = self->item->work.isolation,
+                                     .read_only = self->item->work.read_only,
+                                     .lock_timeout_ms = self->target->lock_timeout_ms};
+}
+
+txc_rm_status_t prepare_answer (txc_rm_status_t status)
+{
+    bool is_known = status == TXC_RM_OK || status == TXC_RM_READ_ONLY || status == TXC_RM_ROLLED_BACK;
+    return is_known ? status : TXC_RM_LOST;
 }
 
 txc_rm_status_t job_fail (job_t *self, txc_rm_status_t status, int code, const char *text)

@@ -38,6 +38,7 @@ txc_rm_account_t target_account (const target_t *self, uint64_t sender);
 /* The XID of a branch, with room for its texts. */
 typedef struct names {
     char gtrid[GTRID_MAX + 1], bqual[BQUAL_MAX + 1];
+    char traceparent[sizeof ((work_t *) NULL)->traceparent];
     txc_rm_xid_t xid;
 } names_t;
 
@@ -49,10 +50,17 @@ const txc_rm_xid_t *target_xid (const target_t *self, const item_t *item, names_
 typedef struct job {
     const target_t *target;
     txc_rm_conn_t *conn;
-    item_t *item;
+    item_t *item;            /* changes while a statement travels in pieces */
     const txc_rm_xid_t *xid; /* of the item's branch, if it has one */
     txc_rm_error_t error;
 } job_t;
+
+/* Returns the options with which the job's item begins a branch. */
+txc_rm_branch_options_t job_branch_options (const job_t *self);
+
+/* Returns the plugin's answer to a prepare.  It has three known results, and any other one counts as a lost
+ * connection. */
+txc_rm_status_t prepare_answer (txc_rm_status_t status);
 
 /* Sets an error of the agent's own, and returns status. */
 txc_rm_status_t job_fail (job_t *self, txc_rm_status_t status, int code, const char *text);

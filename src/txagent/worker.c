@@ -156,6 +156,7 @@ static txc_rm_conn_t *s_take_connection (worker_t *self)
     if (conn)
         self->group->connections--;
     self->conn = NULL;
+    self->has_sent_large = false;
     self->lock = self->session = 0;
     return conn;
 }
@@ -308,6 +309,14 @@ static void s_connection_lost (worker_t *self, item_t *item)
         s_drop_connection (self);
 }
 
+/* The worker may have another item by now, if a statement has travelled in pieces. */
+static void s_after_run (worker_t *self)
+{
+    self->used_ms = clock_ms();
+    if (self->item->done.connection_lost && !self->item->is_postponed)
+        s_connection_lost (self, self->item);
+}
+
 /* Runs an item on a branch worker or a service worker. */
 static void s_run (worker_t *self, item_t *item)
 {
@@ -340,10 +349,56 @@ static void s_run (worker_t *self, item_t *item)
         target_fail (target, item, TXC_RM_ERROR, TXC_ECANCELED, txc_strerror (TXC_ECANCELED));
     else
         s_call (self, (plugin_call_t){.function = PERFORM});
+    s_after_run (self);
+}
 
-    self->used_ms = clock_ms();
-    if (item->done.connection_lost)
-        s_connection_lost (self, item);
+static void s_run_until_answered (worker_t *self)
+{
+    for (s_run (self, self->item); self->item->is_postponed; s_run (self, self->item)) {
+        item_t *item = self->item;
+        item->is_postponed = false;
+
+        /* The item has had the time-out of the earlier statement.  Nothing may cancel a commit or a rollback.
+         */
+        if (item->work.timeout_ms == 0) {
+            s_await_canceler (self);
+            item->deadline_ms = UINT64_MAX;
+            item->canceled_ms = 0;
+        }
+    }
+}
+
+/* --- statements in pieces ---------------------------------------------------------------------------- */
+
+typedef struct suspension {
+    worker_t *worker;
+    item_t *next;
+} suspension_t;
+
+static void s_suspend (void *arg)
+{
+    suspension_t *suspension = arg;
+    worker_t *self = suspension->worker;
+    s_await_canceler (self);
+    if (self->group->stop)
+        return;
+
+    list_append (&self->group->finished, &self->item->back);
+    self->suspended_until_ms = self->item->deadline_ms;
+    self->item = NULL;
+    self->is_suspended = true;
+    while (!self->item)
+        fiber_sleep();
+
+    self->is_suspended = false;
+    suspension->next = self->item;
+}
+
+static item_t *s_answer_and_await (item_t *item)
+{
+    suspension_t suspension = {.worker = item->worker};
+    fiber_call_back (s_suspend, &suspension);
+    return suspension.next;
 }
 
 /* --- the recovery worker ------------------------------------------------------------------------------ */
@@ -532,7 +587,7 @@ static void s_worker (void *arg)
         if (self->kind == WORKER_RECOVERY)
             s_run_with_lock (self, self->item);
         else
-            s_run (self, self->item);
+            s_run_until_answered (self);
         s_await_canceler (self);
 
         /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.
@@ -568,6 +623,7 @@ void worker_post (worker_t *self, item_t *item)
     ASSERT (!self->group->stop && !self->item);
     item->worker = self;
     item->reader = self->reader;
+    item->answer_and_await = s_answer_and_await;
     reader_begin (self->reader, &item->work);
     self->item = item;
     if (!s_reap (&self->fiber)) {

@@ -9,6 +9,10 @@
  * serving it.  Each time that the agent takes it, it gets a new random number, and
  * an item carries the number under which the core has asked for it (work_t.lock).
  *
+ * A statement can last for several items, if its text, its data or its rows travel
+ * in pieces (execute.h).  Between these items the worker is "suspended": it has no
+ * item, but the plugin has not returned.
+ *
  * All of this runs on the loop's thread.  Only calls of the plugin go to other
  * threads: all calls of the worker, or, for a branch worker whose plugin has
  * use_loop, only connect, disconnect, cancel and cut_off.
@@ -100,7 +104,11 @@ typedef struct worker {
     list_t order;        /* in the canceler's list */
     bool is_interrupted; /* the canceler uses conn, so conn must stay open and the item must not end */
 
+    bool is_suspended;           /* in the middle of a statement; it may have got its next item already */
+    uint64_t suspended_until_ms; /* the time-out of that statement */
+
     txc_rm_conn_t *conn;
+    bool has_sent_large; /* conn has had a large statement */
     reader_t *reader;
     uint64_t session;     /* the server's number for conn; 0: none */
     uint64_t lock;        /* the lock that conn holds (recovery worker), or has seen on its server; 0: none */

@@ -175,9 +175,22 @@ void api_expect (const api_request_t *request)
         route->expect (&(operation_t){request->caller, id, rest + strlen (route->path), NULL, NULL});
 }
 
+/* The sender of this header believes that a second request has no further effect.  That holds for all
+ * requests within a transaction, but each of these two would begin another one. */
+static bool s_misleads (const api_request_t *request)
+{
+    bool begins = strcmp (request->path, "/transactions") == 0 || strcmp (request->path, "/oneshot") == 0;
+    return begins && request->has_idempotency_key && !request->refusal.status;
+}
+
 answer_t api_serve (const api_request_t *request)
 {
     char id[GTRID_MAX + 1];
+    if (s_misleads (request))
+        return api_problem (
+            400, TXC_EINVAL, RETRY_NO,
+            "txgate does not keep the header Idempotency-Key, so nothing has run: leave it out, and "
+            "let the transaction's first statement insert that key into a unique column");
     if (strcmp (request->path, "/transactions") == 0 && strcmp (request->method, "POST") == 0)
         return s_create (request, transaction_begin);
     if (strcmp (request->path, "/oneshot") == 0 && strcmp (request->method, "POST") == 0)

@@ -73,6 +73,7 @@ typedef struct api_request {
     const char *base;          /* "http://HOST" */
     const char *content_type;  /* NULL: none */
     const char *traceparent;   /* the header; NULL: none */
+    bool has_idempotency_key;  /* the header Idempotency-Key */
     const char *body;
     size_t size;
     answer_t refusal; /* the server's answer, if it has refused the headers or the body; otherwise status 0 */
@@ -206,6 +207,9 @@ void transactions_leave (oneshot_permit_t *permit);
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they
  * are valid. */
 answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx_options_t *options);
+
+/* Returns the member "pending" of a committed transaction's answer: who has yet to apply the commit. */
+json_t *answer_pending (txc_tx_t *tx);
 
 /* The answer to a commit whose transaction has not ended as committed.  error: why; NULL: nobody knows. */
 answer_t answer_not_committed (int outcome, const txc_error_info_t *error);

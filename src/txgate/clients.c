@@ -274,7 +274,9 @@ static gateway_client_t *s_new (const caller_t *caller, client_use_t use, answer
         return NULL;
     }
 
-    txc_client_options_t options = {.key = file, .keyring = keyring, .max_transactions = HANDLES_MAX};
+    /* txgate keeps each result whole for its answer, so the agents must limit that. */
+    txc_client_options_t options = {
+        .key = file, .keyring = keyring, .max_transactions = HANDLES_MAX, .whole_results = 1};
     self->library = txc_client_new (s.config.endpoints, &options);
     if (!self->library) {
         txc_error_info_t error = txc_last_error();

@@ -53,13 +53,14 @@ static json_t *s_result (const statements_t *statements, int index, int64_t *roo
     return omitted;
 }
 
-static answer_t s_committed (const statements_t *statements)
+static answer_t s_committed (txc_tx_t *tx, const statements_t *statements)
 {
     json_t *list = json_array();
     int64_t room = API_VALUES_MAX;
     for (int i = 0; i < statements->n; i++)
         json_array_append_new (list, s_result (statements, i, &room));
-    return (answer_t){200, json_pack ("{ss so}", "state", "committed", "results", list)};
+    return (answer_t){
+        200, json_pack ("{ss so so}", "state", "committed", "results", list, "pending", answer_pending (tx))};
 }
 
 static answer_t s_not_committed (const txc_tx_t *tx, int rc)
@@ -86,10 +87,15 @@ static answer_t s_not_committed (const txc_tx_t *tx, int rc)
 static answer_t s_execute (const oneshot_t *self, txc_client_t *client, txc_tx_t *tx, claim_t *claim)
 {
     const statements_t *list = &self->statements;
-    int rc = txc_tx_oneshot (tx, list->n, list->all, list->results);
+    int rc = txc_tx_exec_at_commit (tx, list->n, list->all);
+    if (rc == TXC_OK)
+        rc = txc_tx_commit (tx);
+    for (int i = 0; i < list->n; i++)
+        list->results[i] = txc_tx_take_result (tx, i);
+
     budget_claim (claim, client, statements_result_size (list));
-    answer_t answer = rc == TXC_OK ? s_committed (list) : s_not_committed (tx, rc);
-    statements_blame (list, txc_tx_failed_statement (tx), answer);
+    answer_t answer = rc == TXC_OK ? s_committed (tx, list) : s_not_committed (tx, rc);
+    statements_blame (list, txc_tx_report (tx)->failed_statement, answer);
     if (txc_tx_gtrid (tx)[0]) /* a request with "batch" has no id until it runs */
         json_object_set_new (answer.body, "id", json_string (txc_tx_gtrid (tx)));
     return answer;

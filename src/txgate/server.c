@@ -503,16 +503,17 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
     if (!upload->has_caller)
         json_incref (answer.body);
     else
-        answer =
-            api_serve (&(api_request_t){.caller = &upload->caller,
-                                        .method = method,
-                                        .path = path,
-                                        .base = upload->base,
-                                        .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
-                                        .traceparent = s_header (connection, "traceparent"),
-                                        .body = upload->body,
-                                        .size = upload->size,
-                                        .refusal = upload->refusal});
+        answer = api_serve (
+            &(api_request_t){.caller = &upload->caller,
+                             .method = method,
+                             .path = path,
+                             .base = upload->base,
+                             .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
+                             .traceparent = s_header (connection, "traceparent"),
+                             .has_idempotency_key = s_header (connection, "Idempotency-Key") != NULL,
+                             .body = upload->body,
+                             .size = upload->size,
+                             .refusal = upload->refusal});
     api_count (answer.status);
     return s_give_json (connection, answer);
 }

@@ -88,6 +88,7 @@ typedef struct transaction {
     json_int_t statements; /* the number of the last statement */
     json_t *statement;     /* its request */
     json_t *result;        /* its answer; NULL: that was too large to keep */
+    unsigned result_status;
     size_t result_size;
     json_t *rms;  /* by name: "connection" (the program's own), "database" or "service" */
     int outcome;  /* TXC_PENDING until it has one */
@@ -334,12 +335,17 @@ static answer_t s_release (transaction_t *self, answer_t answer)
     return answer;
 }
 
-static void s_keep_result (transaction_t *self, json_t *result, size_t size)
+/* Keeps a statement's request and its answer, in case that request is repeated. */
+static void s_keep_result (transaction_t *self, json_t *request, answer_t answer, size_t size)
 {
+    json_decref (self->statement);
+    self->statement = json_incref (request);
+
     json_decref (self->result);
+    self->result_status = answer.status;
     s_kept -= self->result_size;
     bool fits = size < API_LARGE_RESULT || s_kept + size <= KEPT_MAX;
-    self->result = fits ? json_incref (result) : NULL;
+    self->result = fits ? json_incref (answer.body) : NULL;
     self->result_size = fits ? size : 0;
     s_kept += self->result_size;
 }
@@ -356,9 +362,7 @@ static void s_drop_tx (transaction_t *self)
     self->binding = (binding_t){0};
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
-    json_decref (self->statement);
-    self->statement = NULL;
-    s_keep_result (self, NULL, 0);
+    s_keep_result (self, NULL, (answer_t){0}, 0);
 }
 
 static void s_destroy (transaction_t *self)
@@ -858,10 +862,23 @@ static answer_t s_work_failed (transaction_t *self, const statements_t *list)
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
     if (list)
-        statements_blame (list, txc_tx_failed_statement (self->tx), answer);
+        statements_blame (list, txc_tx_report (self->tx)->failed_statement, answer);
     if (!s_has_open_or_lost_connection (self))
         return s_roll_back (self, answer);
     json_object_set_new (answer.body, "state", json_string ("active"));
+    return answer;
+}
+
+/* Answers a failed statement that the program can undo.  Unless it does so, the commit is a rollback. */
+static answer_t s_failed_after_savepoint (transaction_t *self, const statements_t *list,
+                                          const operation_t *operation)
+{
+    txc_error_info_t error = txc_tx_error (self->tx);
+    answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
+    statements_blame (list, txc_tx_report (self->tx)->failed_statement, answer);
+    json_object_set_new (answer.body, "state", json_string ("active"));
+    self->statements++;
+    s_keep_result (self, operation->body, answer, 0);
     return answer;
 }
 
@@ -887,6 +904,8 @@ static answer_t s_execute (transaction_t *self, const statements_t *list, const 
         return s_roll_back (
             self, api_problem (409, TXC_ECONN, RETRY_TRANSACTION,
                                "the connection was closed while the first statement waited or ran"));
+    if (rc == TXC_ERM && !txc_tx_is_rollback_only (self->tx))
+        return s_failed_after_savepoint (self, list, operation);
     if (rc != TXC_OK)
         return s_work_failed (self, list);
 
@@ -896,10 +915,8 @@ static answer_t s_execute (transaction_t *self, const statements_t *list, const 
     if (answer.status != 200)
         return s_roll_back (self, answer);
 
-    json_decref (self->statement);
     self->statements++;
-    self->statement = json_incref (operation->body);
-    s_keep_result (self, answer.body, size);
+    s_keep_result (self, operation->body, answer, size);
     if (self->is_snapshot) /* the end of a snapshot waits for no database */
         return answer;
 
@@ -921,7 +938,7 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
 
     bool is_repeated = !*end && number == self->statements && json_equal (self->statement, operation->body);
     if (is_repeated && self->result)
-        return (answer_t){200, json_incref (self->result)};
+        return (answer_t){self->result_status, json_incref (self->result)};
     if (is_repeated)
         return s_roll_back (
             self, api_problem (409, TXC_EBRANCH, RETRY_TRANSACTION,
@@ -1063,37 +1080,33 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal)
 
 /* --- ends -------------------------------------------------------------------------------------- */
 
-static answer_t s_committed (const transaction_t *self)
+json_t *answer_pending (txc_tx_t *tx)
 {
     json_t *pending = json_array();
-    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at))
-        if (txc_tx_progress (self->tx, json_object_iter_key (at)) != TXC_OK)
-            json_array_append_new (pending, json_string (json_object_iter_key (at)));
-    return (answer_t){200, json_pack ("{ss so}", "state", "committed", "pending", pending)};
+    for (const char *const *rm = txc_tx_report (tx)->unapplied; *rm; rm++)
+        json_array_append_new (pending, json_string (*rm));
+    return pending;
 }
 
-static bool s_is_decided (const transaction_t *self)
+static answer_t s_committed (const transaction_t *self)
 {
-    void *first = json_object_iter (self->rms);
-    return first && txc_tx_progress (self->tx, json_object_iter_key (first)) != TXC_UNKNOWN;
+    return (answer_t){200, json_pack ("{ss so}", "state", "committed", "pending", answer_pending (self->tx))};
 }
 
-/* Returns a database that the answer to the commit must still wait for, or NULL.  It waits for no service. */
-static const char *s_awaited_database (const transaction_t *self)
+/* True if the commit is decided, and only services have not applied it.  Its answer waits for no service. */
+static bool s_awaits_only_services (const transaction_t *self)
 {
-    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at)) {
-        const char *rm = json_object_iter_key (at);
-        if (!s_is_kind (self, rm, "service") && txc_tx_progress (self->tx, rm) != TXC_OK)
-            return rm;
-    }
-    return NULL;
+    const char *const *unapplied = txc_tx_report (self->tx)->unapplied;
+    for (const char *const *rm = unapplied; *rm; rm++)
+        if (!s_is_kind (self, *rm, "service"))
+            return false;
+    return unapplied[0] != NULL;
 }
 
 static int s_continue_commit (transaction_t *self, bool waits)
 {
     if (self->binding.task != BINDING_COMMIT) {
-        if (!waits)
-            txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
+        txc_tx_set_commit_return (self->tx, waits ? TXC_ONLY_COMPLETED : TXC_DECISION_LOGGED);
         int rc = txc_tx_commit_start (self->tx, PENDING_MS);
         if (rc != TXC_OK)
             return rc;
@@ -1110,10 +1123,12 @@ static int s_await_commit (transaction_t *self, bool waits)
         int rc = s_continue_commit (self, waits);
         if (rc != TXC_UNKNOWN || txc_tx_has_ended (self->tx))
             return rc;
-        if (s_is_decided (self) && !s_awaited_database (self))
+        if (s_awaits_only_services (self))
             return TXC_OK;
     }
-    return TXC_UNKNOWN;
+
+    /* The time is up, so a known decision is enough. */
+    return txc_tx_report (self->tx)->unapplied[0] ? s_continue_commit (self, false) : TXC_UNKNOWN;
 }
 
 /* A program may end without reporting its last steps, so the transaction gives up its permit with them. */
@@ -1136,14 +1151,6 @@ static answer_t s_commit (transaction_t *self, bool waits)
         return s_keep_answer (self, TXC_OK, s_committed (self));
     if (rc == TXC_ROLLED_BACK && self->binding.is_abandoned) /* the sender of DELETE wants no other try */
         return s_keep_answer (self, rc, s_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
-
-    const char *database = s_awaited_database (self);
-    if (rc == TXC_UNKNOWN && database && s_is_decided (self))
-        return s_with_state (api_problem (504, TXC_PENDING, RETRY_REQUEST,
-                                          "the commit is decided, but %s does not show it yet: repeat the "
-                                          "request, with {\"wait\": false} if the decision is enough",
-                                          database),
-                             TXC_PENDING);
 
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = answer_not_committed (rc, &error);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/rows.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -38,6 +39,10 @@ struct rows_builder {
     size_t limit, used;  /* bytes; used is never less than the encoded size */
     size_t *total;       /* of `used` without OVERHEAD, over the builders that share the limit */
     size_t own_total;
+    size_t used_by_columns; /* the part of `used` that stays when the rows are dropped */
+    int64_t dropped_rows;
+    bool (*after_row) (void *arg); /* may be NULL */
+    void *after_row_arg;
     rows_pacer_t pacer; /* may be empty */
     bool has_columns;   /* the statement is a query, even if it returns no rows, or no columns */
     int64_t affected, matched;
@@ -52,6 +57,7 @@ static void s_clear (rows_builder_t *self)
     self->error = TXC_OK;
     self->n_columns = 0;
     self->empty_rows = 0;
+    self->dropped_rows = 0;
     self->has_columns = false;
     *self->total -= self->used - OVERHEAD;
     self->used = OVERHEAD;
@@ -84,6 +90,24 @@ void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer)
 {
     MAGIC_CHECK (self, BUILDER_MAGIC);
     self->pacer = pacer;
+}
+
+void rows_builder_watch (rows_builder_t *self, bool (*after_row) (void *arg), void *arg)
+{
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    self->after_row = after_row;
+    self->after_row_arg = arg;
+}
+
+void rows_builder_drop_rows (rows_builder_t *self)
+{
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    ASSERT (self->has_columns);
+    self->dropped_rows = rows_builder_count (self);
+    self->empty_rows = 0;
+    values_fini (&self->values);
+    *self->total -= self->used - self->used_by_columns;
+    self->used = self->used_by_columns;
 }
 
 void rows_builder_destroy (rows_builder_t **self_p)
@@ -133,6 +157,7 @@ int rows_builder_columns (void *arg, int n, const char *const *names, const char
         if (self->error == TXC_OK)
             self->error = s_add (self, &self->names, types[i], strlen (types[i]), COLUMN_OVERHEAD);
     }
+    self->used_by_columns = self->used;
     return self->error;
 }
 
@@ -159,6 +184,8 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
 
     for (int i = 0; i < n && self->error == TXC_OK; i++)
         self->error = s_add (self, &self->values, values[i], sizes[i], VALUE_OVERHEAD);
+    if (self->error == TXC_OK && self->after_row && !self->after_row (self->after_row_arg))
+        self->error = TXC_ECANCELED;
     return self->error;
 }
 
@@ -208,7 +235,9 @@ int64_t rows_builder_count (const rows_builder_t *self)
     MAGIC_CHECK (self, BUILDER_MAGIC);
     if (!self->has_columns)
         return self->matched;
-    return self->n_columns ? (int64_t) self->values.n_sizes / self->n_columns : self->empty_rows;
+    if (self->n_columns == 0)
+        return self->dropped_rows + self->empty_rows;
+    return self->dropped_rows + (int64_t) self->values.n_sizes / self->n_columns;
 }
 
 /* Returns the columns in the form of protobuf-c, or NULL.  The caller frees one allocation, which has the
@@ -275,9 +304,33 @@ int rows_builder_finish (rows_builder_t *self, blob_t **blob_p)
     return rc;
 }
 
-static int s_pack_list (int n, blob_t *const *results, blob_t **blob_p)
+static ProtobufCBinaryData s_bytes (const char *text)
 {
+    return (ProtobufCBinaryData){.len = strlen (text), .data = (uint8_t *) (uintptr_t) text}; /* only read */
+}
+
+/* The returned message borrows the texts. */
+static Txcoord__Error s_wire_error (const errinfo_t *error)
+{
+    Txcoord__Error wire = TXCOORD__ERROR__INIT;
+    wire.code = error->code;
+    wire.native = error->native;
+    wire.statement = error->statement;
+    wire.sqlstate = s_bytes (error->sqlstate);
+    wire.text = s_bytes (error->text);
+    wire.constraint = s_bytes (error->constraint);
+    return wire;
+}
+
+static int s_pack_list (const rows_heading_t *heading, blob_t *const *results, blob_t **blob_p)
+{
+    int n = heading->n;
+    Txcoord__Error error = s_wire_error (&heading->error);
     Txcoord__Results wire = TXCOORD__RESULTS__INIT;
+    wire.progress = (Txcoord__Progress) heading->progress;
+    wire.first = (uint32_t) heading->first;
+    if (heading->progress == PROGRESS_FAILED)
+        wire.error = &error;
     wire.n_results = (size_t) n;
     wire.results = mem_calloc (wire.n_results, sizeof *wire.results);
     for (int i = 0; i < n; i++)
@@ -295,20 +348,31 @@ static int s_pack_list (int n, blob_t *const *results, blob_t **blob_p)
     return *blob_p ? TXC_OK : TXC_ENOMEM;
 }
 
-int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p)
+int rows_answer_finish (const rows_heading_t *heading, rows_builder_t *const *builders, blob_t **blob_p)
 {
     *blob_p = NULL;
+    int n = heading->n, rc = TXC_OK;
     blob_t **results = mem_calloc ((size_t) n, sizeof *results);
-    int rc = TXC_OK;
-    for (int i = 0; i < n && rc == TXC_OK; i++)
-        rc = rows_builder_finish (builders[i], &results[i]);
+    for (int i = 0; i < n && rc == TXC_OK; i++) {
+        rows_builder_t *builder = builders[heading->first + i];
+        rc = s_finish (builder, &results[i]);
+        if (heading->progress == PROGRESS_HAS_ROWS && i == n - 1)
+            rows_builder_drop_rows (builder);
+        else
+            s_clear (builder);
+    }
 
     if (rc == TXC_OK)
-        rc = s_pack_list (n, results, blob_p);
+        rc = s_pack_list (heading, results, blob_p);
     for (int i = 0; i < n; i++)
         blob_destroy (&results[i]);
     free (results);
     return rc;
+}
+
+int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p)
+{
+    return rows_answer_finish (&(rows_heading_t){.n = n}, builders, blob_p);
 }
 
 /* --- reading ------------------------------------------------------------------- */
@@ -321,6 +385,8 @@ struct rows {
     const char *tag;
     const char **names;            /* name and type of each column, in turn */
     const Txcoord__Values *values; /* indexed */
+    values_buffer_t joined;        /* the indexed values of all pieces, once rows_append was called */
+    Txcoord__Values joined_view;
     arena_t arena;
     _Alignas(max_align_t) uint8_t first[2048];
 };
@@ -432,12 +498,47 @@ void rows_destroy (rows_t **self_p)
     MAGIC_CHECK (self, ROWS_MAGIC);
     MAGIC_CLEAR (self, ROWS_MAGIC);
     arena_fini (&self->arena);
+    values_fini (&self->joined);
     free (self);
 }
 
-int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
+static void s_copy_bytes (char *text, size_t room, ProtobufCBinaryData bytes)
 {
-    memset (rows, 0, (size_t) n * sizeof *rows);
+    size_t size = bytes.len < room ? bytes.len : room - 1;
+    if (size > 0)
+        memcpy (text, bytes.data, size);
+    text[size] = '\0';
+}
+
+/* Checks that the answer fits n statements.  TXC_OK or TXC_ECORRUPT. */
+static int s_read_heading (const Txcoord__Results *wire, int n, rows_heading_t *heading)
+{
+    rows_progress_t progress = (rows_progress_t) wire->progress;
+    size_t end = (size_t) wire->first + wire->n_results;
+    if (progress > PROGRESS_FAILED || end > (size_t) n)
+        return TXC_ECORRUPT;
+    if (progress == PROGRESS_DONE && end < (size_t) n)
+        return TXC_ECORRUPT;
+    if (progress == PROGRESS_FAILED && (!wire->error || wire->error->code >= 0))
+        return TXC_ECORRUPT;
+
+    *heading = (rows_heading_t){.progress = progress, .first = (int) wire->first, .n = (int) wire->n_results};
+    if (progress != PROGRESS_FAILED)
+        return TXC_OK;
+
+    errinfo_t *error = &heading->error;
+    *error = (errinfo_t){
+        .code = wire->error->code, .native = wire->error->native, .statement = wire->error->statement};
+    s_copy_bytes (error->sqlstate, sizeof error->sqlstate, wire->error->sqlstate);
+    s_copy_bytes (error->text, sizeof error->text, wire->error->text);
+    s_copy_bytes (error->constraint, sizeof error->constraint, wire->error->constraint);
+    return TXC_OK;
+}
+
+int rows_answer_read (const void *bytes, size_t size, int n, rows_heading_t *heading, rows_t **rows)
+{
+    if (rows)
+        memset (rows, 0, (size_t) n * sizeof *rows);
     if (size > BODY_MAX)
         return TXC_ELIMIT;
 
@@ -447,18 +548,57 @@ int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
     arena_reset (&arena, arena_budget (size));
     const Txcoord__Results *wire = txcoord__results__unpack (&arena.allocator, size, bytes);
 
-    int rc = TXC_OK;
-    if (!wire)
-        rc = arena_why (&arena);
-    else if (wire->n_results != (size_t) n)
-        rc = TXC_ECORRUPT;
-    for (int i = 0; i < n && rc == TXC_OK; i++)
-        rc = rows_read (wire->results[i].data, wire->results[i].len, &rows[i]);
+    int rc = wire ? s_read_heading (wire, n, heading) : arena_why (&arena);
+    for (size_t i = 0; rows && wire && rc == TXC_OK && i < wire->n_results; i++)
+        rc = rows_read (wire->results[i].data, wire->results[i].len, &rows[wire->first + i]);
 
-    for (int i = 0; i < n && rc != TXC_OK; i++)
+    for (int i = 0; rows && i < n && rc != TXC_OK; i++)
         rows_destroy (&rows[i]);
     arena_fini (&arena);
     return rc;
+}
+
+int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows)
+{
+    rows_heading_t heading;
+    int rc = rows_answer_read (bytes, size, n, &heading, rows);
+    if (rc != TXC_OK || (heading.progress == PROGRESS_DONE && heading.first == 0))
+        return rc;
+
+    for (int i = 0; i < n; i++)
+        rows_destroy (&rows[i]);
+    return TXC_ECORRUPT;
+}
+
+int rows_append (rows_t *self, const rows_t *piece)
+{
+    MAGIC_CHECK (self, ROWS_MAGIC);
+    if (piece->n_columns != self->n_columns)
+        return TXC_ECORRUPT;
+    if (piece->n_rows > INT_MAX - self->n_rows)
+        return TXC_ELIMIT;
+
+    /* The first piece lies in the arena, where it cannot grow. */
+    int rc = TXC_OK;
+    if (self->values && self->values != &self->joined_view)
+        rc = values_append_indexed (&self->joined, self->values);
+    if (rc == TXC_OK && piece->values)
+        rc = values_append_indexed (&self->joined, piece->values);
+    if (rc != TXC_OK)
+        return rc;
+
+    self->joined_view = values_wire (&self->joined);
+    self->values = self->joined.n_sizes > 0 ? &self->joined_view : NULL;
+    self->n_rows += piece->n_rows;
+
+    /* Only the last piece has the counts and the tag. */
+    self->affected = piece->affected;
+    self->insert_id = piece->insert_id;
+    if (!*piece->tag)
+        return TXC_OK;
+    ProtobufCBinaryData tag = s_bytes (piece->tag);
+    self->tag = s_text (&tag, &self->arena);
+    return self->tag ? TXC_OK : arena_why (&self->arena);
 }
 
 int rows_count (const rows_t *self)

@@ -15,11 +15,28 @@
 #include <stdint.h>
 
 #include "base/blob.h"
+#include "base/error.h"
 
 enum {
     COLUMNS_MAX = 4096,
     TAG_MAX = 127 /* bytes of a command tag; a longer one is cut */
 };
+
+/* How far the statements of an EXEC have come.  txcoord.proto explains the values. */
+typedef enum rows_progress {
+    PROGRESS_DONE,
+    PROGRESS_HAS_ROWS,
+    PROGRESS_TAKES_DATA,
+    PROGRESS_FAILED
+} rows_progress_t;
+
+/* What an answer says beside its results. */
+typedef struct rows_heading {
+    rows_progress_t progress;
+    int first;       /* the index of the statement to which the first result belongs */
+    int n;           /* results */
+    errinfo_t error; /* with PROGRESS_FAILED; it names no resource manager */
+} rows_heading_t;
 
 /* --- building ------------------------------------------------------------ */
 
@@ -41,6 +58,13 @@ typedef struct rows_pacer {
     int (*expect) (void *arg, int wait_ms); /* as expect_large of txc_rm_sink_t */
 } rows_pacer_t;
 void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer);
+
+/* Lets the builder call after_row (arg) when it has added a row.  That function may take the rows away, with
+ * rows_answer_finish or rows_builder_drop_rows.  If it returns false, the row fails with TXC_ECANCELED. */
+void rows_builder_watch (rows_builder_t *self, bool (*after_row) (void *arg), void *arg);
+
+/* Forgets the rows so far.  The columns stay, and so does rows_builder_count. */
+void rows_builder_drop_rows (rows_builder_t *self);
 
 /* These functions have the form of txc_rm_sink_t's members, with the builder as arg; everything is borrowed
  * during the call.  A new call of columns begins a new result in place of the old one.  columns and row
@@ -64,6 +88,10 @@ int rows_builder_finish (rows_builder_t *self, blob_t **blob_p);
 /* Finishes n builders, and encodes the list of their results.  Returns as rows_builder_finish. */
 int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p);
 
+/* Does the same with a heading, for heading->n builders from builders[heading->first] on.  With
+ * PROGRESS_HAS_ROWS, the last of them keeps its columns, and takes further rows. */
+int rows_answer_finish (const rows_heading_t *heading, rows_builder_t *const *builders, blob_t **blob_p);
+
 /* --- reading --------------------------------------------------------------- */
 
 typedef struct rows rows_t;
@@ -76,6 +104,14 @@ void rows_destroy (rows_t **self_p);
 /* Decodes a list that must have n results, into rows[0] to rows[n - 1].  All are NULL after an error. Returns
  * as rows_read. */
 int rows_list_read (const void *bytes, size_t size, int n, rows_t **rows);
+
+/* Decodes any answer to n statements.  Statement i gets its result in rows[i], or NULL if the answer has none
+ * for it.  All are NULL after an error.  With rows NULL, only the heading is read.  Returns as rows_read. */
+int rows_answer_read (const void *bytes, size_t size, int n, rows_heading_t *heading, rows_t **rows);
+
+/* Adds the next piece of the same result, which is borrowed.  TXC_OK; TXC_ECORRUPT: it has other columns;
+ * TXC_ELIMIT: the result would reach 4 GiB; TXC_ENOMEM. */
+int rows_append (rows_t *self, const rows_t *piece);
 
 int rows_count (const rows_t *self);
 int rows_columns (const rows_t *self);

@@ -11,6 +11,35 @@
 
 /* --- packing ----------------------------------------------------------------- */
 
+/* Returns NULL if there is no memory. */
+static blob_t *s_encode (const Txcoord__Statements *list)
+{
+    blob_t *blob = blob_new (NULL, txcoord__statements__get_packed_size (list));
+    if (blob)
+        txcoord__statements__pack (list, blob_edit (blob));
+    return blob;
+}
+
+blob_t *statement_options_pack (statement_options_t options)
+{
+    Txcoord__Statements list = TXCOORD__STATEMENTS__INIT;
+    list.takes_pieces = options.takes_pieces;
+    list.takes_failure = options.takes_failure;
+    return s_encode (&list);
+}
+
+blob_t *piece_pack (piece_t piece)
+{
+    Txcoord__Piece wire = TXCOORD__PIECE__INIT;
+    wire.kind = (Txcoord__PieceKind) piece.kind;
+    wire.data = (ProtobufCBinaryData){.len = piece.size, .data = (uint8_t *) (uintptr_t) piece.data};
+    wire.total = piece.total;
+
+    Txcoord__Statements list = TXCOORD__STATEMENTS__INIT;
+    list.piece = &wire;
+    return s_encode (&list);
+}
+
 /* Encodes a list of one statement.  `types` has the type of each parameter, or is NULL if all are text. */
 static int s_pack (const char *sql, size_t size, const values_buffer_t *params, uint8_t *types, int64_t rows,
                    blob_t **blob_p)
@@ -29,17 +58,11 @@ static int s_pack (const char *sql, size_t size, const values_buffer_t *params, 
     Txcoord__Statements list = TXCOORD__STATEMENTS__INIT;
     list.n_statements = 1;
     list.statements = (Txcoord__Statement *[]){&wire};
-    size_t packed = txcoord__statements__get_packed_size (&list);
-    if (packed > STATEMENT_MAX)
+    if (txcoord__statements__get_packed_size (&list) > LARGE_STATEMENT_MAX)
         return TXC_ELIMIT;
 
-    blob_t *blob = blob_new (NULL, packed);
-    if (!blob)
-        return TXC_ENOMEM;
-
-    txcoord__statements__pack (&list, blob_edit (blob));
-    *blob_p = blob;
-    return TXC_OK;
+    *blob_p = s_encode (&list);
+    return *blob_p ? TXC_OK : TXC_ENOMEM;
 }
 
 /* Collects the types of the parameters in *types_p, which the caller frees.  It is NULL if all are text. */
@@ -65,7 +88,7 @@ int statement_pack (const char *sql, size_t size, uint32_t n_params, const value
     *blob_p = NULL;
     if (size == 0 || memchr (sql, '\0', size))
         return TXC_EINVAL;
-    size_t left = STATEMENT_MAX;
+    size_t left = LARGE_STATEMENT_MAX;
     if (n_params > PARAMS_MAX || size > left)
         return TXC_ELIMIT;
 
@@ -158,12 +181,25 @@ static int s_read_statement (arena_t *arena, const Txcoord__Statement *wire, sta
     return TXC_OK;
 }
 
+static int s_read_piece (const Txcoord__Statements *list, statement_list_t *public)
+{
+    const Txcoord__Piece *wire = list->piece;
+    piece_kind_t kind = (piece_kind_t) wire->kind;
+    if (list->n_statements > 0 || kind < PIECE_STATEMENTS || kind > PIECE_LAST_DATA)
+        return TXC_ECORRUPT;
+
+    *public = (statement_list_t){.piece = {kind, wire->data.data, wire->data.len, wire->total}};
+    return TXC_OK;
+}
+
 static int s_unpack (unpacked_t *self, const void *bytes, size_t size)
 {
     arena_t *arena = &self->arena;
     const Txcoord__Statements *wire = txcoord__statements__unpack (&arena->allocator, size, bytes);
     if (!wire)
         return arena_why (arena);
+    if (wire->piece)
+        return s_read_piece (wire, &self->public);
     if (wire->n_statements == 0)
         return TXC_ECORRUPT;
     if (wire->n_statements > STATEMENT_LIST_MAX)
@@ -173,7 +209,9 @@ static int s_unpack (unpacked_t *self, const void *bytes, size_t size)
     if (!statements)
         return arena_why (arena);
 
-    self->public = (statement_list_t){(int) wire->n_statements, statements};
+    self->public = (statement_list_t){.n = (int) wire->n_statements,
+                                      .statements = statements,
+                                      .options = {wire->takes_pieces, wire->takes_failure}};
     int rc = TXC_OK;
     for (size_t i = 0; i < wire->n_statements && rc == TXC_OK; i++)
         rc = s_read_statement (arena, wire->statements[i], &statements[i]);
@@ -183,7 +221,7 @@ static int s_unpack (unpacked_t *self, const void *bytes, size_t size)
 int statement_list_unpack (const void *bytes, size_t size, statement_list_t **self_p)
 {
     *self_p = NULL;
-    if (size > STATEMENT_MAX)
+    if (size > LARGE_STATEMENT_MAX)
         return TXC_ELIMIT;
     unpacked_t *self = malloc (sizeof *self);
     if (!self)

@@ -8,6 +8,7 @@
 #ifndef WIRE_STATEMENT_H
 #define WIRE_STATEMENT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,9 +18,13 @@
 
 enum {
     PARAMS_MAX = 65535,
-    STATEMENT_LIST_MAX = 1000, /* statements of one EXEC */
-    ANY_ROWS = -1              /* a statement expects no particular number of rows */
+    STATEMENT_LIST_MAX = 1000,        /* statements of one EXEC */
+    STATEMENT_LIST_BYTES = 256 << 10, /* The library begins another EXEC before a list gets larger. */
+    ANY_ROWS = -1                     /* a statement expects no particular number of rows */
 };
+
+/* A statement of more than STATEMENT_MAX bytes travels in pieces.  No database takes more than this. */
+enum { LARGE_STATEMENT_MAX = 1 << 30 };
 
 /* A value as text, with a NUL behind its size bytes when it was unpacked; data NULL is SQL's NULL. */
 typedef struct value {
@@ -30,13 +35,42 @@ typedef struct value {
 
 /* Encodes a list of one statement; *blob_p becomes the caller's.  sql need not end with NUL.  rows: the
  * expected number, or ANY_ROWS.  TXC_OK; TXC_EINVAL: no SQL, or a NUL within it; TXC_ELIMIT: more than
- * STATEMENT_MAX bytes or PARAMS_MAX parameters; TXC_ENOMEM. */
+ * LARGE_STATEMENT_MAX bytes or PARAMS_MAX parameters; TXC_ENOMEM. */
 int statement_pack (const char *sql, size_t size, uint32_t n_params, const value_t *params, int64_t rows,
                     blob_t **blob_p);
 
 /* Makes one encoded list of n encoded lists, which are borrowed.  The caller keeps the sum within
- * STATEMENT_MAX bytes and STATEMENT_LIST_MAX statements.  NULL: no memory. */
+ * STATEMENT_LIST_MAX statements.  NULL: no memory. */
 blob_t *statement_list_join (int n, blob_t *const *lists);
+
+/* The answers that the sender of a list understands, besides a whole result and an error. */
+typedef struct statement_options {
+    bool takes_pieces;  /* PROGRESS_HAS_ROWS and PROGRESS_TAKES_DATA of rows.h */
+    bool takes_failure; /* PROGRESS_FAILED */
+} statement_options_t;
+
+/* Encodes a list that has only options.  They apply to the lists with which it is joined.  NULL: no memory.
+ */
+blob_t *statement_options_pack (statement_options_t options);
+
+/* txcoord.proto explains these. */
+typedef enum piece_kind {
+    PIECE_NONE,
+    PIECE_STATEMENTS,
+    PIECE_FETCH,
+    PIECE_DATA,
+    PIECE_LAST_DATA
+} piece_kind_t;
+
+typedef struct piece {
+    piece_kind_t kind;
+    const void *data;
+    size_t size;
+    uint64_t total;
+} piece_t;
+
+/* Encodes the body of an EXEC that has a piece in the place of statements.  NULL: no memory. */
+blob_t *piece_pack (piece_t piece);
 
 typedef struct statement {
     const char *sql; /* ends with NUL, holds none */
@@ -48,8 +82,10 @@ typedef struct statement {
 
 /* A decoded list.  statement_list_destroy also frees the SQL and the parameters. */
 typedef struct statement_list {
-    int n; /* at least 1 */
+    int n; /* 0 with a piece, and otherwise at least 1 */
     const statement_t *statements;
+    statement_options_t options;
+    piece_t piece;
 } statement_list_t;
 
 /* Decodes and checks; *self_p becomes the caller's, and is NULL after an error.  TXC_OK; TXC_ECORRUPT;

@@ -82,6 +82,30 @@ bool values_index (Txcoord__Values *wire)
     return end == wire->data.len;
 }
 
+int values_append_indexed (values_buffer_t *self, const Txcoord__Values *wire)
+{
+    if (wire->data.len >= UINT32_MAX - self->size)
+        return TXC_ELIMIT;
+
+    uint32_t *ends = s_grow (self->sizes, self->n_sizes + wire->n_sizes, &self->max_sizes, sizeof *ends);
+    if (!ends)
+        return TXC_ENOMEM;
+    self->sizes = ends;
+
+    /* With one more byte, the array also exists if all values are NULL. */
+    uint8_t *bytes = s_grow (self->data, self->size + wire->data.len + 1, &self->capacity, 1);
+    if (!bytes)
+        return TXC_ENOMEM;
+    self->data = bytes;
+
+    for (size_t i = 0; i < wire->n_sizes; i++)
+        ends[self->n_sizes++] = (uint32_t) self->size + wire->sizes[i];
+    if (wire->data.len > 0)
+        memcpy (bytes + self->size, wire->data.data, wire->data.len);
+    self->size += wire->data.len;
+    return TXC_OK;
+}
+
 value_t values_at (const Txcoord__Values *wire, size_t i)
 {
     size_t begin = i ? wire->sizes[i - 1] : 0, end = wire->sizes[i];

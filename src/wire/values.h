@@ -34,6 +34,10 @@ Txcoord__Values values_wire (const values_buffer_t *self);
 /* Checks decoded values and makes them ready for values_at.  False: sizes and data do not agree. */
 bool values_index (Txcoord__Values *wire);
 
+/* Adds indexed values to a buffer that has only such values, so that values_at can read all of them.  TXC_OK,
+ * TXC_ENOMEM; TXC_ELIMIT: they would take 2^32 bytes. */
+int values_append_indexed (values_buffer_t *self, const Txcoord__Values *wire);
+
 /* Value i of indexed ones; borrows from wire. */
 value_t values_at (const Txcoord__Values *wire, size_t i);
 

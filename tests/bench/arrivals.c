@@ -18,6 +18,7 @@
 
 #include <txcoord/txc_async.h>
 #include <txcoord/txcoord.h>
+#include "../lib/last.h"
 
 typedef struct load {
     txc_client_t *client;
@@ -68,7 +69,7 @@ static void s_begin (load_t *self, double arrival)
     txc_statement_t statements[] = {
         {.rm = "bank_my", .sql = "UPDATE acct SET bal = bal + 1 WHERE id = ?", .n_params = 1, .params = &id},
         {.rm = "bank_pg", .sql = self->debit, .n_params = 1, .params = &id}};
-    s_take_code (self, tx, txc_tx_oneshot (tx, 2, statements, NULL));
+    s_take_code (self, tx, commit_with (tx, 2, statements, NULL));
 }
 
 static void s_serve (load_t *self, double seconds)

@@ -103,7 +103,7 @@ class OwnConnections:
 
     def __init__(self, cluster, gate):
         sys.path.insert(0, os.path.join(TOP, "clients", "python"))
-        os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.2"))
+        os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.3"))
         import psycopg2  # only this benchmark needs the drivers
         import pymysql
         import txcoord.psycopg2
@@ -230,7 +230,7 @@ def deadlocks(options):
     """two clients that update one row in each database: in opposite order, against the same order"""
     top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     sys.path.insert(0, os.path.join(top, "clients", "python"))
-    os.environ["TXCOORD_LIBRARY"] = os.path.abspath(os.path.join(options.build, "src/libtxcoord/.libs/libtxcoord.so.2"))
+    os.environ["TXCOORD_LIBRARY"] = os.path.abspath(os.path.join(options.build, "src/libtxcoord/.libs/libtxcoord.so.3"))
     import txcoord
     steps = (("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),
              ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1"))

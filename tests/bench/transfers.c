@@ -48,6 +48,7 @@
 #endif
 #ifdef BENCH_HTTP
 #include "http.h"
+#include "../lib/last.h"
 #endif
 
 /* WARM_UP: transfers of each client that are not counted; the first ones of a session fill its caches. */
@@ -154,7 +155,7 @@ static int s_oneshot (worker_t *self, txc_tx_t *tx, int amount)
                                           .n_params = 2,
                                           .params = params[i]};
     }
-    return txc_tx_oneshot (tx, n, statements, NULL);
+    return commit_with (tx, n, statements, NULL);
 }
 
 static int s_transact (worker_t *self, txc_tx_t *tx, int amount)

@@ -53,7 +53,7 @@ def install_programs(prefix):
         os.makedirs(f"{prefix}/{directory}")
     for name in ("txcoord", "txagent", "txgate", "txctl", "txsql"):
         shutil.copy(next(filter(os.path.exists, (f"src/{name}/.libs/{name}", f"src/{name}/{name}"))), f"{prefix}/bin")
-    shutil.copy("src/libtxcoord/.libs/libtxcoord.so.2", f"{prefix}/lib")
+    shutil.copy("src/libtxcoord/.libs/libtxcoord.so.3", f"{prefix}/lib")
     for name in ("pgsql", "mysql"):
         shutil.copy(f"plugins/{name}/.libs/txc_rm_{name}.so", f"{prefix}/lib/txcoord/plugins")
 

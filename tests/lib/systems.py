@@ -109,7 +109,7 @@ class Systems:
             call("cp", "-a", self.minimal(), root)
             shutil.copytree(self.packages(), f"{root}/packages")
             inside(root, "apt-get update; apt-get install -y --no-install-recommends systemd systemd-sysv procps "
-                         "/packages/{txcoord,txcoord-{tools,gate,agent},libtxcoord2}_*.deb;"
+                         "/packages/{txcoord,txcoord-{tools,gate,agent},libtxcoord3}_*.deb;"
                          "apt-get clean; rm -r /packages /var/lib/apt/lists/*")
         return self._once("daemons", make)
 

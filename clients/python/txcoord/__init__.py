@@ -13,7 +13,7 @@
 The end of the inner block commits; an exception that leaves it rolls back.  What does not end as "committed" is raised:
 RolledBack, Mixed, Hazard, OutcomeUnknown.
 
-pip puts the library into the package. Without it, the system's libtxcoord.so.2 is used. TXCOORD_LIBRARY can name
+pip puts the library into the package. Without it, the system's libtxcoord.so.3 is used. TXCOORD_LIBRARY can name
 another file.
 """
 from .client import Client, run

@@ -29,7 +29,7 @@ from .codes import Code, LockState
 from .kv import Acquisition, Data, Entry, Entries
 from .native import plain_error
 from .parameters import Parameter
-from .result import Result
+from .result import Result, Value
 from .shared_handle import Wait
 from .statement import Results, Statements
 from .uninterrupted import Call, in_background
@@ -129,9 +129,11 @@ class Client:
     async def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
                       **options: Any) -> Results:
         """Runs the statements in a new transaction and commits it, as txcoord.Client.oneshot does.  A task that is
-        cancelled meanwhile may have committed: Transaction.oneshot leaves the outcome in the transaction."""
+        cancelled meanwhile may have committed: to read the outcome, use Transaction.execute_at_commit."""
         async with self.begin(parallel=parallel, batch=batch, **options) as tx:
-            return await tx.oneshot(statements)
+            results = await tx.execute_at_commit(statements)
+            await tx.commit()
+            return results
 
     async def join(self, ticket: Optional[str], **options: Any) -> "Part":
         """Joins the transaction of a caller.  options: of txcoord.Client.join."""
@@ -265,6 +267,7 @@ class Transaction:
 
     def __init__(self, blocked: transaction.Transaction) -> None:
         self.blocking_transaction = blocked
+        self._has_statements_at_commit = False
 
     def __repr__(self) -> str:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
@@ -330,6 +333,18 @@ class Transaction:
         Another thread reads rows."""
         return await self._do(self.blocking_transaction.executemany, rm, sql, rows)
 
+    async def query(self, rm: str, sql: str, params: Sequence[Parameter] = ()) -> AsyncIterator[tuple[Value, ...]]:
+        """Runs a query whose result can have any size, and yields its rows: use it with `async for`."""
+        query = await self._do(self.blocking_transaction.begin_query, rm, sql, params)
+        while (rows := await self._do(self.blocking_transaction.next_rows, query)) is not None:
+            for row in rows:
+                yield row
+
+    async def copy_in(self, rm: str, sql: str, data: Iterable[Union[bytes, str]]) -> int:
+        """Runs PostgreSQL's COPY ... FROM STDIN, and returns how many rows it has loaded.  Another thread reads
+        data."""
+        return await self._do(self.blocking_transaction.copy_in, rm, sql, data)
+
     async def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service, and returns its result."""
         return await self._do(self.blocking_transaction.call, rm, name, body)
@@ -379,14 +394,20 @@ class Transaction:
 
     async def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits; raises what txcoord.Transaction.commit does."""
-        await call_in_thread(self.blocking_transaction.commit, wait=wait)
+        if self._has_statements_at_commit:  # They may wait for a lock, so a cancelled task interrupts them.
+            await self._do(self.blocking_transaction.commit, wait=wait)
+        else:
+            await call_in_thread(self.blocking_transaction.commit, wait=wait)
 
-    async def oneshot(self, statements: Statements) -> Results:
-        """Runs the statements and commits, as txcoord.Transaction.oneshot does.
+    async def execute_at_commit(self, statements: Statements) -> Results:
+        """Keeps the transaction's last statements for the commit.  Another thread reads the statements."""
+        self._has_statements_at_commit = True
+        return await self._do(self.blocking_transaction.execute_at_commit, statements)
 
-        Another thread reads the statements.
-        """
-        return await self._do(self.blocking_transaction.oneshot, statements)
+    @property
+    def unapplied(self) -> list[str]:
+        """As txcoord.Transaction.unapplied."""
+        return self.blocking_transaction.unapplied
 
     async def rollback(self) -> None:
         """Rolls back."""
@@ -440,6 +461,7 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
         with retries.attempt(tx.blocking_transaction):
             async with tx:
                 await tx._take_snapshot()
+                tx.blocking_transaction.is_in_work = True
                 returned = await function(tx)
             return returned
         await asyncio.sleep(retries.pause)

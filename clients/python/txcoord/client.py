@@ -145,7 +145,9 @@ class Client:
         OutcomeUnknown, do not run the statements again: ask outcome with error.gtrid.
         """
         with self.begin(parallel=parallel, batch=batch, **options) as transaction:
-            return transaction.oneshot(statements)
+            results = transaction.execute_at_commit(statements)
+            transaction.commit()
+            return results
 
     @uninterrupted
     def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
@@ -307,6 +309,7 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
             with transaction:
                 if isinstance(transaction, Snapshot):
                     transaction.take_snapshot()
+                transaction.is_in_work = True
                 returned = call_now(function, transaction)
             return returned
         sleep(retries.pause)

@@ -83,8 +83,9 @@ class Isolation(enum.IntEnum):
 class CommitReturn(enum.IntEnum):
     """When commit returns."""
 
-    COMPLETED = 0  # every branch has applied the decision
+    COMPLETED = 0  # every branch has applied the decision; if the wait ends first, a known decision is enough
     DECISION_LOGGED = 1  # the decision is durable
+    ONLY_COMPLETED = 2  # as COMPLETED, but a wait that ends first raises OutcomeUnknown, and another commit waits on
 
 
 class LockState(enum.IntEnum):

@@ -14,7 +14,7 @@ from typing import Any, Optional
 from .codes import Code
 from .errors import Error, error_class
 
-SONAME = "libtxcoord.so.2"
+SONAME = "libtxcoord.so.3"
 SQL_VALUES, SQL_VALUE_SIZE = 8, 96
 ANY_VERSION, FOREVER = (1 << 64) - 1, (1 << 32) - 1
 DEFAULT_WAIT = FOREVER - 1
@@ -23,14 +23,14 @@ CACHED, EPHEMERAL, SHARED = 1, 2, 4
 
 class ClientOptions(ctypes.Structure):
     _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p),
-                ("keyring", c_char_p), ("request_timeout_ms", c_uint32), ("unused", c_uint32)]
+                ("keyring", c_char_p), ("request_timeout_ms", c_uint32), ("whole_results", c_int)]
 
 
 class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
                 ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("refuse_commit", c_int),
                 ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
-                ("parallel", c_int), ("read_only", c_int), ("reserved", c_int)]
+                ("parallel", c_int), ("read_only", c_int), ("reserved", c_int), ("after_try", c_void_p)]
 
 
 class SnapshotOptions(ctypes.Structure):
@@ -63,6 +63,12 @@ class StatementInfo(ctypes.Structure):
 class ErrorInfo(ctypes.Structure):
     _fields_ = [("code", c_int), ("native", c_int), ("sqlstate", c_char_p), ("rm", c_char_p), ("text", c_char_p),
                 ("gtrid", c_char_p), ("constraint", c_char_p)]
+
+
+class Report(ctypes.Structure):
+    _fields_ = [("outcome", c_int), ("may_be_committed", c_int), ("may_retry", c_int), ("failed_statement", c_int),
+                ("work_result", c_int), ("error", ErrorInfo), ("discard", POINTER(c_char_p)),
+                ("unapplied", POINTER(c_char_p))]
 
 
 class SqlReply(ctypes.Structure):
@@ -106,8 +112,13 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_gtrid": (c_char_p, (c_void_p,)),
     "txc_tx_error": (ErrorInfo, (c_void_p,)),
     "txc_tx_exec_list_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p), c_size_t)),
-    "txc_tx_oneshot_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p), c_size_t)),
-    "txc_tx_failed_statement": (c_int, (c_void_p,)),
+    "txc_tx_exec_at_commit_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), c_size_t)),
+    "txc_tx_query": (c_int, (c_void_p, c_char_p, c_char_p, c_int, c_void_p, POINTER(c_void_p))),
+    "txc_tx_fetch": (c_int, (c_void_p, POINTER(c_void_p))),
+    "txc_tx_copy_data": (c_int, (c_void_p, c_char_p, c_char_p, c_size_t)),
+    "txc_tx_copy_end": (c_int, (c_void_p, c_char_p, POINTER(c_void_p))),
+    "txc_tx_take_result": (c_void_p, (c_void_p, c_int)),
+    "txc_tx_report": (POINTER(Report), (c_void_p,)),
     "txc_tx_snapshot_sized": (c_int, (c_void_p, c_char_p, POINTER(SnapshotOptions), c_size_t)),
     "txc_tx_snapshot_rm": (c_char_p, (c_void_p, c_int)),
     "txc_tx_snapshot_sql": (POINTER(c_char_p), (c_void_p, c_char_p, c_int)),
@@ -189,7 +200,7 @@ def _sized(function: Any, structure: Any) -> Callable[..., Any]:
 client_new = _sized(lib.txc_client_new_sized, ClientOptions)
 tx_begin = _sized(lib.txc_tx_begin_sized, TxOptions)
 tx_join = _sized(lib.txc_tx_join_sized, TxOptions)
-tx_oneshot = _sized(lib.txc_tx_oneshot_sized, StatementInfo)
+tx_exec_at_commit = _sized(lib.txc_tx_exec_at_commit_sized, StatementInfo)
 tx_exec_list = _sized(lib.txc_tx_exec_list_sized, StatementInfo)
 tx_snapshot = _sized(lib.txc_tx_snapshot_sized, SnapshotOptions)
 tx_enlist_start = _sized(lib.txc_tx_enlist_start_sized, ConnectionInfo)

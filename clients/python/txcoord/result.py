@@ -186,6 +186,22 @@ def read_result(handle: ctypes.c_void_p) -> Result:
         lib.txc_result_destroy(ctypes.byref(handle))
 
 
+class Query:
+    """A query whose rows arrive in pieces.  It owns the latest piece, which the library needs to fetch the next one."""
+
+    def __init__(self) -> None:
+        self.piece = ctypes.c_void_p()
+        self.is_piece_read = False
+
+    def __del__(self) -> None:
+        lib.txc_result_destroy(ctypes.byref(self.piece))
+
+    def read_piece(self) -> Optional[list[tuple[Value, ...]]]:
+        """Returns the rows of the latest piece, or None if the query has ended."""
+        self.is_piece_read = True
+        return _read(self.piece).rows if self.piece.value else None
+
+
 def _read(handle: ctypes.c_void_p) -> Result:
     width, height = lib.txc_result_columns(handle), lib.txc_result_rows(handle)
     columns = tuple(Column(text(lib.txc_result_name(handle, i)), text(lib.txc_result_type(handle, i)))

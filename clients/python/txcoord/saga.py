@@ -40,7 +40,7 @@ from dataclasses import replace
 from typing import Any, Literal, Optional, Union
 
 from .client import Client, run
-from .codes import Code, Isolation, Mode
+from .codes import Code, CommitReturn, Isolation, Mode
 from .errors import Error, Hazard, Mixed, OutcomeUnknown
 from .result import Result
 from .retryable import is_retryable
@@ -317,7 +317,8 @@ class Saga:
         return None
 
     def _try(self, client: Client, record: Record) -> None:
-        with contextlib.closing(client.begin(**self._options)) as tx:
+        # The decision is not enough, because a service can still fail to confirm this step.
+        with contextlib.closing(client.begin(**self._options | {"commit_return": CommitReturn.ONLY_COMPLETED})) as tx:
             try:
                 locked = self._select(tx, "id = ? FOR UPDATE", record.id)
                 if locked is None or locked != record or _is_past_deadline(locked):

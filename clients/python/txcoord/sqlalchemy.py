@@ -100,6 +100,7 @@ class GlobalSession(Session):
         """Calls function with this session in a block of begin, and returns its result.  After an error that may go
         away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back."""
         def once(tx: Transaction) -> Returned:
+            tx.is_in_work = False  # The session commits at the end of its block, and refuses work after that.
             with self.must_commit(SessionBlock(tx, self, options)):
                 return call_now(function, self)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from ctypes import byref, c_void_p
@@ -15,9 +16,9 @@ from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, encode, lib, make_error,
-                     milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_list, tx_oneshot)
+                     milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_at_commit, tx_exec_list)
 from .parameters import Json, Parameter, parameters
-from .result import Result, read_result
+from .result import Query, Result, Value, read_result
 from .retryable import MARK
 from .shared_handle import SharedHandle
 from .statement import Results, Statements, convert_statements, read_results
@@ -26,6 +27,7 @@ from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, int
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 # These limits of one round trip of executemany are far below the agent's default statement_size.
 _LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10
+_COPY_BYTES = 256 << 10
 _PARAMETER_BYTES = 16  # the encoding adds at most this to a parameter
 Method = TypeVar("Method", bound=Callable[..., Any])
 
@@ -62,6 +64,17 @@ def _lists(rm: bytes, sql: bytes, rows: Iterable[Sequence[Parameter]]) -> Iterat
         yield statements
 
 
+def _blocks(data: Iterable[Union[bytes, str]]) -> Iterator[bytes]:
+    """Joins the small items of a COPY's data, because each call of the library costs more than a line."""
+    block = bytearray()
+    for item in [data] if isinstance(data, (bytes, str)) else data:
+        block += item.encode() if isinstance(item, str) else item
+        if len(block) >= _COPY_BYTES:
+            yield bytes(block)
+            block.clear()
+    yield bytes(block)
+
+
 class Transaction:
     """A transaction; Client.begin makes one.
 
@@ -81,6 +94,9 @@ class Transaction:
         self.mixed_error: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
         self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
+        self.unapplied: list[str] = []  # after a commit: the resource managers that may not show the change yet
+        self.is_in_work = False  # txcoord.run has called its function, which must not commit
+        self._at_commit: Optional[tuple[int, Results]] = None  # of execute_at_commit: how many, and their results
 
     @property
     def _lock(self) -> RLock:
@@ -96,6 +112,7 @@ class Transaction:
     @uninterrupted
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
+        self.is_in_work = False
         try:
             if value is not None:
                 self.mark(value)
@@ -220,8 +237,9 @@ class Transaction:
         """first: after a list, the index that its first statement has for the program."""
         info: ErrorInfo = lib.txc_tx_error(self._handle)
         error = make_error(info, self.gtrid, code)
-        index = lib.txc_tx_failed_statement(self._handle)
-        error.statement = first + index if first is not None and index >= 0 else None
+        index = lib.txc_tx_report(self._handle).contents.failed_statement
+        is_of_this_list = first is not None and info.code != Code.EBRANCH  # That code follows an earlier failure.
+        error.statement = first + index if first is not None and is_of_this_list and index >= 0 else None
         # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT
         # before.
         closed = any(one.driver.is_closed() for one in self.enlisted)
@@ -250,7 +268,8 @@ class Transaction:
         """Runs a statement in the branch at a resource manager.
 
         params: for $1, $2, ... of PostgreSQL, ? of MariaDB and MySQL; each is there what it is here.  last: it is the
-        last one there, so that the prepare can travel with it.  After an error only rollback is left.
+        last one there, so that the prepare can travel with it.  After an error only rollback is left, or a
+        rollback to a savepoint.
         """
         values = parameters(params)
         statement = StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values,
@@ -263,7 +282,7 @@ class Transaction:
     @_adds_work
     @interruptible
     def execute_list(self, statements: Statements) -> Results:
-        """Runs up to 1,000 statements in their order, and returns a Result for each.
+        """Runs the statements in their order, and returns a Result for each.
 
         Neighbours with the same resource manager share one round trip.  In a transaction with the option parallel, all
         statements of a resource manager do so, and the resource managers work at the same time.  After an error only
@@ -271,12 +290,28 @@ class Transaction:
         """
         return read_results(self._run_list(convert_statements(statements), 0), self.gtrid)
 
+    @_adds_work
+    @interruptible
+    def execute_at_commit(self, statements: Statements) -> Results:
+        """Keeps the transaction's last statements, which the commit runs and prepares in one round trip.
+
+        Returns a list that is empty until the transaction is committed, and then has a Result for each statement.  If
+        one of them fails, the commit raises RolledBack, and Error.statement has its index.  No statement can follow.
+        """
+        converted = convert_statements(statements)
+        with self._lock:
+            if self._ask(tx_exec_at_commit, len(converted), converted) != Code.OK:
+                raise self._error(first=0)
+            self._at_commit = len(converted), Results([], self.gtrid)
+            return self._at_commit[1]
+
     def _run_list(self, statements: Sized, first: int) -> Iterable[Optional[int]]:
         """Runs an array of StatementInfo, and returns the library's results, which the caller must free."""
         handles = (c_void_p * len(statements))()
         with self._lock:
-            if self._ask(tx_exec_list, len(statements), statements, handles) != Code.OK:
-                raise self._error(first=first)
+            code = self._ask(tx_exec_list, len(statements), statements, handles)
+            if code != Code.OK:  # After EBRANCH, the report can name a statement of an earlier list.
+                raise self._error(first=None if code == Code.EBRANCH else first)
         return handles
 
     def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
@@ -302,6 +337,58 @@ class Transaction:
             affected += max(lib.txc_result_affected(handle), 0)
             lib.txc_result_destroy(byref(c_void_p(handle)))
         return affected
+
+    def query(self, rm: str, sql: str, params: Sequence[Parameter] = ()) -> Iterator[tuple[Value, ...]]:
+        """Runs a query whose result can have any size, and returns an iterator over its rows.
+
+        The rows arrive in pieces while the program reads them.  Meanwhile, other resource managers can run statements.
+        Another statement at rm, or the commit, drops the rows that were not read.
+        """
+        pieces = iter(functools.partial(self.next_rows, self.begin_query(rm, sql, params)), None)
+        return itertools.chain.from_iterable(pieces)
+
+    @_adds_work
+    @interruptible
+    def begin_query(self, rm: str, sql: str, params: Sequence[Parameter]) -> Query:
+        """Runs a query, whose rows next_rows then returns."""
+        values, query = parameters(params), Query()
+        with self._lock:
+            self._call(lib.txc_tx_query, encode(rm, "rm"), encode(sql, "sql"), len(values), values, byref(query.piece))
+        return query
+
+    @interruptible
+    def next_rows(self, query: Query) -> Optional[list[tuple[Value, ...]]]:
+        """Returns the next rows of a query, or None after the last ones."""
+        with self._lock:
+            if query.is_piece_read and query.piece.value:
+                self._call(lib.txc_tx_fetch, byref(query.piece))
+            return query.read_piece()
+
+    def copy_in(self, rm: str, sql: str, data: Iterable[Union[bytes, str]]) -> int:
+        """Runs PostgreSQL's COPY ... FROM STDIN, and returns how many rows it has loaded.
+
+        data: for example lines, or an open file.  After an error that it raises, only rollback is left.
+        """
+        self.execute(rm, sql)
+        try:
+            for block in _blocks(data):
+                self._copy_data(rm, block)
+        except BaseException as error:
+            note_failure(self, error)
+            raise
+        return self._copy_end(rm)
+
+    @interruptible
+    def _copy_data(self, rm: str, block: bytes) -> None:
+        with self._lock:
+            self._call(lib.txc_tx_copy_data, rm.encode(), block, len(block))
+
+    @interruptible
+    def _copy_end(self, rm: str) -> int:
+        result = c_void_p()
+        with self._lock:
+            self._call(lib.txc_tx_copy_end, rm.encode(), byref(result))
+        return read_result(result).affected
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service (doc/guide/tcc.md), and returns its result.  body: what json.dumps takes; send money as
@@ -415,12 +502,31 @@ class Transaction:
 
     # --- the end
 
-    @uninterrupted
     def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.
-        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
+        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.  If the wait
+        ends after the decision to commit, the call succeeds, and `unapplied` names the slow resource managers.
         """
+        if self._at_commit:
+            self._commit_with_statements(wait)
+        else:
+            self._commit_without_statements(wait)
+
+    @interruptible
+    def _commit_with_statements(self, wait: Optional[float]) -> None:
+        """An interrupt can cancel the statements, which may wait for a lock.  After them it has no effect."""
+        self._commit(wait)
+
+    @uninterrupted
+    def _commit_without_statements(self, wait: Optional[float]) -> None:
+        self._commit(wait)
+
+    def _commit(self, wait: Optional[float]) -> None:
         with self._lock:
+            if self.is_in_work:
+                refusal = "the function of txcoord.run must not commit: return from it, and run commits"
+                self.set_rollback_only(refusal)
+                raise plain_error(Code.EPROTO, refusal, self.gtrid)
             for one in self.enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
@@ -428,28 +534,24 @@ class Transaction:
             if code >= 0:
                 self.outcome = Code(code)
                 self._over = code not in (Code.UNKNOWN, Code.PENDING)
+            if self._at_commit:  # With the option batch, the transaction has got its id only now.
+                self.gtrid = text(lib.txc_tx_gtrid(self._handle))
             if code != Code.OK:
-                raise self._error(code)
+                raise self._error(code, first=0 if self._at_commit else None)
+            self._read_report()
             self._raise_interrupt()
+
+    def _read_report(self) -> None:
+        """Takes from a committed transaction who has not applied it yet, and the results of execute_at_commit."""
+        names = lib.txc_tx_report(self._handle).contents.unapplied
+        self.unapplied = [text(name) for name in itertools.takewhile(bool, names)]
+        if self._at_commit:
+            (n, results), self._at_commit = self._at_commit, None
+            results.gtrid = self.gtrid
+            results.extend(read_results([lib.txc_tx_take_result(self._handle, i) for i in range(n)], self.gtrid))
 
     def _run_commit(self, wait_ms: int) -> int:
         return self._operate(lib.txc_tx_commit_start, wait_ms)
-
-    @_adds_work
-    @interruptible
-    def oneshot(self, statements: Statements) -> Results:
-        """Runs the statements and commits, as Client.oneshot does.  The transaction must be new.  With the option
-        batch, gtrid is "" before this call, and afterwards the id of the transaction that has run the statements."""
-        converted = convert_statements(statements)
-        handles = (c_void_p * len(converted))()
-        with self._lock:
-            code = self._ask(tx_oneshot, len(converted), converted, handles)
-            if code >= 0:
-                self.outcome, self._over = Code(code), True
-            self.gtrid = text(lib.txc_tx_gtrid(self._handle))
-            if code != Code.OK:
-                raise self._error(code, first=0)
-        return read_results(handles, self.gtrid)
 
     @uninterrupted
     def rollback(self) -> None:

@@ -34,7 +34,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->refuses_writes = options->read_only;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
     conn->writes = MY_WROTE_UNKNOWN;
-    conn->failed = false;
+    conn->failed = conn->can_undo_failure = false;
     conn->awaits_report = false;
     return TXC_RM_OK;
 }
@@ -188,7 +188,11 @@ static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_preamble_t 
         return (my_outcome_t){.refused = true};
 
     my_outcome_t outcome = my_result_prepared (conn, stmt, verdict, statement, sink, error);
-    if (outcome.rc != 0)
+
+    /* The client library keeps the columns of a prepared statement.  After ALTER TABLE, those of a wildcard
+     * would have old names, or fail the next execution on each connection. */
+    bool has_changing_columns = outcome.rows && my_has_wildcard (statement->sql, statement->size);
+    if (outcome.rc != 0 || has_changing_columns)
         my_cache_drop (conn->cache, stmt);
     return outcome;
 }
@@ -226,6 +230,16 @@ static void s_explain_denial (txc_rm_error_t *error)
               "%.160s; if it exists, an administrator must grant it to this account", cause.text);
 }
 
+/* True if the statement has failed in a way that a rollback to a savepoint undoes.  If the server has rolled
+ * the whole branch back, as after a deadlock, it has also removed the savepoints. */
+static bool s_is_ordinary_failure (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome)
+{
+    txc_rm_error_t ignored;
+    if (outcome->rc == 0 || outcome->refused || conn->writes == MY_WROTE_IRREVOCABLY)
+        return false;
+    return kind != MY_CALLS || s_guard_check (conn, &ignored) == 0;
+}
+
 /* Updates the branch's state with the outcome of a statement. */
 static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
                                           txc_rm_error_t *error)
@@ -259,11 +273,13 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
         return TXC_RM_OK;
 
     conn->failed = true;
+    if (conn->can_undo_failure)
+        conn->can_undo_failure = s_is_ordinary_failure (conn, kind, outcome);
 
     /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
      * this branch's SQL texts as harmless. */
     conn->n_texts = 0;
-    return TXC_RM_ERROR;
+    return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
 }
 
 /* Returns OK if a statement may run in this branch now. */
@@ -271,7 +287,7 @@ static txc_rm_status_t s_admit (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->lost)
         return my_fail_lost (error);
-    if (conn->failed)
+    if (conn->failed && !conn->can_undo_failure)
         return my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
                         "an earlier statement failed: the branch can only be rolled back");
     if (conn->phase != MY_STARTED && conn->phase != MY_ACTIVE && conn->phase != MY_SNAPSHOT)
@@ -337,8 +353,30 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
 
     my_session_note (conn, statement, verdict.kind);
     txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, error);
+    if (status != TXC_RM_OK)
+        return status;
+
+    if (verdict.savepoint == MY_SETS_SAVEPOINT)
+        conn->can_undo_failure = true;
+    work->n_done++;
+    return TXC_RM_OK;
+}
+
+/* Runs the statement after a failed one, which must be a rollback to a savepoint.  The server would take any
+ * statement.  But then a program that has overlooked the error would commit the rest of its work. */
+static txc_rm_status_t s_run_after_failure (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
+{
+    const txc_rm_statement_t *statement = &work->statements[work->n_done];
+    if (my_sql_filter (statement->sql, statement->size).savepoint != MY_ROLLS_BACK_TO_SAVEPOINT) {
+        my_fail (error, TXC_RM_ERROR, TXC_ERM,
+                 "an earlier statement has failed: first roll back to a savepoint");
+        strcpy (error->sqlstate, "25000"); /* invalid transaction state */
+        return TXC_RM_ERROR;
+    }
+
+    txc_rm_status_t status = s_run_alone (conn, work, error);
     if (status == TXC_RM_OK)
-        work->n_done++;
+        conn->failed = false;
     return status;
 }
 
@@ -487,6 +525,8 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
 /* Runs the next statement, or as many as fit into a chain. */
 static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
 {
+    if (conn->failed)
+        return s_run_after_failure (conn, work, error);
     if (conn->phase == MY_SNAPSHOT)
         return s_run_in_snapshot (conn, work, error);
     bool is_single = work->n == 1 && !s_may_prepare (conn, work, 1);
@@ -526,6 +566,9 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
 
     if (status == TXC_RM_OK && work.prepares)
         work.vote = my_prepare (conn, NULL, error);
+
+    if (status == TXC_RM_ERROR && !prepare_status && error)
+        error->is_recoverable = error->code == TXC_ERM && conn->failed && conn->can_undo_failure;
 
     *n_done = work.n_done;
     if (prepare_status)

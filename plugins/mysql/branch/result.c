@@ -17,6 +17,7 @@
 #include "base/mem.h"
 
 #include "mysql/branch/branch.h"
+#include "shared/shape.h"
 
 enum { S_COLUMN_FIRST = 128 }; /* bytes that a column's buffer starts with */
 
@@ -122,8 +123,7 @@ static void s_refuse (my_outcome_t *outcome, txc_rm_error_t *error, int code, co
 
 static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_error_t *error)
 {
-    s_refuse (outcome, error, TXC_ELIMIT,
-              "the result is larger than the agent's result_size: select fewer rows");
+    s_refuse (outcome, error, TXC_ELIMIT, SINK_REFUSED_TEXT);
     my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 

@@ -135,6 +135,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
         position_tell (sink, "mysql", my_info (conn->my).database, NULL, taken.position);
 
     conn->failed = status != TXC_RM_OK;
+    conn->can_undo_failure = false;
     free (taken.log);
     free (taken.position);
     return status;

@@ -239,7 +239,8 @@ struct txc_rm_conn {
     int refuses_writes; /* the option read_only of the branch */
     uint32_t wanted_lock_timeout_s;
     my_writes_t writes;
-    bool failed; /* a statement has failed, so the branch votes no */
+    bool failed;           /* a statement has failed, so the branch votes no */
+    bool can_undo_failure; /* the branch has a savepoint, and the server has undone each failed statement */
     /* The server appends a report of the session's state to each OK packet, but not to an answer with rows.
      * So after rows, `dirt` and `writes` are out of date until a later answer brings the next report. */
     bool awaits_report;
@@ -397,12 +398,15 @@ typedef struct my_verdict {
     const char *why; /* refused: static text */
     bool updates;    /* the statement is an UPDATE, or begins with WITH and so can be one */
     bool is_query;   /* the statement is a SELECT, SHOW or similar */
+    enum { MY_NO_SAVEPOINT, MY_SETS_SAVEPOINT, MY_ROLLS_BACK_TO_SAVEPOINT } savepoint;
 } my_verdict_t;
 
 /* Classifies a statement by the text alone.  A statement of an unknown kind is refused. */
 my_verdict_t my_sql_filter (const char *sql, size_t size);
 /* True for a query that locks no rows.  Other statements could end a snapshot, or read newer rows. */
 bool my_fits_snapshot (const char *sql, size_t size);
+/* True if an asterisk in the text may stand for all columns of a table. */
+bool my_has_wildcard (const char *sql, size_t size);
 /* True if the word is anywhere in the text, in any case, also as a part of another word. */
 bool my_contains (const char *text, size_t size, const char *word);
 
@@ -416,7 +420,7 @@ void my_cache_destroy (my_cache_t **self_p);
  * error, if the server refuses the text. */
 MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, int *rc,
                           txc_rm_error_t *error);
-/* Gives up a statement that failed. */
+/* Gives up a statement that has failed, or must not be used again. */
 void my_cache_drop (my_cache_t *self, MYSQL_STMT *stmt);
 /* Returns the number in the name by which a chain executes this text.  *is_new: the chain must PREPARE it. */
 int my_cache_name (my_cache_t *self, const char *sql, size_t size, bool *is_new);

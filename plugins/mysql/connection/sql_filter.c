@@ -271,7 +271,9 @@ static my_verdict_t s_rollback (s_scan_t scan)
     s_token_t token = s_next (&scan);
     if (s_is (&token, "WORK"))
         token = s_next (&scan);
-    return s_is (&token, "TO") ? s_allow (MY_CONTROLS) : s_refuse (&token, s_why_rollback);
+    if (!s_is (&token, "TO"))
+        return s_refuse (&token, s_why_rollback);
+    return (my_verdict_t){.kind = MY_CONTROLS, .savepoint = MY_ROLLS_BACK_TO_SAVEPOINT};
 }
 
 /* CREATE [OR REPLACE] TEMPORARY, DROP TEMPORARY: no implicit commit goes with these. */
@@ -315,7 +317,9 @@ static my_verdict_t s_classify (s_scan_t scan)
         return s_allow (MY_CALLS);
     if (s_is (&token, "DO"))
         return s_allow (MY_READS);
-    if (s_is (&token, "SAVEPOINT") || s_is (&token, "RELEASE"))
+    if (s_is (&token, "SAVEPOINT"))
+        return (my_verdict_t){.kind = MY_CONTROLS, .savepoint = MY_SETS_SAVEPOINT};
+    if (s_is (&token, "RELEASE"))
         return s_allow (MY_CONTROLS);
     if (s_is (&token, "ROLLBACK"))
         return s_rollback (scan);
@@ -360,6 +364,34 @@ my_verdict_t my_sql_filter (const char *sql, size_t size)
     while ((token = s_next (&rest)).type == ';')
         scan = rest;
     return s_is (&token, "SET") ? s_set (rest) : s_classify (scan);
+}
+
+/* True if the token can follow the sign of a multiplication. */
+static bool s_begins_operand (const s_token_t *token)
+{
+    if (token->type == 'w')
+        return !s_is (token, "FROM") && !s_is (token, "INTO");
+    return token->type == '?' || token->type == '(' || token->type == '`';
+}
+
+bool my_has_wildcard (const char *sql, size_t size)
+{
+    if (!memchr (sql, '*', size))
+        return false;
+
+    s_scan_t scan = {sql, sql + size};
+    s_token_t previous = {0}, token = s_next (&scan);
+    for (; token.type != '\0'; previous = token, token = s_next (&scan)) {
+        if (token.type == S_AMBIGUOUS)
+            return true;
+
+        bool may_be_wildcard = token.type == '*' && previous.type != '('; /* but not that of COUNT(*) */
+        s_scan_t rest = scan;
+        s_token_t next = s_next (&rest);
+        if (may_be_wildcard && !s_begins_operand (&next))
+            return true;
+    }
+    return false;
 }
 
 /* The server itself refuses FOR UPDATE in a transaction that only reads.  Ambiguous text could hide such a

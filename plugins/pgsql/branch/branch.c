@@ -31,6 +31,7 @@ typedef struct s_plan {
     const txc_rm_statement_t *statements;
     const txc_rm_sink_t *sinks; /* can be NULL */
     pg_entry_t *entries[PG_PIPELINE_MAX];
+    bool is_copy; /* the only statement is a COPY from or to the client */
     bool first;   /* BEGIN and PG_OPEN go before the statements */
     bool ask;     /* PG_HAS_WRITTEN goes after them */
     bool prepare; /* the marker and PREPARE TRANSACTION go after them */
@@ -65,7 +66,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->refuses_writes = options->read_only;
     conn->lock_timeout_ms = options->lock_timeout_ms;
     conn->key = xid->key;
-    conn->writes = conn->doomed = conn->has_untried_sql = false;
+    conn->writes = conn->doomed = conn->has_untried_sql = conn->has_savepoint = false;
     conn->branch++;
     conn->phase = PG_BEGIN_PENDING;
     return TXC_RM_OK;
@@ -389,13 +390,30 @@ static s_outcome_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan, txc_r
     s_conclude (conn, &outcome, error);
 
     /* A failure of the commands after the statements is blamed on the last statement. */
-    if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n)
+    if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n && plan->n > 0)
         outcome.n_done--;
 
     /* The texts that carry the branch's number count as harmless after its clean end.  A statement that has
      * failed or was skipped has not shown that, so it loses the number. */
     for (int i = outcome.n_done; i < plan->n; i++)
         plan->entries[i]->branch = 0;
+    return outcome;
+}
+
+/* Begins the branch if necessary, and then runs the plan's COPY. */
+static s_outcome_t s_carry_out_copy (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
+{
+    s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
+    if (plan->first)
+        outcome = s_carry_out (conn, &(s_plan_t){.first = true}, error);
+    if (outcome.status == TXC_RM_OK)
+        outcome.status = pg_copy (conn, plan->statements, plan->sinks, error);
+
+    s_conclude (conn, &outcome, error);
+    if (outcome.status == TXC_RM_OK)
+        outcome.n_done = 1;
+    else
+        plan->entries[0]->branch = 0; /* as in s_carry_out */
     return outcome;
 }
 
@@ -462,6 +480,15 @@ static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *state
         return NULL;
     }
 
+    if (entry->verdict.copy == PG_COPY_FROM_CLIENT && !statement->source) {
+        pg_fail (error, TXC_RM_ERROR, TXC_EREFUSED,
+                 "COPY FROM STDIN cannot get its data here: run it by itself, with txc_tx_exec or Python's "
+                 "copy_in");
+        return NULL;
+    }
+
+    if (entry->verdict.sets_savepoint)
+        conn->has_savepoint = true;
     entry->branch = conn->branch;
     if (!entry->harmless)
         conn->has_untried_sql = true;
@@ -500,7 +527,16 @@ static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t 
         pg_entry_t *entry = s_admit (conn, &plan->statements[plan->n], plan->n == 0 ? error : NULL);
         if (!entry)
             break;
+
+        /* libpq does not allow such a COPY in a pipeline. */
+        if (entry->verdict.copy != PG_NO_COPY && plan->n > 0)
+            break;
         plan->entries[plan->n] = entry;
+        if (entry->verdict.copy != PG_NO_COPY) {
+            plan->is_copy = true;
+            plan->n = 1;
+            return true;
+        }
 
         /* If the text shows a write, the plugin need not ask whether the branch has written.  If no row has
          * changed, the branch is prepared in vain, which costs less than a round trip for all branches. */
@@ -533,7 +569,15 @@ static s_outcome_t s_run_some (txc_rm_conn_t *conn, int n, const txc_rm_statemen
     if (!s_make_plan (conn, n, ends_branch, &plan, error))
         return (s_outcome_t){.status = TXC_RM_ERROR, .vote = TXC_RM_ERROR};
 
-    return s_carry_out (conn, &plan, error);
+    return plan.is_copy ? s_carry_out_copy (conn, &plan, error) : s_carry_out (conn, &plan, error);
+}
+
+/* True if the server has refused a statement, and the branch may have a savepoint from before.  The server
+ * itself then takes nothing but a rollback, and pg_prepare sees its state. */
+static bool s_can_roll_back_to_savepoint (const txc_rm_conn_t *conn, const txc_rm_error_t *error)
+{
+    bool has_failed_at_server = error->code == TXC_ERM && PQtransactionStatus (conn->pg) == PQTRANS_INERROR;
+    return has_failed_at_server && conn->has_savepoint && !conn->doomed;
 }
 
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
@@ -546,6 +590,8 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
         outcome = s_run_some (conn, n - *n_done, statements + *n_done, sinks ? sinks + *n_done : NULL,
                               prepare_status != NULL, error);
 
+    if (prepare_status == NULL && outcome.status == TXC_RM_ERROR && error)
+        error->is_recoverable = s_can_roll_back_to_savepoint (conn, error);
     if (prepare_status == NULL)
         return outcome.status;
     *prepare_status = outcome.status == TXC_RM_LOST ? TXC_RM_LOST : outcome.vote;

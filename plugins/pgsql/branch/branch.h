@@ -29,6 +29,15 @@ typedef struct pg_streamed {
 txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_streamed_t *streamed,
                            PGresult **failed, txc_rm_error_t *error);
 
+/* Fails a statement whose sink has refused a row, and returns ERROR. */
+txc_rm_status_t pg_fail_refused (txc_rm_error_t *error);
+
+/* --- copy.c --------------------------------------------------------- */
+
+/* Runs a COPY from or to the client, in a branch that has begun: OK, ERROR or LOST.  sink can be NULL. */
+txc_rm_status_t pg_copy (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
+                         txc_rm_error_t *error);
+
 /* --- branch.c ------------------------------------------------------- */
 
 txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "shared/shape.h"
 
 /* The types that have the same OID on every server (pg_type.dat), sorted by their OIDs.  A user's type is
  * named by its OID, because looking it up would cost a round trip. */
@@ -171,6 +172,11 @@ static void s_hand_on (txc_rm_conn_t *conn, PGresult *result, const txc_rm_sink_
         sink->done (sink->arg, s_affected (result), PQcmdStatus (result));
 }
 
+txc_rm_status_t pg_fail_refused (txc_rm_error_t *error)
+{
+    return pg_fail (error, TXC_RM_ERROR, TXC_ELIMIT, SINK_REFUSED_TEXT);
+}
+
 txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_streamed_t *streamed,
                            PGresult **failed, txc_rm_error_t *error)
 {
@@ -202,8 +208,7 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
     if (conn->lost)
         return pg_fail_lost (conn, error);
     if (streamed->refused)
-        return pg_fail (error, TXC_RM_ERROR, TXC_ELIMIT,
-                        "the result is larger than the agent's result_size: select fewer rows");
+        return pg_fail_refused (error);
     if (*failed)
         return pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, *failed);
     return TXC_RM_OK;

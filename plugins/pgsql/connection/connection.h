@@ -160,7 +160,8 @@ struct txc_rm_conn {
     int isolation;
     int refuses_writes; /* the option read_only of the branch */
     uint32_t lock_timeout_ms;
-    bool doomed; /* the sink has refused a result, so the branch can only be rolled back */
+    bool doomed; /* a result was refused, or data was incomplete, so the branch can only be rolled back */
+    bool has_savepoint; /* the branch has sent a SAVEPOINT */
     char gid[PG_GID_SIZE];
     txc_rm_key_t key;
     bool unconfirmed; /* COMMIT was sent, and has not ended with the confirmation of the standbys */
@@ -228,6 +229,19 @@ PGresult *pg_next_result (txc_rm_conn_t *conn);
 
 /* Does the same, and tells the sink, which may be NULL, if a large row is coming. */
 PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink);
+
+/* The bytes that have come for one row. */
+typedef struct pg_arrival {
+    size_t size;
+    bool has_memory; /* the agent expects a large row */
+} pg_arrival_t;
+
+/* Waits for further bytes of a row, and gives them to libpq.  sink can be NULL.  False: the connection is
+ * lost. */
+bool pg_read_more (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *arrival);
+
+/* Waits until libpq has sent all its bytes.  False: the connection is lost. */
+bool pg_flush (PGconn *pg);
 
 /* --- side_connection.c -------------------------------------------------- */
 
@@ -335,10 +349,15 @@ typedef enum pg_kind {
 
 enum { PG_PARAMS_MAX = 65535 }; /* of PostgreSQL's Bind message */
 
+typedef enum pg_copy { PG_NO_COPY, PG_COPY_FROM_CLIENT, PG_COPY_TO_CLIENT } pg_copy_t;
+
 typedef struct pg_verdict {
     pg_kind_t kind;
     const char *refused; /* the reason of a refusal, static; NULL: the statement may run */
     int params;          /* the highest of $1, $2, ... */
+    bool sets_savepoint;
+    bool has_wildcard; /* an asterisk stands for all columns, which a migration can change */
+    pg_copy_t copy;
 } pg_verdict_t;
 
 /* Judges a statement (sql ends with NUL).  Any thread may call it.  It needs linear time and no heap. */

@@ -23,16 +23,10 @@ bool pg_wait (PGconn *pg, short events, uint64_t until_ms)
     return waiting_for (PQsocket (pg), events, until_ms == UINT64_MAX ? -1 : (int) (until_ms - now));
 }
 
-/* The bytes that have come for one row. */
-typedef struct arrival {
-    size_t size;
-    bool has_memory; /* the agent expects a large row */
-} arrival_t;
-
 /* Reserves some of the agent's memory for a row that is arriving.  libpq does not tell the size of a row in
  * advance, and one call can read all of it.  So the plugin asks for memory once the server has sent a full
  * buffer, but waits only briefly.  It waits without a limit if many more bytes pile up in the socket. */
-static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
+static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *arrival)
 {
     enum { SERVER_BUFFER = 8 << 10, MUCH = 64 << 10, ARRIVAL_MS = 20 };
     int unread;
@@ -54,7 +48,7 @@ static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arr
 
 /* The server keeps the end of a row in its buffer while it computes the next one, or waits for a lock.  Other
  * results must not wait for that.  Returns true if more bytes have come. */
-static bool s_await_rest (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
+static bool s_await_rest (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *arrival)
 {
     enum { STALL_MS = 100 };
 
@@ -65,28 +59,46 @@ static bool s_await_rest (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arri
     return arrival->has_memory;
 }
 
-/* The server may read the rest of a pipeline only after its answers were read, so this waits for both.
- * PQconsumeInput can leave a part of a large TLS record in OpenSSL. */
+/* Waits for further bytes, and gives them to libpq.  The server may read the rest of a pipeline only after
+ * its answers were read, so with unsent bytes this waits for both.  PQconsumeInput can leave a part of a
+ * large TLS record in OpenSSL. */
+static bool s_read_more (PGconn *pg, bool has_unsent, uint64_t until_ms, const txc_rm_sink_t *sink,
+                         pg_arrival_t *arrival)
+{
+    const SSL *ssl = PQsslStruct (pg, "OpenSSL");
+    bool has_bytes = ssl && SSL_pending (ssl) > 0;
+    if (!has_bytes && !has_unsent && arrival->has_memory)
+        has_bytes = s_await_rest (pg, sink, arrival);
+
+    if (!has_bytes && !pg_wait (pg, has_unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
+        return false;
+    return s_may_read_on (pg, sink, arrival) && PQconsumeInput (pg);
+}
+
+bool pg_read_more (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *arrival)
+{
+    return s_read_more (pg, false, UINT64_MAX, sink, arrival);
+}
+
+bool pg_flush (PGconn *pg)
+{
+    int unsent;
+    while ((unsent = PQflush (pg)) > 0)
+        if (!s_read_more (pg, true, UINT64_MAX, NULL, &(pg_arrival_t){0}))
+            return false;
+    return unsent == 0;
+}
+
 static bool s_answers (PGconn *pg, uint64_t until_ms, const txc_rm_sink_t *sink)
 {
-    arrival_t arrival = {0};
+    pg_arrival_t arrival = {0};
     while (PQisBusy (pg)) {
         int unsent = PQflush (pg);
         if (unsent < 0)
             return false;
         if (!PQisBusy (pg))
             break; /* PQflush also reads */
-
-        const SSL *ssl = PQsslStruct (pg, "OpenSSL");
-        bool has_bytes = ssl && SSL_pending (ssl) > 0;
-        if (!has_bytes && !unsent && arrival.has_memory)
-            has_bytes = s_await_rest (pg, sink, &arrival);
-
-        if (!has_bytes && !pg_wait (pg, unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
-            return false;
-        if (!s_may_read_on (pg, sink, &arrival))
-            return false;
-        if (!PQconsumeInput (pg))
+        if (!s_read_more (pg, unsent > 0, until_ms, sink, &arrival))
             return false;
     }
     return true;

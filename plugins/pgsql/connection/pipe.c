@@ -133,9 +133,10 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
         return;
 
     /* A text gets a named statement on the server from its second use.  That statement serves only one list
-     * of parameter types. */
+     * of parameter types, and fails if its columns change. */
+    bool may_change = entry->verdict.has_wildcard || s_is_changing (conn->rm, entry);
     bool is_named = entry->prepared || entry->parsing;
-    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !s_is_changing (conn->rm, entry);
+    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !may_change;
     if (!deserves_name || (is_named && entry->types != types)) {
         s_sent (conn,
                 PQsendQueryParams (conn->pg, sql, params->n, params->types, params->values, params->sizes,

@@ -198,10 +198,11 @@ static bool s_begins (s_token_t token, const char *prefix)
 /* --- what can stand anywhere in a statement -------------------------------------- */
 
 typedef struct s_findings {
-    int params;      /* the highest of $1, $2, ... */
-    bool may_write;  /* a call of a function, or a word that can make SELECT write or lock */
-    bool writes;     /* INSERT, UPDATE, DELETE or MERGE follows the queries of a WITH */
-    bool has_client; /* FROM STDIN or TO STDOUT, outside of parentheses */
+    int params;     /* the highest of $1, $2, ... */
+    bool may_write; /* a call of a function, or a word that can make SELECT write or lock */
+    bool writes;    /* INSERT, UPDATE, DELETE or MERGE follows the queries of a WITH */
+    bool has_wildcard;
+    pg_copy_t copy; /* FROM STDIN or TO STDOUT, outside of parentheses */
 } s_findings_t;
 
 /* Before version 16, the server lets a transaction reset its own modes, which would end a snapshot. */
@@ -256,12 +257,16 @@ static void s_note (s_findings_t *findings, s_token_t previous, s_token_t token,
 {
     if (token.type == S_PARAM && s_param_number (token) > findings->params)
         findings->params = s_param_number (token);
+    bool begins_column =
+        previous.type == ',' || previous.type == '.' || s_is (previous, "select distinct all returning");
+    if (token.type == '*' && begins_column)
+        findings->has_wildcard = true;
     if (s_is (token, "into for insert update delete merge"))
         findings->may_write = true;
     if (outermost && previous.type == ')' && s_is (token, "insert update delete merge"))
         findings->writes = true;
     if (outermost && s_is (previous, "from to") && s_is (token, "stdin stdout"))
-        findings->has_client = true;
+        findings->copy = s_is (previous, "from") ? PG_COPY_FROM_CLIENT : PG_COPY_TO_CLIENT;
 }
 
 /* Reads all tokens.  Returns why the statement is refused, or NULL. */
@@ -338,7 +343,7 @@ static const char *s_judge_prepare (s_token_t name)
     return third.type == '(' || s_is (third, "as") ? s_judge_prepared_name (name) : S_ENDS;
 }
 
-static const char *s_judge_first_words (s_token_t first, const s_findings_t *findings)
+static const char *s_judge_first_words (s_token_t first)
 {
     s_token_t second = s_next (first);
     if (s_is (first, "begin start commit end abort"))
@@ -355,8 +360,6 @@ static const char *s_judge_first_words (s_token_t first, const s_findings_t *fin
         return s_judge_prepared_name (s_is (second, "prepare") ? s_next (second) : second);
     if (s_is (first, "listen notify unlisten"))
         return S_CHANNEL;
-    if (s_is (first, "copy") && findings->has_client)
-        return "COPY from or to the client is not possible in a branch: use INSERT or SELECT";
     if (s_is (first, "load"))
         return "LOAD is not allowed: the library would remain in the agent's session";
     if (s_is (first, "discard") && s_is (second, "all"))
@@ -392,6 +395,9 @@ pg_verdict_t pg_judge (const char *sql, size_t size)
     s_findings_t findings = {0};
     const char *refused = s_read_all (first, &findings);
     return (pg_verdict_t){.kind = s_kind (first, &findings),
-                          .refused = refused ? refused : s_judge_first_words (first, &findings),
-                          .params = findings.params};
+                          .refused = refused ? refused : s_judge_first_words (first),
+                          .params = findings.params,
+                          .has_wildcard = findings.has_wildcard,
+                          .sets_savepoint = s_is (first, "savepoint"),
+                          .copy = s_is (first, "copy") ? findings.copy : PG_NO_COPY};
 }

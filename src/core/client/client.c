@@ -484,9 +484,9 @@ const char *client_tx_snapshot_rm (const client_t *self, uint64_t handle, uint32
     return tx && tx->snapshot && i < tx->n_branches ? tx->branches[i].ref.rm : NULL;
 }
 
-int client_progress (const client_t *self, uint64_t handle, const char *rm)
+rm_names_t client_unapplied (const client_t *self, uint64_t handle)
 {
-    return client_tx_progress (tx_table_by_handle (self->parts.table, handle), rm);
+    return client_tx_unapplied (tx_table_by_handle (self->parts.table, handle));
 }
 
 uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t handle, const char *rm)

@@ -73,9 +73,10 @@ bool client_rollback_only (const client_t *self, uint64_t tx);
 /* Returns the final outcome, or TXC_PENDING if the transaction has not ended. */
 int client_outcome (const client_t *self, uint64_t tx);
 
-/* TXC_OK: the branch at rm is known to be committed.  TXC_PENDING: the commit is decided, and the branch may
- * not have ended yet.  TXC_UNKNOWN: no commit is known to be decided. */
-int client_progress (const client_t *self, uint64_t tx, const char *rm);
+/* Returns the resource managers whose branches may not have ended yet, although the decision to commit is
+ * known. The list is empty while that decision is not known, and while a branch may have been rolled back by
+ * hand. */
+rm_names_t client_unapplied (const client_t *self, uint64_t tx);
 
 /* Returns the state of a lock at now_ms, which the caller has just read from the clock of its events. */
 lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms);

@@ -36,12 +36,6 @@ int txc_tx_has_ended (const txc_tx_t *tx);
 /* Changes the option commit_return.  Call it before the commit.  Returns TXC_OK or an error. */
 int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
 
-/* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
- * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
- * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
- * not wait. */
-int txc_tx_progress (txc_tx_t *tx, const char *rm);
-
 #if defined __GNUC__
 #pragma GCC visibility pop
 #endif

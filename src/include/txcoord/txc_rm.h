@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 25
+#define TXC_RM_ABI 26
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -65,6 +65,9 @@ typedef struct txc_rm_error {
     char sqlstate[6];
     char text[256];
     char constraint[65]; /* the name of the violated constraint, or "" */
+    /* Only from `execute`: a rollback to a savepoint can undo the failure.  Until such a statement has
+     * succeeded, the plugin must fail all others, and must neither prepare nor commit the branch. */
+    bool is_recoverable;
 } txc_rm_error_t;
 
 /* The key of a branch's marker.  A database stores the numbers as signed integers with the same bits. */
@@ -245,16 +248,26 @@ typedef struct txc_rm_param {
     txc_type_t type; /* the type that the text should have; nobody has checked this */
 } txc_rm_param_t;
 
+/* Gives a statement the data that it reads from the application, as COPY FROM STDIN does.  The agent
+ * implements it. */
+typedef struct txc_rm_source {
+    void *arg;
+    /* Waits for the next bytes, which stay valid until the next call.  Returns TXC_OK, with *size 0 at the
+     * end.  After any other result the data is incomplete, so the statement must fail. */
+    int (*read) (void *arg, const char **data, size_t *size);
+} txc_rm_source_t;
+
 typedef struct txc_rm_statement {
     const char *sql; /* with a NUL byte at the end */
     size_t size;     /* in bytes, without the NUL byte */
     int n_params;
     const txc_rm_param_t *params;
+    const txc_rm_source_t *source; /* NULL: the application cannot send data to this statement */
 } txc_rm_statement_t;
 
 /* Receives the result of a statement while it is read.  The agent implements it.  Values must be valid only
  * during the call.  If a function does not return 0 (the result is too large), execute must stop, and return
- * TXC_RM_ERROR with TXC_ELIMIT. */
+ * TXC_RM_ERROR with TXC_ELIMIT.  `row` can wait for the application, until the transaction's time-out. */
 typedef struct txc_rm_sink {
     void *arg;
     int (*columns) (void *arg, int n, const char *const *names, const char *const *types);

@@ -4,7 +4,7 @@
  *
  * A program makes one client (txc_client_new), and calls txc_run for each
  * transaction, with a function that runs the statements (txc_tx_exec,
- * txc_tx_exec_list, txc_tx_oneshot).  doc/examples/transfer.c is a whole program.
+ * txc_tx_exec_list, txc_tx_exec_at_commit).  doc/examples/transfer.c is a whole program.
  *
  * This header has all that most programs need.  The others are:
  *
@@ -72,7 +72,9 @@ typedef struct txc_client_options {
     const char *key; /* the file of this program's secret key, for tcp [$TXCOORD_KEY; none: without keys] */
     const char *keyring; /* the file with the public keys [$TXCOORD_KEYRING, or keyring in /etc/txcoord] */
     uint32_t request_timeout_ms; /* how long a function of txc_kv.h waits for a leader, in ms [30,000] */
-    uint32_t unused;             /* is ignored */
+    /* 1: an agent sends each result whole, so that its result_size limits the memory of this program.  COPY
+     * FROM STDIN is then refused. */
+    int whole_results;
 } txc_client_options_t;
 
 typedef enum txc_isolation {
@@ -90,9 +92,16 @@ typedef enum txc_mode {
 } txc_mode_t;
 
 typedef enum txc_commit_return {
-    TXC_COMPLETED = 0,      /* when every branch has applied the decision */
-    TXC_DECISION_LOGGED = 1 /* as soon as the decision is on disk */
+    /* When every branch has applied the decision.  If the wait ends first, a known decision is enough. */
+    TXC_COMPLETED = 0,
+    TXC_DECISION_LOGGED = 1, /* as soon as the decision is on disk */
+    /* As TXC_COMPLETED, but a wait that ends first gives TXC_UNKNOWN, and another commit waits on. */
+    TXC_ONLY_COMPLETED = 2
 } txc_commit_return_t;
+
+/* Is called when a try of txc_run has ended, with the arg of its work.  It can read txc_tx_report and
+ * txc_tx_take_result, and give the try's connections back to their pool. */
+typedef void txc_after_try_fn (txc_tx_t *tx, void *arg);
 
 typedef struct txc_tx_options {
     uint32_t timeout_ms; /* the time from begin to the decision, in ms [60,000] */
@@ -105,13 +114,14 @@ typedef struct txc_tx_options {
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
     int refuse_commit;       /* 1: the program's own COMMIT fails on an enlisted connection of PostgreSQL */
-    int batch;         /* 1: txc_tx_oneshot may share a global transaction with those of other threads */
+    int batch; /* 1: txc_tx_exec_at_commit has all the work, which may share a transaction with others */
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
     uint32_t tries;    /* how often txc_run runs the transaction at most [10] */
-    int parallel;      /* 1: the resource managers of a list or a one shot work at the same time */
+    int parallel;      /* 1: the resource managers of a list of statements work at the same time */
     int read_only;     /* 1: PostgreSQL, MariaDB and MySQL refuse writes, also on enlisted connections */
     int reserved;      /* must be 0 */
+    txc_after_try_fn *after_try; /* for txc_run [none] */
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and
@@ -133,13 +143,13 @@ typedef struct txc_param {
  * then be prepared at once, which saves a round trip.  A call of a service needs this flag. */
 #define TXC_LAST_STATEMENT 1u
 
-/* A statement of a list or a one shot.  The first four fields are as the arguments of txc_tx_exec. */
+/* A statement of a list.  The first four fields are as the arguments of txc_tx_exec. */
 typedef struct txc_statement {
     const char *rm, *sql;
     int n_params;
     const txc_param_t *params;
     int64_t rows;   /* TXC_ROWS (n): it must return or match exactly n rows [TXC_ANY_ROWS] */
-    uint64_t flags; /* 0 or TXC_LAST_STATEMENT; txc_tx_oneshot needs no flag */
+    uint64_t flags; /* 0 or TXC_LAST_STATEMENT; txc_tx_exec_at_commit needs no flag */
 } txc_statement_t;
 
 /* An error of a client or a transaction. */
@@ -153,11 +163,29 @@ typedef struct txc_error_info {
     const char *constraint; /* the constraint that a statement of an agent has violated; "": none */
 } txc_error_info_t;
 
+/* How a transaction has ended.  A refused call does not change this.  The library owns the struct, and later
+ * versions may add fields at its end. */
+typedef struct txc_report {
+    /* TXC_OK, TXC_ROLLED_BACK, TXC_UNKNOWN, TXC_MIXED or TXC_HAZARD.  TXC_PENDING: it has not ended. */
+    int outcome;
+    int may_be_committed; /* 1: any of the work is committed, or may be, so do not run it again */
+    int may_retry;        /* 1: it is rolled back for a temporary reason, so another try can succeed */
+    /* The index of the failed statement in its list; 0 for txc_tx_exec.  -1: none has failed, as with a
+     * deferred constraint. */
+    int failed_statement;
+    int work_result;        /* what the work of txc_run has returned; otherwise 0 */
+    txc_error_info_t error; /* why it has not committed; gtrid is set in any case */
+
+    /* Each of these lists has names of resource managers, and ends with NULL. */
+    const char *const *discard;   /* close their enlisted connections, and do not return them to a pool */
+    const char *const *unapplied; /* they will commit, but a query there may not see the change yet */
+} txc_report_t;
+
 /* --- clients ------------------------------------------------------------ */
 
 /* Connects to a coordinator and opens a session.  endpoints: the endpoints of its replicas, separated by
- * commas ("tcp://a:7400,tcp://b:7400"); one that answers is enough.  options can be NULL.  Returns the
- * client, which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
+ * commas ("tcp://a:7400,tcp://b:7400"); one that answers is enough.  NULL: $TXCOORD.  options can be NULL.
+ * Returns the client, which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
 static inline txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options);
 
 /* Rolls back open transactions, closes the session, frees the client, and sets *self_p to NULL.  First
@@ -174,26 +202,23 @@ txc_error_info_t txc_last_error (void);
  * TXC_ETIMEDOUT, TXC_EOVERLOAD and TXC_EDOWN, for which the library has already waited.  Any thread. */
 int txc_error_is_retryable (const txc_error_info_t *error);
 
-/* Takes the result of a commit, a one shot or txc_run.  Returns 1 if any of the work is committed, or may be:
- * then do not run it again.  Returns 0 for TXC_ROLLED_BACK, and for an error, which has committed nothing. */
-int txc_may_be_committed (int result);
-
 /* --- transactions ------------------------------------------------------- */
 
-/* The work of txc_run.  Returns TXC_OK to commit, and any other value to roll back.  It may also end the
- * transaction itself, as txc_tx_oneshot does, but must not destroy it. */
+/* The work of txc_run.  Returns TXC_OK to commit, and any other value to roll back.  It cannot commit the
+ * transaction itself, and must not destroy it. */
 typedef int txc_work_fn (txc_tx_t *tx, void *arg);
 
 /* Begins a transaction, calls work (tx, arg), commits, and destroys the transaction.  After a rollback with a
  * retryable error, it pauses and does all this again, at most options->tries times in all.  The time-out
  * covers all tries together.  It never repeats a transaction that may be committed.  options can be NULL.
- * Returns the same as txc_tx_commit; txc_last_error has the reason and the gtrid.  Any thread. */
+ * Returns the outcome as txc_tx_commit does, or the error with which no transaction could begin.
+ * txc_run_report tells the rest.  Any thread. */
 static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
                            void *arg) TXC_MUST_CHECK;
 
-/* Does the same as txc_tx_must_discard for this thread's latest txc_run.  It answers for the last try that
- * has ended and had enlisted rm.  Ask when the work begins, and after txc_run has returned. */
-int txc_run_must_discard (const char *rm);
+/* Returns the report of the last try of this thread's latest txc_run, never NULL.  It is valid until the
+ * thread calls txc_run again. */
+const txc_report_t *txc_run_report (void);
 
 /* Begins a transaction, without a message to the coordinator.  options can be NULL.  Returns the transaction,
  * which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
@@ -204,12 +229,16 @@ static inline txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options
 void txc_tx_destroy (txc_tx_t **self_p);
 
 /* Returns the global identifier of the transaction.  The string is valid as long as tx.  With the option
- * batch, it is empty until txc_tx_oneshot returns, and then names the transaction that has really run. */
+ * batch, it is empty until the commit returns, and then names the transaction that has really run. */
 const char *txc_tx_gtrid (const txc_tx_t *tx);
 
 /* Returns the error of the last call on this transaction.  Its strings are valid until the next call on
  * it. */
 txc_error_info_t txc_tx_error (const txc_tx_t *tx);
+
+/* Returns the transaction's report as it is now, never NULL.  It is valid until the next call on the
+ * transaction.  For NULL, it describes the thread's failed txc_tx_begin. */
+const txc_report_t *txc_tx_report (txc_tx_t *tx);
 
 /* Makes sure that the transaction never commits, and sends nothing.  Later statements fail, and txc_tx_commit
  * returns TXC_ROLLED_BACK with the reason, unless another error came first.  reason: is copied; can be NULL.
@@ -223,33 +252,50 @@ int txc_tx_set_rollback_only (txc_tx_t *tx, const char *reason);
 int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result);
 
-/* Runs n statements (0 to 1,000) in their order.  Neighbours with the same resource manager share one round
- * trip, and the agent's limits statement_size and result_size.  With the option parallel, all statements of a
- * resource manager do so, and the resource managers work at the same time.  Returns the same as txc_tx_exec,
- * or TXC_EROWS.  results: NULL, or an array of n.  With TXC_OK it receives the results, which the caller must
- * destroy; otherwise all are NULL. */
+/* Runs n statements in their order.  Neighbours with the same resource manager share round trips.  With the
+ * option parallel, all statements of a resource manager do so, and the resource managers work at the same
+ * time.  Returns the same as txc_tx_exec, or TXC_EROWS.  results: NULL, or an array of n.  With TXC_OK it
+ * receives the results, which the caller must destroy; otherwise all are NULL. */
 static inline int txc_tx_exec_list (txc_tx_t *tx, int n, const txc_statement_t *statements,
                                     txc_result_t **results);
 
-/* Runs n statements (1 to 1,000) and commits, in a transaction that has not run a statement yet.  Returns the
- * same as txc_tx_commit.  If a statement fails, or has another number of rows than it expects (TXC_EROWS),
- * the result is TXC_ROLLED_BACK, and txc_tx_error says why.  results: NULL, or an array of n.  With TXC_OK it
- * receives the results, which the caller must destroy; otherwise all are NULL. */
-static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
-                                  txc_result_t **results) TXC_MUST_CHECK;
+/* Copies the transaction's last n statements, and sends nothing.  The commit runs them as a list, and
+ * prepares each branch in the same round trip.  If one of them fails, or has another number of rows than it
+ * expects, the commit returns TXC_ROLLED_BACK.  No statement can follow.  Returns TXC_OK or an error. */
+static inline int txc_tx_exec_at_commit (txc_tx_t *tx, int n, const txc_statement_t *statements);
 
-/* Returns the index of the statement because of which the latest list or one shot has failed.  -1: it has not
- * failed, or not because of one statement, for example on a deferred constraint. */
-int txc_tx_failed_statement (const txc_tx_t *tx);
+/* Returns the result of the statement with this index in txc_tx_exec_at_commit, which the caller must
+ * destroy. NULL: the transaction is not committed, there is no such statement, or its result was taken
+ * before. */
+txc_result_t *txc_tx_take_result (txc_tx_t *tx, int index);
+
+/* Runs a query whose result can have any size.  It is as txc_tx_exec, but *rows receives only the first rows,
+ * and txc_tx_fetch gives the others.  Meanwhile, other resource managers can run statements.  Another
+ * statement at rm, or the commit, drops the rows that were not fetched. */
+int txc_tx_query (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
+                  txc_result_t **rows);
+
+/* Frees *rows, which this function or txc_tx_query has given, and replaces it with the query's next rows.
+ * These can be none.  *rows is NULL after the last ones, and after an error.  Returns as txc_tx_exec;
+ * TXC_EPROTO: another statement has dropped the rows. */
+int txc_tx_fetch (txc_tx_t *tx, txc_result_t **rows);
+
+/* Gives size bytes to the COPY ... FROM STDIN that txc_tx_exec has begun at rm.  They are copied, and need
+ * not be whole lines.  Waits if the database is slower than the program.  Returns as txc_tx_exec. */
+int txc_tx_copy_data (txc_tx_t *tx, const char *rm, const void *data, size_t size);
+
+/* Ends the data of that COPY, and waits for its result or its error, as txc_tx_exec does. */
+int txc_tx_copy_end (txc_tx_t *tx, const char *rm, txc_result_t **result);
 
 /* Commits the transaction at all resource managers or at none.  Waits until grace_ms after the
  * transaction's time-out.  Returns TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, or an error.  TXC_UNKNOWN:
  * the outcome is not known yet, and the transaction may be committed; ask txc_client_outcome, or call the
- * function again unless txc_tx_has_ended. */
+ * function again.  A transaction that has ended repeats its outcome.  txc_tx_report tells the rest. */
 int txc_tx_commit (txc_tx_t *tx) TXC_MUST_CHECK;
 
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
- * The limit includes the work on enlisted connections. */
+ * The limit includes the work on enlisted connections, but does not interrupt the statements of
+ * txc_tx_exec_at_commit.  A transaction with the option batch ignores it. */
 int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms) TXC_MUST_CHECK;
 
 /* Cancels running statements, and rolls the transaction back.  Returns TXC_OK: it will never be committed; if
@@ -362,14 +408,12 @@ static inline int txc_tx_exec_list (txc_tx_t *tx, int n, const txc_statement_t *
     return txc_tx_exec_list_sized (tx, n, statements, results, sizeof *statements);
 }
 
-/* Implements txc_tx_oneshot.  size: of the caller's *statements, in bytes. */
-int txc_tx_oneshot_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, txc_result_t **results,
-                          size_t size);
+/* Implements txc_tx_exec_at_commit.  size: of the caller's *statements, in bytes. */
+int txc_tx_exec_at_commit_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
 
-static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
-                                  txc_result_t **results)
+static inline int txc_tx_exec_at_commit (txc_tx_t *tx, int n, const txc_statement_t *statements)
 {
-    return txc_tx_oneshot_sized (tx, n, statements, results, sizeof *statements);
+    return txc_tx_exec_at_commit_sized (tx, n, statements, sizeof *statements);
 }
 
 #if defined __GNUC__

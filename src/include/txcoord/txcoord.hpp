@@ -99,11 +99,8 @@ template <class Work> void run (txc_client_t *client, const txc_tx_options_t &op
     int outcome = txc_run (client, &options, call, &attempt);
     if (thrown && outcome == TXC_ROLLED_BACK)
         std::rethrow_exception (thrown);
-    txc_error_info_t info = txc_last_error();
-    if (outcome == TXC_OK)
-        info.text = "the work has committed the transaction itself, and has then thrown an exception";
-    if (thrown || outcome != TXC_OK)
-        throw error (outcome, info);
+    if (outcome != TXC_OK)
+        throw error (outcome, txc_run_report()->error);
 }
 
 } // namespace txcoord

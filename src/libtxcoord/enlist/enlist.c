@@ -426,9 +426,13 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
     errinfo_t reason;
     error_set (&reason, TXC_ERM, "the application said that a statement of the enlisted branch had failed");
     copy_text (reason.rm, sizeof reason.rm, rm);
-    if (!cause)
-        tx_adopt_connection_error (tx, false);
-    else {
+
+    /* libpq's error for a lost session has no SQLSTATE, so only the connection can tell that another try
+     * helps. */
+    bool has_database_error = cause && (cause->native || (cause->sqlstate && *cause->sqlstate));
+    if (!has_database_error)
+        tx_adopt_errors (tx, false);
+    if (cause) {
         reason.native = cause->native;
         copy_text (reason.sqlstate, sizeof reason.sqlstate, cause->sqlstate);
         if (cause->text)

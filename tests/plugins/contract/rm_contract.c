@@ -239,7 +239,7 @@ static txc_rm_status_t s_execute (const branch_t *self, const char *pattern, txc
     else
         snprintf (sql, sizeof sql, "%s", pattern);
     txc_rm_param_t param = {.value = body, .size = sizeof body - 1};
-    txc_rm_statement_t statement = {sql, strlen (sql), plugin->is_service ? 1 : 0, &param};
+    txc_rm_statement_t statement = {sql, strlen (sql), plugin->is_service ? 1 : 0, &param, NULL};
     txc_rm_sink_t sink = {.arg = value, .columns = s_columns, .row = s_row, .done = s_done};
     return plugin->branch->execute (*self->conn, 1, &statement, &sink, &(int){0}, prepared, failure);
 }
@@ -1133,7 +1133,7 @@ static txc_rm_status_t s_read_rows (const char *sql, int n_params, unsigned max_
     static const txc_rm_loop_t loop = {s_loop_wait, s_loop_yield, s_loop_block};
     branch_t *branch = s_begin (1, 1 + (uint64_t) n_branches);
     txc_rm_param_t param = {.value = "0", .size = 1};
-    txc_rm_statement_t statement = {sql, strlen (sql), n_params, &param};
+    txc_rm_statement_t statement = {sql, strlen (sql), n_params, &param, NULL};
     txc_rm_sink_t sink = {.columns = s_columns, .row = s_count_row, .done = s_done};
     memset (&seen, 0, sizeof seen);
     seen.max_rows = max_rows;

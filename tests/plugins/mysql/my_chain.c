@@ -129,7 +129,7 @@ static txc_rm_param_t *s_push (const char *sql, const char *first, const char *s
     params[0] = (txc_rm_param_t){first, first ? strlen (first) : 0, TXC_INTEGER};
     params[1] = (txc_rm_param_t){second, second ? strlen (second) : 0, TXC_INTEGER};
     s_list.statements[i] =
-        (txc_rm_statement_t){sql, strlen (sql), (first != NULL) + (second != NULL), params};
+        (txc_rm_statement_t){sql, strlen (sql), (first != NULL) + (second != NULL), params, NULL};
     return params;
 }
 

@@ -524,7 +524,7 @@ static void s_matched (void *arg, int64_t rows)
 static txc_rm_status_t s_exec (fx_branch_t *branch, const char *sql, int n, const txc_rm_param_t *params,
                                txc_rm_status_t *prepared)
 {
-    txc_rm_statement_t statement = {sql, strlen (sql), n, params};
+    txc_rm_statement_t statement = {sql, strlen (sql), n, params, NULL};
     txc_rm_sink_t sink = {branch, s_columns, s_row, s_done, s_insert_id, s_matched, NULL, NULL};
     branch->rows[0] = branch->columns[0] = '\0';
     branch->affected = -2;

@@ -198,7 +198,7 @@ static void *s_watch (void *arg)
 static void killed_list_is_prepared_whole_or_not_at_all (void **state)
 {
     (void) state;
-    const txc_rm_statement_t one = {s_give, sizeof s_give - 1, 0, NULL}, list[] = {one, one, one};
+    const txc_rm_statement_t one = {s_give, sizeof s_give - 1, 0, NULL, NULL}, list[] = {one, one, one};
     txc_rm_conn_t *recovery = fx_recovery (fx_bank);
     s_killer_t killer;
     s_killer_start (&killer);

@@ -311,7 +311,7 @@ static txc_rm_status_t s_run (branch_t *branch, const char *sql, int n, const ch
     txc_rm_param_t params[8];
     for (int i = 0; i < n; i++)
         params[i] = (txc_rm_param_t){.value = texts[i], .size = texts[i] ? strlen (texts[i]) : 0};
-    txc_rm_statement_t statement = {sql, strlen (sql), n, params};
+    txc_rm_statement_t statement = {sql, strlen (sql), n, params, NULL};
     int limit = branch->output.limit;
     branch->output = (output_t){.limit = limit, .affected = -2};
     branch->error = (txc_rm_error_t){0};
@@ -349,7 +349,7 @@ txc_rm_status_t run_list (branch_t *branch, int n, const char *const *sqls, outp
     txc_rm_statement_t *statements = calloc ((size_t) n, sizeof *statements);
     txc_rm_sink_t *sinks = calloc ((size_t) n, sizeof *sinks);
     for (int i = 0; i < n; i++) {
-        statements[i] = (txc_rm_statement_t){sqls[i], strlen (sqls[i]), 0, NULL};
+        statements[i] = (txc_rm_statement_t){sqls[i], strlen (sqls[i]), 0, NULL, NULL};
         outputs[i] = (output_t){.limit = outputs[i].limit, .affected = -2};
         sinks[i] = (txc_rm_sink_t){.arg = &outputs[i], .columns = s_columns, .row = s_row, .done = s_done};
     }

@@ -31,13 +31,14 @@ static void test_a_stale_statement_does_not_begin_another_snapshot (void **state
 {
     (void) state;
     branch_t b;
+    admin ("ALTER TABLE acct ADD COLUMN note varchar(10)", NULL);
     s_connect (&b);
     s_take (&b, TXC_RM_TAKE);
     for (int i = 0; i < 3; i++)
-        assert_status (run (&b, "SELECT * FROM acct WHERE id = 1"), TXC_RM_OK);
+        assert_status (run (&b, "SELECT note FROM acct WHERE id = 1"), TXC_RM_OK);
     s_take (&b, TXC_RM_TAKE);
-    admin (DEBIT, "ALTER TABLE acct ADD COLUMN note text", NULL);
-    txc_rm_status_t status = run (&b, "SELECT * FROM acct WHERE id = 1");
+    admin (DEBIT, "ALTER TABLE acct ALTER note TYPE text", NULL);
+    txc_rm_status_t status = run (&b, "SELECT note FROM acct WHERE id = 1");
     txc_rm_error_t error = b.error;
     s_finish (&b);
     admin ("ALTER TABLE acct DROP COLUMN note", NULL);

@@ -74,10 +74,8 @@ static const char *const s_refused[] = {
     "UNLISTEN *",
     "SELECT pg_notify('c', 'x')",
     "SELECT \"pg_notify\" ('c', 'x')",
-    /* another protocol */
-    "COPY acct TO STDOUT",
+    /* without a source of data */
     "COPY acct FROM STDIN",
-    "COPY (SELECT 1) TO STDOUT",
     /* locks that outlive the branch */
     "SELECT pg_advisory_lock(1)",
     "SELECT pg_try_advisory_lock_shared(1)",

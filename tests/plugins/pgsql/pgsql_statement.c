@@ -81,7 +81,7 @@ static void test_parameters_are_data_and_never_sql (void **state)
         assert_string_equal (b.output.cells, "'; COMMIT; --|~||\xc3\xa4\xe2\x82\xac");
     }
     txc_rm_param_t nul = {"a\0b", 3, TXC_TEXT};
-    txc_rm_statement_t statement = {"SELECT $1::text", 15, 1, &nul};
+    txc_rm_statement_t statement = {"SELECT $1::text", 15, 1, &nul, NULL};
     assert_status (plugin->branch->execute (b.conn, 1, &statement, NULL, &(int){0}, NULL, &b.error),
                    TXC_RM_ERROR);
     assert_int_equal (b.error.code, TXC_EINVAL);
@@ -102,12 +102,12 @@ static void test_bytes_are_no_text (void **state)
     begin (&b);
     txc_rm_param_t bytes = {"a\0\\b", 4, TXC_BYTES};
     static const char same[] = "SELECT 1 / (length ($1) = 4 AND $1 = '\\x61005c62')::int";
-    txc_rm_statement_t whole = {same, sizeof same - 1, 1, &bytes};
+    txc_rm_statement_t whole = {same, sizeof same - 1, 1, &bytes, NULL};
     for (int i = 0; i < 3; i++) /* unnamed, then prepared, then from the cache */
         assert_status (plugin->branch->execute (b.conn, 1, &whole, NULL, &(int){0}, NULL, &b.error),
                        TXC_RM_OK);
     /* Four bytes are no number. */
-    txc_rm_statement_t number = {"UPDATE acct SET bal = $1", 24, 1, &bytes};
+    txc_rm_statement_t number = {"UPDATE acct SET bal = $1", 24, 1, &bytes, NULL};
     assert_status (plugin->branch->execute (b.conn, 1, &number, NULL, &(int){0}, NULL, &b.error),
                    TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "42804");
@@ -368,8 +368,8 @@ static void test_columns_that_differ_by_schema_cost_one_branch (void **state)
 {
     (void) state;
     admin ("DROP SCHEMA IF EXISTS one, two CASCADE", "CREATE SCHEMA one CREATE TABLE things (a int)",
-           "CREATE SCHEMA two CREATE TABLE things (a int, b int)", "INSERT INTO one.things VALUES (1)",
-           "INSERT INTO two.things VALUES (1, 2)", "GRANT USAGE ON SCHEMA one, two TO txagent",
+           "CREATE SCHEMA two CREATE TABLE things (a text)", "INSERT INTO one.things VALUES (1)",
+           "INSERT INTO two.things VALUES ('two')", "GRANT USAGE ON SCHEMA one, two TO txagent",
            "GRANT SELECT ON one.things, two.things TO txagent", NULL);
     branch_t b[2];
     int failed = 0;
@@ -379,8 +379,8 @@ static void test_columns_that_differ_by_schema_cost_one_branch (void **state)
         branch_t *at = &b[i / 2 % 2];
         bool two = i >= 6 && i % 3;
         s_one (at, two ? "SET LOCAL search_path = two" : "SET LOCAL search_path = one");
-        if (run (at, "SELECT * FROM things") == TXC_RM_OK)
-            assert_string_equal (at->output.cells, two ? "1|2" : "1");
+        if (run (at, "SELECT a FROM things") == TXC_RM_OK)
+            assert_string_equal (at->output.cells, two ? "two" : "1");
         else {
             failed++;
             /* The error has no SQLSTATE, because the application only needs to run the transaction again. */
@@ -596,14 +596,14 @@ static void test_a_list_is_not_repeated_after_it_has_given_a_result (void **stat
 {
     (void) state;
     admin ("DROP TABLE IF EXISTS grown", "CREATE TABLE grown (a int)", "GRANT ALL ON grown TO txagent", NULL);
-    static const char *const sqls[] = {S_BALANCE, "SELECT * FROM grown", "SELECT * FROM grown"};
+    static const char *const sqls[] = {S_BALANCE, "SELECT a FROM grown", "SELECT a FROM grown"};
     output_t outputs[3] = {0};
     int n_done;
     branch_t b;
     begin (&b);
     assert_status (run_list (&b, 3, sqls, outputs, &n_done, NULL), TXC_RM_OK);
     s_next (&b);
-    admin ("ALTER TABLE grown ADD b int", NULL);
+    admin ("ALTER TABLE grown ALTER a TYPE bigint", NULL);
     assert_status (run_list (&b, 3, sqls, outputs, &n_done, NULL), TXC_RM_ERROR);
     assert_error (b, TXC_EBRANCH, "");
     assert_int_equal (n_done, 1);

@@ -132,7 +132,7 @@ static void test_a_branch_sees_its_own_writes_only (void **state)
     txc_rm_conn_t *k = s_keeper (rm), *a = s_connect (rm), *b = s_connect (rm);
     s_start (a, &XID, 0);
     txc_rm_param_t params[] = {{.value = "x", .size = 1}, {.value = "5", .size = 1}};
-    txc_rm_statement_t statement = {"add $1 $2", 9, 2, params};
+    txc_rm_statement_t statement = {"add $1 $2", 9, 2, params, NULL};
     assert_int_equal (rms->branch->execute (a, 1, &statement, NULL, &(int){0}, NULL, &failure), TXC_RM_OK);
     assert_int_equal (s_run (a, "add x 2", NULL), TXC_RM_OK);
     assert_int_equal (s_run (a, "get x", NULL), TXC_RM_OK);

@@ -149,7 +149,7 @@ static void test_a_failed_list_gives_no_results (void **state)
         txc_result_t *results[2];
         txc_tx_t *tx = s_begin();
         assert_int_equal (txc_tx_exec_list (tx, 2, list, results), cases[i].code);
-        assert_int_equal (txc_tx_failed_statement (tx), cases[i].index);
+        assert_int_equal (txc_tx_report (tx)->failed_statement, cases[i].index);
         assert_true (!results[0] && !results[1]);
         assert_true (txc_tx_is_rollback_only (tx));
         txc_tx_destroy (&tx);
@@ -187,7 +187,7 @@ static void test_outcomes (void **state)
         txc_error_info_t error = txc_tx_error (tx);
         assert_string_equal (error.text, "why");
         assert_int_equal (txc_error_is_retryable (&error), codes[i] == TXC_ROLLED_BACK);
-        assert_int_equal (txc_tx_rollback (tx), TXC_EPROTO);
+        assert_int_equal (txc_tx_rollback (tx), codes[i] == TXC_ROLLED_BACK ? TXC_OK : TXC_EPROTO);
         txc_tx_destroy (&tx);
     }
 }
@@ -220,23 +220,8 @@ static void test_statement_fails (void **state)
     error = txc_tx_error (tx);
     assert_false (txc_error_is_retryable (&error));
     assert_int_equal (txc_tx_rollback (tx), TXC_OK);
-    assert_int_equal (txc_tx_rollback (tx), TXC_EPROTO);
+    assert_int_equal (txc_tx_rollback (tx), TXC_OK);
     txc_tx_destroy (&tx);
-}
-
-static void test_oversized_statement (void **state)
-{
-    (void) state;
-    char *sql = malloc (STATEMENT_MAX + 2);
-    memset (sql, 'x', STATEMENT_MAX + 1);
-    sql[STATEMENT_MAX + 1] = '\0';
-    txc_tx_t *tx = s_begin();
-    assert_int_equal (txc_tx_exec (tx, "a", sql, 0, NULL, NULL), TXC_ELIMIT);
-    assert_non_null (strstr (txc_tx_error (tx).text, "not sent"));
-    assert_int_equal (s_counts().statements, 0);
-    assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
-    txc_tx_destroy (&tx);
-    free (sql);
 }
 
 static void test_unknown_rm (void **state)
@@ -360,14 +345,102 @@ static void test_session_closed (void **state)
     txc_tx_destroy (&tx);
 }
 
-static void test_what_a_result_means (void **state)
+static void test_the_version_is_that_of_the_package (void **state)
 {
     (void) state;
-    static const int results[] = {TXC_OK, TXC_MIXED, TXC_HAZARD, TXC_UNKNOWN, TXC_PENDING, TXC_FORGOTTEN};
-    for (size_t i = 0; i < sizeof results / sizeof *results; i++)
-        assert_true (txc_may_be_committed (results[i]));
-    assert_false (txc_may_be_committed (TXC_ROLLED_BACK) || txc_may_be_committed (TXC_ECONN));
     assert_string_equal (txc_version(), PACKAGE_VERSION);
+}
+
+static void test_an_ended_transaction_repeats_its_outcome (void **state)
+{
+    (void) state;
+    static const int outcomes[] = {TXC_OK, TXC_ROLLED_BACK, TXC_MIXED};
+    for (size_t i = 0; i < sizeof outcomes / sizeof *outcomes; i++) {
+        fake_peer_set_outcome (s_peer, outcomes[i], "");
+        txc_tx_t *tx = s_begin_two();
+        assert_int_equal (txc_tx_report (tx)->outcome, TXC_PENDING);
+        assert_int_equal (txc_tx_commit (tx), outcomes[i]);
+        assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
+        assert_int_equal (txc_tx_report (tx)->outcome, outcomes[i]);
+        assert_int_equal (txc_tx_report (tx)->may_be_committed, outcomes[i] != TXC_ROLLED_BACK);
+        assert_int_equal (txc_tx_commit (tx), outcomes[i]);
+        txc_tx_destroy (&tx);
+    }
+}
+
+static const txc_statement_t s_both[] = {{.rm = "a", .sql = "x"}, {.rm = "b", .sql = "y"}};
+
+static int s_add_a_statement (txc_tx_t *tx, void *unused)
+{
+    (void) unused;
+    txc_tx_exec_at_commit (tx, 2, s_both);
+    return txc_tx_exec (tx, "a", "z", 0, NULL, NULL);
+}
+
+static int s_commit_and_fail (txc_tx_t *tx, void *unused)
+{
+    (void) unused;
+    txc_tx_exec_list (tx, 2, s_both, NULL);
+    assert_int_equal (txc_tx_commit (tx), TXC_EPROTO);
+    return TXC_OK;
+}
+
+static void test_the_work_of_run_cannot_commit_behind_its_back (void **state)
+{
+    (void) state;
+    assert_int_equal (txc_run (s_client, NULL, s_add_a_statement, NULL), TXC_ROLLED_BACK);
+    assert_non_null (strstr (txc_run_report()->error.text, "no statement can follow"));
+    assert_int_equal (txc_run (s_client, NULL, s_commit_and_fail, NULL), TXC_ROLLED_BACK);
+    assert_non_null (strstr (txc_run_report()->error.text, "must not commit"));
+    assert_int_equal (s_counts().commits, 0);
+}
+
+static int s_fail_in_second_statement (txc_tx_t *tx, void *unused)
+{
+    (void) unused;
+    txc_statement_t list[] = {{.rm = "a", .sql = "x"}, {.rm = "b", .sql = "y", .flags = 2}};
+    txc_tx_exec_list (tx, 2, list, NULL);
+    txc_tx_exec (tx, "a", "z", 0, NULL, NULL);
+    return 42;
+}
+
+static void test_run_reports_the_first_failure_and_the_code_of_its_work (void **state)
+{
+    (void) state;
+    assert_int_equal (txc_run (s_client, NULL, s_fail_in_second_statement, NULL), TXC_ROLLED_BACK);
+    const txc_report_t *report = txc_run_report();
+    assert_int_equal (report->work_result, 42);
+    assert_int_equal (report->failed_statement, 1);
+    assert_int_equal (report->error.code, TXC_EINVAL);
+    assert_false (report->may_be_committed || report->may_retry);
+}
+
+static void test_a_long_list_travels_in_several_messages (void **state)
+{
+    (void) state;
+    enum { N = 2001 };
+    static txc_statement_t list[N];
+    for (int i = 0; i < N; i++)
+        list[i] = s_both[0];
+
+    txc_tx_t *tx = s_begin();
+    assert_int_equal (txc_tx_exec_list (tx, N, list, NULL), TXC_OK);
+    assert_int_equal (txc_tx_exec_at_commit (tx, N, list), TXC_OK);
+    assert_int_equal (txc_tx_commit (tx), TXC_OK);
+    txc_result_t *last = txc_tx_take_result (tx, N - 1);
+    assert_true (last && !txc_tx_take_result (tx, N - 1) && !txc_tx_take_result (tx, N));
+    txc_result_destroy (&last);
+    txc_tx_destroy (&tx);
+}
+
+static void test_the_environment_names_the_coordinator (void **state)
+{
+    (void) state;
+    setenv ("TXCOORD", s_endpoint, 1);
+    txc_client_t *client = txc_client_new (NULL, NULL);
+    unsetenv ("TXCOORD");
+    assert_non_null (client);
+    txc_client_destroy (&client);
 }
 
 /* --- misuse ----------------------------------------------------------------------------- */
@@ -412,7 +485,7 @@ static void test_misuse (void **state)
     assert_int_equal (txc_tx_export (tx, NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_reattach (tx, "txct1."), TXC_EINVAL);
     assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
-    assert_int_equal (txc_tx_commit (tx), TXC_EPROTO);
+    assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
     txc_tx_destroy (&tx);
     txc_tx_destroy (&tx);
     txc_tx_destroy (NULL);
@@ -491,7 +564,12 @@ int main (void)
 #define TEST(function)   cmocka_unit_test_setup_teardown (function, s_setup, s_teardown)
 #define ASKING(function) cmocka_unit_test_setup_teardown (function, s_setup_asking, s_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test (test_what_a_result_means),
+        TEST (test_the_version_is_that_of_the_package),
+        TEST (test_an_ended_transaction_repeats_its_outcome),
+        TEST (test_the_work_of_run_cannot_commit_behind_its_back),
+        TEST (test_run_reports_the_first_failure_and_the_code_of_its_work),
+        TEST (test_a_long_list_travels_in_several_messages),
+        TEST (test_the_environment_names_the_coordinator),
         TEST (test_transfer),
         TEST (test_one_branch),
         TEST (test_parameters),
@@ -500,7 +578,6 @@ int main (void)
         TEST (test_savepoints),
         TEST (test_outcomes),
         TEST (test_statement_fails),
-        TEST (test_oversized_statement),
         TEST (test_unknown_rm),
         TEST (test_time_out),
         TEST (test_cancel),

@@ -11,6 +11,7 @@
 #include <txcoord/txc_control.h>
 
 #include "fake_peer.h"
+#include "../../lib/last.h"
 
 enum { LATE_MS = 600000, MANY = 200 };
 
@@ -112,7 +113,7 @@ static void s_run_many (txc_tx_options_t options)
         txs[i] = txc_tx_begin (s_client, &options);
         txc_tx_set_data (txs[i], &codes[i]);
         codes[i] =
-            txc_tx_oneshot (txs[i], 2, (txc_statement_t[]){{.rm = "b", .sql = sql}, s_both[1]}, results[i]);
+            commit_with (txs[i], 2, (txc_statement_t[]){{.rm = "b", .sql = sql}, s_both[1]}, results[i]);
     }
     for (int i = 0; i < MANY; i++) {
         txc_tx_destroy (&txs[(i * 3) % (MANY - MANY % 3)]);
@@ -120,6 +121,7 @@ static void s_run_many (txc_tx_options_t options)
         if (txs[i]) {
             s_loop_until (&codes[i]);
             assert_int_equal (codes[i], TXC_OK);
+            results[i][0] = results[i][0] ? results[i][0] : txc_tx_take_result (txs[i], 0);
             s_assert_result (&results[i][0], sql);
         }
         txc_result_destroy (&results[i][0]);
@@ -176,11 +178,11 @@ static void test_run_repeats_only_a_retryable_rollback (void **state)
     (void) state;
     static const char deadlock[] = "FAIL -9 40001 0";
     job_t jobs[] = {{"y", .outcome = TXC_OK, .tries = 1},
-                    {"y", .returns = TXC_ETIMEDOUT, .commits = true, .outcome = TXC_OK, .tries = 1},
+                    {"y", .returns = TXC_ETIMEDOUT, .commits = true, .outcome = TXC_ROLLED_BACK, .tries = 1},
                     {"y", .returns = TXC_ETIMEDOUT, .outcome = TXC_ROLLED_BACK, .tries = 1},
                     {"y", .outcome = TXC_UNKNOWN, .tries = 1},
                     {"y", .outcome = TXC_MIXED, .tries = 1},
-                    {"y", .commits = true, .outcome = TXC_HAZARD, .tries = 1},
+                    {"y", .outcome = TXC_HAZARD, .tries = 1},
                     {"FAIL -9 23505 0", .outcome = TXC_ROLLED_BACK, .tries = 1},
                     {deadlock, .outcome = TXC_ROLLED_BACK, .tries = 3},
                     {deadlock, .returns = TXC_ERM, .outcome = TXC_ROLLED_BACK, .tries = 3},

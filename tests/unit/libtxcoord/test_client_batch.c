@@ -13,6 +13,7 @@
 #include "libtxcoord/client.h"
 #include "libtxcoord/transaction.h"
 #include "patience.h"
+#include "../../lib/last.h"
 
 enum { LATE_MS = 600000 }; /* longer than any machine sleeps */
 
@@ -82,8 +83,9 @@ static bool s_meet (batch_call_t other)
 static void test_only_equal_kinds_meet (void **state)
 {
     (void) state;
-    /* A new option belongs into s_options_are_equal, and into this list. */
-    _Static_assert(offsetof (txc_tx_options_t, reserved) + sizeof (int) == sizeof (txc_tx_options_t), "");
+    /* A new option belongs into s_options_are_equal, and into this list.  after_try does not, because it
+     * concerns only its own caller. */
+    _Static_assert(offsetof (txc_tx_options_t, after_try) + sizeof (void *) == sizeof (txc_tx_options_t), "");
     txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch, s_batch,
                                   s_batch, s_batch, s_batch, s_batch, s_batch};
     options[1].timeout_ms++;
@@ -254,8 +256,8 @@ static void *s_call (void *arg)
 {
     caller_t *self = arg;
     txc_statement_t statements[] = {
-        {.rm = "b", .sql = self->sql[0]}, {.rm = "a", .sql = self->sql[1]}, {.rm = "b", .sql = self->sql[2]}};
-    self->outcome = txc_tx_oneshot (self->tx, 3, statements, self->results);
+        {.rm = "a", .sql = self->sql[0]}, {.rm = "b", .sql = self->sql[1]}, {.rm = "a", .sql = self->sql[2]}};
+    self->outcome = commit_with (self->tx, 3, statements, self->results);
     return NULL;
 }
 
@@ -271,7 +273,7 @@ static void s_caller_init (caller_t *self, txc_client_t *client, const txc_tx_op
 static void s_caller_fini (caller_t *self, int outcome)
 {
     assert_int_equal (self->outcome, outcome);
-    assert_int_equal (txc_tx_failed_statement (self->tx), -1);
+    assert_int_equal (txc_tx_report (self->tx)->failed_statement, -1);
     for (int i = 0; i < 3; i++) {
         if (outcome == TXC_OK)
             assert_string_equal (txc_result_value (self->results[i], 0, 0, NULL), self->sql[i]);
@@ -357,7 +359,7 @@ static void s_assert_shared (int outcome)
         assert_string_equal (txc_tx_gtrid (tx), txc_tx_gtrid (callers[0].tx));
         /* The handle must not answer for an empty transaction of its own. */
         assert_true (txc_tx_has_ended (tx));
-        assert_int_equal (txc_tx_commit (tx), TXC_EPROTO);
+        assert_int_equal (txc_tx_commit (tx), outcome);
         assert_int_equal (txc_tx_rollback (tx), TXC_EPROTO);
         assert_int_equal (txc_tx_cancel (tx), TXC_EPROTO);
         s_caller_fini (&callers[i], outcome);
@@ -474,7 +476,7 @@ static void *s_call_without_results (void *arg)
     txc_statement_t statements[] = {s_good, {.rm = "b", .sql = fails ? "FAIL -9 40001 0" : "SELECT 1"}};
     for (int i = 0; i < 20; i++) {
         txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.parallel = i % 2});
-        assert_int_equal (txc_tx_oneshot (tx, 2, statements, NULL), fails ? TXC_ROLLED_BACK : TXC_OK);
+        assert_int_equal (commit_with (tx, 2, statements, NULL), fails ? TXC_ROLLED_BACK : TXC_OK);
         txc_tx_destroy (&tx);
     }
     return NULL;
@@ -505,8 +507,8 @@ static void test_one_resource_manager_commits_in_one_phase (void **state)
 {
     (void) state;
     txc_tx_t *tx = txc_tx_begin (s_client, NULL);
-    assert_int_equal (txc_tx_oneshot (tx, 2, (txc_statement_t[]){s_good, s_good}, NULL), TXC_OK);
-    assert_int_equal (txc_tx_oneshot (tx, 1, &s_good, NULL), TXC_EPROTO);
+    assert_int_equal (commit_with (tx, 2, (txc_statement_t[]){s_good, s_good}, NULL), TXC_OK);
+    assert_int_equal (txc_tx_exec_at_commit (tx, 1, &s_good), TXC_EPROTO);
     fake_counts_t counts = s_counts();
     assert_true (counts.statements == 1 && counts.one_phase == 1 && counts.commits == 0);
     txc_tx_destroy (&tx);
@@ -516,10 +518,10 @@ static void s_assert_refused (int n, const txc_statement_t *statements, int code
 {
     for (int batch = 0; batch < 2; batch++) {
         txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.batch = batch});
-        assert_int_equal (txc_tx_oneshot (tx, n, statements, NULL), code);
+        assert_int_equal (commit_with (tx, n, statements, NULL), code);
         assert_int_equal (txc_tx_error (tx).code, code);
-        assert_int_equal (txc_tx_failed_statement (tx), index);
-        assert_int_equal (txc_tx_commit (tx), batch ? TXC_EPROTO : TXC_ROLLED_BACK);
+        assert_int_equal (txc_tx_report (tx)->failed_statement, index);
+        assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
         txc_tx_destroy (&tx);
     }
 }
@@ -536,21 +538,17 @@ static void test_wrong_arguments_send_nothing (void **state)
                                             {.rm = "a", .sql = "x", .rows = TXC_ROWS (-1)}};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
         s_assert_refused (2, (txc_statement_t[]){s_good, wrong[i]}, TXC_EINVAL, 1);
-    s_assert_refused (0, &s_good, TXC_EINVAL, -1);
+    s_assert_refused (-1, &s_good, TXC_EINVAL, -1);
     s_assert_refused (1, NULL, TXC_EINVAL, -1);
 
-    static txc_statement_t many[1001];
-    static char names[BRANCHES_MAX + 1][16], large[STATEMENT_MAX / 2];
-    s_assert_refused (1001, many, TXC_ELIMIT, -1);
+    static txc_statement_t many[BRANCHES_MAX + 1];
+    static char names[BRANCHES_MAX + 1][16];
     for (int i = 0; i <= BRANCHES_MAX; i++) {
         snprintf (names[i], sizeof names[i], "r%d", i);
         many[i] = (txc_statement_t){.rm = names[i], .sql = "x"};
     }
     s_assert_refused (BRANCHES_MAX + 1, many, TXC_ELIMIT, BRANCHES_MAX);
-    memset (large, 'x', sizeof large - 1);
-    many[0].sql = many[1].sql = large;
-    s_assert_refused (2, many, TXC_ELIMIT, 1);
-    assert_int_equal (txc_tx_oneshot (NULL, 1, &s_good, NULL), TXC_EINVAL);
+    assert_int_equal (commit_with (NULL, 1, &s_good, NULL), TXC_EINVAL);
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.recorded = 1, .batch = 1}));
     assert_int_equal (s_counts().statements, 0);
 }
@@ -561,7 +559,7 @@ static void test_no_option_is_silently_ignored (void **state)
     txc_tx_t *tx = txc_tx_begin (s_client, &s_batch);
     assert_string_equal (txc_tx_gtrid (tx), "");
     assert_int_equal (txc_tx_set_rollback_only (tx, NULL), TXC_EPROTO);
-    assert_int_equal (txc_tx_oneshot (tx, 1, &s_good, NULL), TXC_EPROTO);
+    assert_int_equal (commit_with (tx, 1, &s_good, NULL), TXC_EPROTO);
     txc_tx_destroy (&tx);
     assert_int_equal (s_counts().statements, 0);
 }
@@ -573,7 +571,7 @@ static void test_a_second_call_is_refused_after_an_unknown_outcome (void **state
     txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.recorded = 1});
     fake_peer_set_outcome (s_peer, TXC_PENDING, NULL);
     assert_int_equal (txc_tx_commit_within (tx, 1), TXC_UNKNOWN);
-    assert_int_equal (txc_tx_oneshot (tx, 1, &s_good, NULL), TXC_EPROTO);
+    assert_int_equal (commit_with (tx, 1, &s_good, NULL), TXC_EPROTO);
     txc_tx_destroy (&tx);
     fake_peer_set_outcome (s_peer, TXC_OK, NULL);
 }

@@ -67,7 +67,7 @@ static void test_retryable (void **state)
 static void test_client_errors_are_retryable_only_for_a_lost_server (void **state)
 {
     (void) state;
-    static const int lost[] = {2002, 2003, 2006, 2013, 2055};
+    static const int lost[] = {2002, 2003, 2006, 2013, 2055, 2057}; /* The last one follows a migration. */
     size_t next = 0;
     for (int native = 2000; native < 2100; native++) {
         bool expected = next < sizeof lost / sizeof *lost && lost[next] == native;

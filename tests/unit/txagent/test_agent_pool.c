@@ -712,7 +712,7 @@ static void test_a_prepared_name_without_its_marker_is_no_branch (void **state)
     assert_int_equal (connection.connect (f.rm, TXC_RM_WORK, &conn, &error), TXC_RM_OK);
     assert_int_equal (connection.ping (conn, lock, &error), TXC_RM_OK);
     assert_int_equal (branches.start (conn, &xid, NULL, &error), TXC_RM_OK);
-    assert_int_equal (branches.execute (conn, 1, &(txc_rm_statement_t){"set y 1", 7, 0, NULL}, NULL,
+    assert_int_equal (branches.execute (conn, 1, &(txc_rm_statement_t){"set y 1", 7, 0, NULL, NULL}, NULL,
                                         &(int){0}, &prepared, &error),
                       TXC_RM_OK);
     connection.disconnect (&conn);

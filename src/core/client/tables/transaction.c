@@ -240,21 +240,27 @@ uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms)
     return tx->deadline_ms > now_ms ? (uint32_t) (tx->deadline_ms - now_ms) : 1;
 }
 
-int client_tx_progress (client_tx_t *tx, const char *rm)
+rm_names_t client_tx_unapplied (const client_tx_t *tx)
 {
-    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
-    if (!branch || tx->joined)
-        return TXC_UNKNOWN;
+    rm_names_t names = {0};
+    if (!tx || tx->joined)
+        return names;
 
-    bool is_committed = tx->code == TXC_OK;
-    bool is_committing = tx->code == TXC_PENDING && tx->decision == TXC_OK;
-    if (!is_committed && !is_committing)
-        return TXC_UNKNOWN;
+    /* A branch that is missing or was ended by hand may have been rolled back, so the outcome can be mixed.
+     */
+    bool is_in_doubt =
+        client_tx_has_enlisted (tx, ENLISTED_MISSING) || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
+    bool is_committing = tx->code == TXC_PENDING && tx->decision == TXC_OK && !is_in_doubt;
 
-    if (branch->phase == BRANCH_ENDED || branch->enlisted.state == ENLISTED_COMMITTED)
-        return TXC_OK;
+    /* Only a caller with the option decision_logged gets TXC_OK before all branches have ended. */
+    bool is_told_early = tx->code == TXC_OK && tx->decision_logged && tx->decision == TXC_OK;
+    if (!is_committing && !is_told_early)
+        return names;
 
-    /* A caller with the option decision_logged gets TXC_OK at the decision, so its TXC_OK does not prove that
-     * the branch has ended. */
-    return is_committed && !tx->decision_logged ? TXC_OK : TXC_PENDING;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (branch->phase != BRANCH_ENDED && branch->enlisted.state != ENLISTED_COMMITTED)
+            memcpy (names.all[names.n++], branch->ref.rm, sizeof *names.all);
+    }
+    return names;
 }

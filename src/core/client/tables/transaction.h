@@ -211,7 +211,7 @@ bool client_tx_is_busy (const client_tx_t *tx);
 /* Returns the time until the transaction's time-out; at least 1. */
 uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms);
 
-/* See client_progress.  tx may be NULL. */
-int client_tx_progress (client_tx_t *tx, const char *rm);
+/* See client_unapplied.  tx may be NULL. */
+rm_names_t client_tx_unapplied (const client_tx_t *tx);
 
 #endif

@@ -23,7 +23,7 @@ void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code);
 void replies_tell_decision (leadership_t *self, const gtx_t *gtx);
 
 /* Tells the waiting client that an agent has committed a branch.  The final answer can come much later,
- * because another branch may belong to a slow service (txc_tx_progress). */
+ * because another branch may belong to a slow service (txc_report_t.unapplied). */
 void replies_tell_branch_ended (leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch);
 
 /* The result of the whole transaction, including heuristic ends. */

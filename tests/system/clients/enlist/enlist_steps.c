@@ -356,7 +356,9 @@ static void s_misuse (void)
     MUST (fixture_pg (fixture.pg, DEBIT) && txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK &&
           s_starts_nothing());
     MUST (s_finish() == TXC_OK && s_changed (PG));
-    MUST (s_starts_nothing() && txc_tx_step (s_tx, &steps) == TXC_EPROTO);
+    MUST (s_start_enlist (MY, false) == TXC_EPROTO && txc_tx_rollback_start (s_tx) == TXC_EPROTO);
+    MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK && txc_tx_step (s_tx, &steps) == TXC_OK &&
+          !steps);
 
     static const txc_connection_t wrong[] = {
         {0}, {.dialect = TXC_DIALECT_MARIADB, .isolation = (txc_isolation_t) 99}};

@@ -132,6 +132,32 @@ def shop():
 # --- statements and ends
 
 
+def test_a_savepoint_undoes_a_failed_statement(shop):
+    def fail_after_savepoint():
+        tx = Tx(shop.gate).transfer(9)
+        ok(tx.sql("bank_pg", "SAVEPOINT s"))
+        for _ in "first", "repeated":
+            refused(tx.sql("bank_pg", "SELECT 1 / 0"), 409, state="active", sqlstate="22012")
+            tx.n -= 1
+        tx.n += 1
+        return tx
+
+    with moves(shop, 9, 0):
+        refused(fail_after_savepoint().commit(), 409, state="rolled_back", sqlstate="22012")
+    with moves(shop, 9, 5):
+        tx = fail_after_savepoint()
+        ok(tx.sql("bank_pg", "ROLLBACK TO s"))
+        ok(tx.commit())
+
+
+@pytest.mark.parametrize("path, body", [
+    ("/v1/transactions", {}),
+    ("/v1/oneshot", {"statements": [{"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 9"}]})])
+def test_an_idempotency_key_is_not_ignored(shop, path, body):
+    with moves(shop, 9, 0):
+        refused(request(shop.gate, "POST", path, body, Idempotency_Key="17"), 400)
+
+
 @pytest.mark.slow
 def test_memory_is_given_back_after_a_burst(shop):
     """Each body is parsed into many small blocks, which the C library would keep."""
@@ -562,7 +588,6 @@ def test_the_problem_of_a_one_shot_names_its_statement(shop):
         for wrong in ({"batch": 1}, {"orderd": True}, {"timeout": 0}, {"statements": []}, {"statements": select}):
             refused(oneshot(shop.gate, *transfer(1), **wrong), 400)
         refused(request(shop.gate, "POST", "/v1/oneshot", []), 400)
-        refused(oneshot(shop.gate, *[select] * 1001), 413)
 
 
 def test_a_committed_one_shot_is_no_error_because_of_its_results(shop):

@@ -270,10 +270,7 @@ def test_committed_is_not_said_before_a_database_shows_it(shop):
         set_standby("nobody")
         try:
             poll(commit_blocks, 30, "commits wait for the standby")
-            answer = own.commit()
-            refused(answer, 504, "request", state="pending")
-            assert "bank_pg does not show" in answer.body["detail"], f"it names the database: {answer.body}"
-            assert "bank_pg" in ok(own.commit(wait=False))["pending"], "the decision is told if that is enough"
+            assert "bank_pg" in ok(own.commit())["pending"], "the decision is told, with the slow database"
         finally:
             set_standby("")
 

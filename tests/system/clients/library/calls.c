@@ -34,16 +34,13 @@ static int s_work (txc_tx_t *tx, void *tries)
     return TXC_ERM;
 }
 
-/* The first try fails in its one shot, and the program then rolls back out of habit. */
+/* The first try fails in the statements of its commit. */
 static int s_work_in_one_shot (txc_tx_t *tx, void *tries)
 {
     static const txc_statement_t deadlock = {.rm = "bank_pg",
                                              .sql = "DO $$BEGIN RAISE deadlock_detected; END$$"};
     bool fails = ++*(int *) tries == 1;
-    int rc = fails ? txc_tx_oneshot (tx, 1, &deadlock, NULL) : txc_tx_oneshot (tx, 2, s_transfer, NULL);
-    if (rc != TXC_OK)
-        txc_tx_rollback (tx);
-    return rc;
+    return fails ? txc_tx_exec_at_commit (tx, 1, &deadlock) : txc_tx_exec_at_commit (tx, 2, s_transfer);
 }
 
 static int s_use_connections (void)
@@ -90,7 +87,7 @@ static int s_call (uint32_t ms)
     if (s_is ("list"))
         return txc_tx_exec_list (s_tx, 2, s_transfer, NULL);
     if (s_is ("oneshot"))
-        return txc_tx_oneshot (s_tx, 2, s_transfer, NULL);
+        return commit_with (s_tx, 2, s_transfer, NULL);
     if (s_is ("commit"))
         return txc_tx_commit_within (s_tx, ms);
     if (s_is ("last_pg"))

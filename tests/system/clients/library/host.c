@@ -20,7 +20,7 @@ static const txc_statement_t s_reads[] = {{.rm = "bank_pg", .sql = "SELECT 1"},
 static int s_read (txc_tx_t *tx, void *unused)
 {
     (void) unused;
-    return txc_tx_oneshot (tx, 2, s_reads, NULL);
+    return txc_tx_exec_at_commit (tx, 2, s_reads);
 }
 
 static txc_tx_t *_Atomic s_watched;

@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 
 #include "program.h"
+#include "../../../lib/last.h"
 
 enum { BLOCKS_MAX = 1024 };
 
@@ -151,7 +152,7 @@ static int s_move (const char *way, txc_result_t *results[2])
     if (strcmp (way, "own") == 0)
         return s_on_own_connections();
     if (!is_exec)
-        return s_await (txc_tx_oneshot (s_tx, 2, s_statements, results));
+        return s_await (commit_with (s_tx, 2, s_statements, results));
     txc_tx_exec (s_tx, "bank_pg", "SELECT $1", 1, &param, &results[0]);
     txc_result_destroy (&results[0]);
     txc_tx_exec_list (s_tx, 2, s_statements, results);
@@ -183,8 +184,7 @@ int main (int argc, char **argv)
         txc_result_destroy (&results[i]);
     if (s_client && rc != TXC_OK) {
         s_tx = txc_tx_begin (s_client, NULL);
-        MUST (txc_tx_oneshot (s_tx, 1, &(txc_statement_t){.rm = "bank_pg", .sql = "SELECT 1"}, NULL) ==
-              TXC_OK);
+        MUST (commit_with (s_tx, 1, &(txc_statement_t){.rm = "bank_pg", .sql = "SELECT 1"}, NULL) == TXC_OK);
         txc_tx_destroy (&s_tx);
     }
     txc_client_destroy (&s_client);

@@ -78,8 +78,8 @@ def test_a_program_runs_with_a_library_whose_structs_have_grown(cluster, grown, 
     archives = ["src/libtxcoord/.libs/libclient.a", "src/net/.libs/libnet.a", "src/wire/.libs/libwire.a"]
     run("cc", "-shared", "-fPIC", "-fsanitize=address", f"-I{grown}", f"-I{TOP}/src", "-I.", *sources,
         "-Wl,--start-group", *archives, "-Wl,--end-group", *flags_of("--libs", "libzmq", "libprotobuf-c", "libsodium"),
-        f"-Wl,--version-script={TOP}/src/libtxcoord/libtxcoord.map", "-Wl,-soname,libtxcoord.so.2",
-        "-o", tmp_path / "libtxcoord.so.2")
+        f"-Wl,--version-script={TOP}/src/libtxcoord/libtxcoord.map", "-Wl,-soname,libtxcoord.so.3",
+        "-o", tmp_path / "libtxcoord.so.3")
     program = compile_program(cluster, "calls.c", "-fsanitize=address")
     variables = {"LD_LIBRARY_PATH": f"{tmp_path}:{cluster.environment()['LD_LIBRARY_PATH']}"}
     assert str(tmp_path) in run("ldd", program, env=variables)

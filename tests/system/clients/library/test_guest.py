@@ -29,7 +29,7 @@ def test_what_a_host_may_do(cluster, case):
 
 
 def test_a_thread_ends_after_dlclose(cluster):
-    run(cluster.path("unload"), "libtxcoord-tx.so.2", env=cluster.environment())
+    run(cluster.path("unload"), "libtxcoord-tx.so.3", env=cluster.environment())
 
 
 @pytest.mark.slow

@@ -50,15 +50,18 @@ static void s_exceptions()
 static void s_pool()
 {
     int tries = 0;
-    txcoord::run (s_client, {}, [&] (txc_tx_t *tx) {
-        assert (txc_run_must_discard ("bank_pg") == (tries == 1) && !txc_run_must_discard ("bank_my"));
-        if (txc_run_must_discard ("bank_pg"))
+    static int resets;
+    txc_tx_options_t options{};
+    options.after_try = [] (txc_tx_t *tx, void *) {
+        for (const char *const *rm = txc_tx_report (tx)->discard; *rm; rm++, resets++)
             PQreset (s_pg);
+    };
+    txcoord::run (s_client, options, [&] (txc_tx_t *tx) {
         s_debit (tx);
         if (++tries == 1)
             s_run ("SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(60)");
     });
-    assert (tries == 2 && !txc_run_must_discard ("bank_pg"));
+    assert (tries == 2 && resets == 1 && !txc_run_report()->discard[0]);
 }
 
 static void s_stray_commits()

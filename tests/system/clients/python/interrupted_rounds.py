@@ -128,7 +128,8 @@ async def one_shots(r):
     await r.client.oneshot([("bank_pg", TAKE), ("bank_pg", GIVE), ("bank_my", TAKE), ("bank_my", GIVE)],
                            timeout=FOREVER)
     async with r.client.begin(timeout=FOREVER, batch=True) as r.tx:
-        await r.tx.oneshot([("bank_pg", TAKE, (), 1), ("bank_my", GIVE, (), 1)])
+        await r.tx.execute_at_commit([("bank_pg", TAKE, (), 1), ("bank_my", GIVE, (), 1)])
+        await r.tx.commit()
     assert r.tx.outcome == Code.OK, "committed"
 
 

@@ -19,7 +19,7 @@ static void s_options (void)
     MEMBER (txc_client_options_t, key);
     MEMBER (txc_client_options_t, keyring);
     MEMBER (txc_client_options_t, request_timeout_ms);
-    MEMBER (txc_client_options_t, unused);
+    MEMBER (txc_client_options_t, whole_results);
     putchar ('\n');
     STRUCT ("TxOptions", txc_tx_options_t);
     MEMBER (txc_tx_options_t, timeout_ms);
@@ -37,6 +37,7 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, parallel);
     MEMBER (txc_tx_options_t, read_only);
     MEMBER (txc_tx_options_t, reserved);
+    MEMBER (txc_tx_options_t, after_try);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);

@@ -139,8 +139,7 @@ def test_an_end_inside_the_block_stands(cluster, client):
             tx.execute("bank_pg", "SELECT 1")
         error = caught.value
         assert error.code == Code.EPROTO and error.gtrid == tx.gtrid, f"it is over: {error}"
-        with pytest.raises(txcoord.Error):
-            tx.commit()  # which changes nothing: it is over still
+        tx.commit()  # This only repeats the outcome.
         with pytest.raises(txcoord.Error) as caught:
             tx.rollback()
         assert caught.value.code == Code.EPROTO, "and stays so"
@@ -1547,14 +1546,13 @@ def test_a_function_runs_again(cluster, client):
 
     def commits_itself(tx):
         move(tx, 1)
-        tx.commit()
         calls.append(tx.gtrid)
-        raise sqlalchemy.exc.OperationalError("SELECT", {}, psycopg2.errors.DeadlockDetected())
+        tx.commit()
 
     calls.clear()
-    with pytest.raises(sqlalchemy.exc.OperationalError):
+    with pytest.raises(txcoord.Error, match="must not commit"):
         txcoord.run(client, commits_itself)
-    assert len(calls) == 1, f"what may have been committed is never run again: {calls}"
+    assert len(calls) == 1 and balances(cluster, 1) == (before[0] - 5, before[1] + 5), "only run commits"
 
     def commits_on_its_connection(tx, connection):
         calls.append(tx.gtrid)

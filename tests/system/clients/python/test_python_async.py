@@ -117,7 +117,7 @@ async def test_every_call_of_a_transaction(cluster, client):
             await tx.reattach(await joined.detach())
         await tx.commit()
         with pytest.raises(txcoord.Error) as caught:
-            await tx.commit()
+            await tx.rollback()
         assert caught.value.code == Code.EPROTO, "over"
     assert balances(cluster, 3) == (BALANCE - 1, BALANCE + 1), "moved"
     tx = client.begin()

@@ -101,14 +101,27 @@ def test_a_wrong_argument_names_its_statement_and_nothing_runs(client, wrong, ki
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_block_that_ignores_a_wrong_argument_does_not_end_as_committed(client, batch):
     with pytest.raises(txcoord.Error), client.begin(batch=batch) as tx, contextlib.suppress(TypeError):
-        tx.oneshot(["SELECT 1"])
+        tx.execute_at_commit(["SELECT 1"])
 
 
-def test_it_refuses_a_transaction_that_has_work(cluster, client):
-    with moves(cluster, 0), pytest.raises(txcoord.Error) as caught, client.begin() as tx:
+def test_a_commit_can_carry_the_rest_of_the_work(cluster, client):
+    with moves(cluster, 5), client.begin() as tx:
         tx.execute("bank_pg", TAKE, (5, 1))
-        tx.oneshot(transfer())
-    assert caught.value.code == Code.EPROTO
+        results = tx.execute_at_commit(transfer()[1:])
+        assert results == []
+    assert [result.affected for result in results] == [1]
+
+
+@pytest.mark.parametrize("more", [lambda tx: tx.execute("bank_pg", "SELECT 1"), lambda tx: tx.commit()],
+                         ids=["statement", "commit"])
+def test_the_work_of_run_cannot_go_on_behind_its_last_statements(cluster, client, more):
+    def work(tx):
+        tx.execute_at_commit(transfer())
+        with contextlib.suppress(txcoord.Error):
+            more(tx)
+
+    with moves(cluster, 0), pytest.raises(txcoord.RolledBack):
+        txcoord.run(client, work)
 
 
 def test_a_forgotten_transaction_without_an_id_is_freed(cluster):
@@ -149,7 +162,8 @@ def test_tasks_share_a_batch_and_get_their_own_errors(cluster):
 def test_a_cancelled_task_finds_the_outcome_in_its_transaction(cluster, batch, outcome):
     async def cancel(holder):
         async with txcoord.aio.Client(cluster.endpoint) as client, client.begin(batch=batch, timeout=600) as tx:
-            task = asyncio.create_task(tx.oneshot(transfer()))
+            await tx.execute_at_commit(transfer())
+            task = asyncio.create_task(tx.commit())
             waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
             await asyncio.to_thread(poll, lambda: cluster.postgres.psql("-c", waiting) == "1", 60,
                                     "the statement waits")
@@ -246,13 +260,14 @@ def test_only_a_parallel_list_goes_past_a_locked_row(cluster, client, parallel):
         running.result()
 
 
-def test_the_statements_of_a_list_share_its_limits(client):
-    large = ("bank_pg", "SELECT repeat('x', 9000000)")
-    for statements, said in ([("bank_pg", BALANCE)] * 1001, "at most 1000"), ([large] * 2, "result_size"), \
-            ([("bank_pg", "SELECT $1", ["x" * 600000])] * 2, "together"), ([large, ("bank_my", BALANCE)] * 2, "divide"):
-        with pytest.raises(txcoord.Error, match=said) as caught, client.begin() as tx:
-            tx.execute_list(statements)
-        assert caught.value.code == Code.ELIMIT
+def test_lists_and_commits_take_their_databases_in_one_order(cluster, client):
+    """The statements are not in the order of their databases' names.  Nothing is tried again, so a deadlock fails."""
+    def move(number):
+        with client.begin() as tx:
+            (tx.execute_list if number % 2 else tx.execute_at_commit)(transfer())
+
+    with moves(cluster, 32 * 5), concurrent.futures.ThreadPoolExecutor(8) as threads:
+        list(threads.map(move, range(32)))
 
 
 def test_a_list_reads_a_snapshot(cluster, client):

@@ -17,7 +17,7 @@ HEADERS = ["err.h", "stdio.h", "string.h",
 CONTEXT = """
 txc_client_t *client; txc_tx_t *tx; PGconn *pg; int rc;
 struct { int has_remote_item; } *order;
-txc_work_fn place_in_both_databases;
+txc_work_fn place_order, place_in_both_databases;
 int place_locally (void *), fail (txc_error_info_t);
 void forget_all (void), apply (const txc_entry_t *), run (txc_step_t *), go_on (void *, int), on_result (void *, int);
 """

@@ -27,6 +27,7 @@
 #include <txcoord/txc_snapshot.h>
 
 #include "tests/lib/pace.h"
+#include "../../../lib/last.h"
 
 enum {
     THREADS_MAX = 64,
@@ -130,7 +131,7 @@ static bool s_transfer (writer_t *self, txc_tx_t *tx, long number)
               self->id);
     if (self->kind->way == ONESHOT) {
         txc_statement_t statements[] = {{.rm = s_rms[0], .sql = debit}, {.rm = s_rms[1], .sql = credit}};
-        return txc_tx_oneshot (tx, 2, statements, NULL) == TXC_OK;
+        return commit_with (tx, 2, statements, NULL) == TXC_OK;
     }
     if (self->kind->way == ENLISTED)
         return s_run_enlisted (self, tx, debit, credit) && txc_tx_commit (tx) == TXC_OK;

@@ -193,7 +193,7 @@ class Clients:
         site.group.ask("entry", "put", "/bank/transfers", "0")
         hosts = ",".join(site.pg.hosts)
         self.variables = configuration(site, conninfo=self.conninfo, socket=site.my.socket) | {
-            "PYTHONPATH": PYTHONPATH, "TXCOORD_LIBRARY": f"{site.build}/src/libtxcoord/.libs/libtxcoord.so.2",
+            "PYTHONPATH": PYTHONPATH, "TXCOORD_LIBRARY": f"{site.build}/src/libtxcoord/.libs/libtxcoord.so.3",
             "TXGATE": site.gate.url, "PG_DSN": self.conninfo, "MYSQL_HOST": SERVICE_ADDRESS,
             "BANK_SERVICE_PORT": str(free_port()),
             "PG_URL": f"postgres://app@{hosts}/bank?target_session_attrs=read-write&connect_timeout=2&sslmode=disable",

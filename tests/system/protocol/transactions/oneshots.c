@@ -19,6 +19,7 @@
 
 #include "base/check.h"
 #include "libtxcoord/client.h"
+#include "../../../lib/last.h"
 
 enum { CALLERS = 64, STATEMENTS = 1000 };
 
@@ -61,7 +62,7 @@ static void *s_call (void *arg)
 {
     caller_t *self = arg;
     self->outcome =
-        txc_tx_oneshot (self->tx, self->n, self->statements, self->wants_results ? self->results : NULL);
+        commit_with (self->tx, self->n, self->statements, self->wants_results ? self->results : NULL);
     return NULL;
 }
 
@@ -88,7 +89,7 @@ static json_t *s_answer (caller_t *self)
     return json_pack ("{ss ss ss si ss ss si so}", "outcome", txc_code_name (self->outcome), "code",
                       txc_code_name (error.code), "sqlstate", error.sqlstate, "native", error.native, "text",
                       error.text, "gtrid", txc_tx_gtrid (self->tx), "statement",
-                      txc_tx_failed_statement (self->tx), "values", values);
+                      txc_tx_report (self->tx)->failed_statement, "values", values);
 }
 
 int main (int argc, char **argv)

@@ -117,7 +117,7 @@ static int s_call (json_t *values)
     if (s_is ("fork"))
         return s_fork();
     if (s_is ("oneshot"))
-        return txc_tx_oneshot (s_tx, 1, &(txc_statement_t){.rm = "bank_pg", .sql = "SELECT 1"}, NULL);
+        return commit_with (s_tx, 1, &(txc_statement_t){.rm = "bank_pg", .sql = "SELECT 1"}, NULL);
     if (s_is ("commit_start"))
         return txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT);
     if (s_is ("poll"))

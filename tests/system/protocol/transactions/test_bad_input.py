@@ -87,9 +87,9 @@ def test_coordinator_that_is_no_endpoint(cluster):
 def test_unknown_rm_and_oversized_statement(cluster):
     code, _, said = cluster.txsql("@bank_xy SELECT 1;")
     assert code == 2 and 'no agent serves a resource manager "bank_xy"' in said, f"an unknown resource manager: {said}"
-    code, _, said = cluster.txsql("@bank_pg SELECT '" + "x" * (1 << 20) + "';")
+    code, _, said = cluster.txsql("@bank_pg SELECT '" + "x" * (17 << 20) + "';")
     assert code == 2 and "TXC_ELIMIT" in said, f"a statement too large: {said[-300:]}"
-    code, _, said = cluster.txsql("@bank_pg SELECT repeat('x', 1000000) FROM generate_series (1, 20);")
+    code, _, said = cluster.txsql("@bank_pg SELECT repeat('x', 20000000);")
     assert code == 2 and "result_size" in said, f"a result too large: {said[-300:]}"
     transfers_run(cluster)
 

@@ -70,7 +70,7 @@ class Xopen:
     def __init__(self, cluster):
         os.environ["TXCOORD_TX_CONFIG"] = cluster.write("tx.cfg",
                                                         f'coordinator = "{cluster.endpoint}"\noutcome_wait = {WAIT}s\n')
-        self.lib = ctypes.CDLL(os.path.abspath("src/libtxcoord-tx/.libs/libtxcoord-tx.so.2"))
+        self.lib = ctypes.CDLL(os.path.abspath("src/libtxcoord-tx/.libs/libtxcoord-tx.so.3"))
         self.lib.txc_xopen_current.restype = ctypes.c_void_p
         self._call("tx_open")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""txc_tx_oneshot and its batches on real databases, through the program oneshots.c."""
+"""txc_tx_exec_at_commit and its batches on real databases, through the program oneshots.c."""
 import contextlib
 import json
 import subprocess
@@ -185,17 +185,26 @@ def test_a_thousand_statements(cluster):
     assert balances(cluster, 25) == moved(500)
 
 
-def test_ordered_transfers_on_a_hot_row_never_deadlock(cluster):
-    with calls(cluster, [transfer(26), transfer(26)[::-1]] * 8) as answers:
+def test_transfers_in_one_order_never_deadlock(cluster):
+    with calls(cluster, [transfer(26)] * 16) as answers:
         pass
     assert {verdict(answer) for answer in answers} == {COMMITTED}
     assert balances(cluster, 26) == moved(16)
 
 
+def test_a_deadlock_of_opposite_orders_is_found(cluster):
+    """The time-out of a lock is two minutes, and has another SQLSTATE."""
+    with calls(cluster, [transfer(27), transfer(27)[::-1]] * 4) as answers:
+        pass
+    committed = [answer for answer in answers if verdict(answer) == COMMITTED]
+    assert {answer["sqlstate"] for answer in answers} <= {"", "40P01"}
+    assert committed and balances(cluster, 27) == moved(len(committed))
+
+
 def test_ordered_stops_at_the_first_resource_manager_that_fails(cluster):
     cluster.postgres.psql("-c", "CREATE SEQUENCE reached", "-c", "GRANT ALL ON reached TO txagent")
-    answer = run(cluster, [["bank_pg", "SELECT nextval('reached')"], ["bank_my", "SELECT SLEEP(0.2)", 0]])
-    assert verdict(answer) == ("TXC_ROLLED_BACK", "TXC_EROWS", 1)
+    answer = run(cluster, [["bank_my", "SELECT SLEEP(0.2)", 0], ["bank_pg", "SELECT nextval('reached')"]])
+    assert verdict(answer) == ("TXC_ROLLED_BACK", "TXC_EROWS", 0)
     assert cluster.postgres.psql("-c", "SELECT is_called FROM reached") == "f"
 
 
@@ -210,7 +219,7 @@ def test_members_run_in_the_order_of_their_arrival(cluster):
 
 def test_each_member_of_a_failed_batch_gets_its_own_answer(cluster):
     answers = run_batch(cluster, [transfer(31), transfer(31) + [add("bank_pg", NOBODY, 1, 1)], transfer(31),
-                                  [["bank_my", "SELECT nothing"], *transfer(31)]])
+                                  [["bank_pg", "SELECT nothing"], *transfer(31)]])
     assert [verdict(answer) for answer in answers] == [COMMITTED, ("TXC_ROLLED_BACK", "TXC_EROWS", 2), COMMITTED,
                                                        ("TXC_ROLLED_BACK", "TXC_ERM", 0)]
     assert len({answer["gtrid"] for answer in answers}) == 4 and balances(cluster, 31) == moved(2)
@@ -238,15 +247,15 @@ def test_a_serialization_failure_is_blamed_on_its_caller(cluster):
 
 
 def test_results_that_are_too_large_only_together(cluster):
-    large = [["bank_my", "SELECT REPEAT('x', 40000)"], *transfer(36)]
+    large = [*transfer(36), ["bank_my", "SELECT REPEAT('x', 40000)"]]
     answers = run_batch(cluster, [large, large])
     assert {verdict(answer) for answer in answers} == {COMMITTED} and answers[0]["gtrid"] != answers[1]["gtrid"]
-    assert verdict(run(cluster, large + large)) == ("TXC_ROLLED_BACK", "TXC_ELIMIT", 3)
+    assert verdict(run(cluster, large + large[-1:])) == ("TXC_ROLLED_BACK", "TXC_ELIMIT", 3)
 
 
 def test_a_write_that_cannot_be_rolled_back_is_not_repeated(cluster):
     answers = run_batch(cluster,
-                        [transfer(37), [["bank_my", "INSERT INTO note VALUES (1)"], *transfer(37)], transfer(37)])
+                        [transfer(37), [*transfer(37), ["bank_my", "INSERT INTO note VALUES (1)"]], transfer(37)])
     assert [(answer["outcome"], answer["native"]) for answer in answers] == [
         ("TXC_OK", 0), ("TXC_ROLLED_BACK", 1196), ("TXC_OK", 0)]
     assert len(cluster.mariadb.rows("SELECT n FROM note")) == 1

@@ -47,7 +47,7 @@ static int s_oneshot (txc_tx_t *tx, void *arg)
 {
     caller_t *self = arg;
     self->tries++;
-    return txc_tx_oneshot (tx, 2, self->statements, NULL);
+    return txc_tx_exec_at_commit (tx, 2, self->statements);
 }
 
 static int s_on_own_pg (caller_t *self, txc_tx_t *tx, const char *sql)

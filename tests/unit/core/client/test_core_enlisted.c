@@ -361,8 +361,8 @@ static void the_library_prepares_votes_and_commits (void **state)
     assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
     assert_true (s_work (app, PG).prepared);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
-    assert_int_equal (client_progress (app->session, app->tx, "bank_pg"), TXC_OK);
-    assert_int_equal (client_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    assert_int_equal (client_unapplied (app->session, app->tx).n, 1);
+    assert_string_equal (client_unapplied (app->session, app->tx).all[0], "bank_my");
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
     assert_int_equal (app->n_sent, 3);
@@ -474,8 +474,8 @@ static void a_caller_can_see_the_progress_of_each_branch (void **state)
     s_hear_committed (app, PG);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (client_progress (app->session, app->tx, app_rms[PG]), TXC_OK);
-    assert_int_equal (client_progress (app->session, app->tx, app_rms[MY]), TXC_PENDING);
+    assert_int_equal (client_unapplied (app->session, app->tx).n, 1);
+    assert_string_equal (client_unapplied (app->session, app->tx).all[0], app_rms[MY]);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
@@ -583,7 +583,7 @@ static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
-    assert_int_equal (client_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    assert_string_equal (client_unapplied (app->session, app->tx).all[0], "bank_my");
 }
 
 static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)

@@ -38,7 +38,7 @@ final class Libtxcoord {
     private static final int ENOTA = -5;
     /** TXC_DEFAULT_WAIT, as a signed number. */
     private static final int DEFAULT_WAIT = -2;
-    private static final String SONAME = "libtxcoord.so.2";
+    private static final String SONAME = "libtxcoord.so.3";
 
     /** Platform threads for the work that runs beside the caller's. They end when they are idle. */
     static final Executor WORKERS = Executors.newCachedThreadPool(work -> {
