@@ -88,18 +88,15 @@ int txc_tx_query (txc_tx_t *self, const char *rm, const char *sql, int n_params,
 
 int txc_tx_fetch (txc_tx_t *self, txc_result_t **rows)
 {
-    bool has_piece = rows && *rows;
-    uint64_t number = has_piece ? result_query (*rows) : 0;
+    uint64_t number = rows && *rows ? result_query (*rows) : 0;
     txc_result_destroy (rows);
 
     int rc = s_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (!has_piece)
+    if (number == 0)
         return s_refuse (self, TXC_EINVAL,
                          "txc_tx_fetch needs the rows that it or txc_tx_query has given last");
-    if (number == 0) /* These were the last rows. */
-        return TXC_OK;
 
     const unfinished_t *query = unfinished_find_query (self->unfinished, number);
     if (!query)
@@ -107,7 +104,11 @@ int txc_tx_fetch (txc_tx_t *self, txc_result_t **rows)
             self, TXC_EPROTO,
             "the query is no longer open: another statement at its resource manager has dropped its "
             "further rows");
-    return s_continue (self, query->rm, (piece_t){.kind = PIECE_FETCH}, rows);
+    if (query->state == UNFINISHED_HAS_ROWS)
+        return s_continue (self, query->rm, (piece_t){.kind = PIECE_FETCH}, rows);
+
+    unfinished_remove (&self->unfinished, query->rm);
+    return TXC_OK;
 }
 
 /* Begins a function on a COPY, which it returns.  NULL: the call is refused with *rc. */
@@ -120,8 +121,17 @@ static unfinished_t *s_enter_copy (txc_tx_t *self, const char *rm, int *rc)
     unfinished_t *copy = unfinished_find (self->unfinished, rm);
     if (copy && copy->state == UNFINISHED_TAKES_DATA)
         return copy;
-    *rc = s_refuse (self, TXC_EPROTO,
-                    "no COPY takes data at this resource manager: first run COPY ... FROM STDIN");
+
+    /* If the COPY itself has failed, a savepoint must still be able to undo that. */
+    if (copy && copy->state == UNFINISHED_FAILED) {
+        self->error = copy->error;
+        *rc = self->error.code;
+        return NULL;
+    }
+
+    *rc = s_refuse (
+        self, TXC_EPROTO,
+        "no COPY takes data at this resource manager: COPY ... FROM STDIN has not run, or has failed");
     return NULL;
 }
 

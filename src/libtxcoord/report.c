@@ -43,6 +43,10 @@ void report_refusal (report_t *self, const errinfo_t *error)
 static void s_copy_error (report_t *self, const txc_tx_t *tx)
 {
     self->error = tx->outcome == TXC_PENDING ? tx->error : tx->reason;
+    const unfinished_t *failed = unfinished_first (tx->unfinished, UNFINISHED_FAILED);
+    if (failed && tx->outcome == TXC_PENDING)
+        self->error = failed->error;
+
     if (tx->outcome == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
     else if (tx->outcome != TXC_PENDING && self->error.code == TXC_OK)

@@ -259,14 +259,16 @@ static int s_take_progress (txc_tx_t *tx, request_t *request, rows_progress_t pr
         tx->failed_statement = -1;
 
     request->has_rows = progress == PROGRESS_HAS_ROWS && !self->gives_pieces;
-    if (progress == PROGRESS_DONE || request->has_rows)
+    if (progress != PROGRESS_TAKES_DATA && !self->gives_pieces)
         return TXC_OK;
 
-    unfinished_state_t state = progress == PROGRESS_HAS_ROWS ? UNFINISHED_HAS_ROWS : UNFINISHED_TAKES_DATA;
-    unfinished_t *statement = unfinished_set (&tx->unfinished, rm, state);
+    static const unfinished_state_t states[] = {[PROGRESS_DONE] = UNFINISHED_ALL_FETCHED,
+                                                [PROGRESS_HAS_ROWS] = UNFINISHED_HAS_ROWS,
+                                                [PROGRESS_TAKES_DATA] = UNFINISHED_TAKES_DATA};
+    unfinished_t *statement = unfinished_set (&tx->unfinished, rm, states[progress]);
     if (!statement)
         return error_no_memory (&tx->error);
-    if (state == UNFINISHED_HAS_ROWS && self->results && self->results[0])
+    if (progress != PROGRESS_TAKES_DATA && self->results && self->results[0])
         statement->query = result_mark_as_piece (self->results[0]);
     return TXC_OK;
 }

@@ -87,10 +87,10 @@ int results_new (const blob_t *body, int n, txc_result_t **results);
  * With results NULL, only the heading is read. */
 int results_read (const blob_t *body, int n, rows_heading_t *heading, txc_result_t **results);
 
-/* Notes that further rows follow this result.  Returns a number that no other result of the process has. */
+/* Notes that this result is a piece of a query.  Returns a number that no other result of the process has. */
 uint64_t result_mark_as_piece (txc_result_t *self);
 
-/* Returns that number, or 0 if no rows follow. */
+/* Returns that number, or 0 for any other result. */
 uint64_t result_query (const txc_result_t *self);
 
 /* Adds the next piece of a result, and frees that.  Returns as rows_append. */

@@ -96,6 +96,12 @@ static bool s_is_final (txc_tx_t *self, int rc)
 
 static void s_end (txc_tx_t *self, int outcome)
 {
+    /* The core has not seen a failure after a savepoint, and may have taken one of its consequences for the
+     * reason.  With calls of services its reason stays, because that can forbid another try. */
+    const unfinished_t *failed = unfinished_first (self->unfinished, UNFINISHED_FAILED);
+    if (failed && outcome == TXC_ROLLED_BACK && self->role == TX_ALONE)
+        self->error = failed->error;
+
     self->state = TX_STATE_OVER;
     self->outcome = outcome;
     self->reason = self->error;

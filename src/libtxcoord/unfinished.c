@@ -23,7 +23,7 @@ unfinished_t *unfinished_find (unfinished_t *list, const char *rm)
 
 const unfinished_t *unfinished_find_query (const unfinished_t *list, uint64_t query)
 {
-    while (list && (list->state != UNFINISHED_HAS_ROWS || list->query != query))
+    while (list && list->query != query)
         list = list->next;
     return list;
 }
@@ -38,6 +38,7 @@ unfinished_t *unfinished_set (unfinished_t **list_p, const char *rm, unfinished_
 
     copy_text ((*link)->rm, sizeof (*link)->rm, rm);
     (*link)->state = state;
+    (*link)->query = 0;
     return *link;
 }
 

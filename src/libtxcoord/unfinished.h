@@ -5,8 +5,10 @@
  * A transaction has at most one at each resource manager, in one of these states:
  *
  *   has rows     A query has further rows for txc_tx_fetch.  Another statement or the commit drops them.
- *   takes data   A COPY waits for txc_tx_copy_data and txc_tx_copy_end.
- *   failed       A statement has failed after a savepoint.  A rollback to that savepoint ends this state.
+ *   all fetched  It has none, which the next txc_tx_fetch will say.  Another statement ends this state, too,
+ * so that a program which mixes the two fails with few rows as it would with many. takes data   A COPY waits
+ * for txc_tx_copy_data and txc_tx_copy_end. failed       A statement has failed after a savepoint.  A
+ * rollback to that savepoint ends this state.
  *
  * The core knows none of this.  For it, each request of such a statement has succeeded.
  */
@@ -18,6 +20,7 @@
 
 typedef enum unfinished_state {
     UNFINISHED_HAS_ROWS,
+    UNFINISHED_ALL_FETCHED,
     UNFINISHED_TAKES_DATA,
     UNFINISHED_FAILED
 } unfinished_state_t;
@@ -27,7 +30,7 @@ typedef struct unfinished {
     struct unfinished *next;
     char rm[RM_NAME_MAX + 1];
     unfinished_state_t state;
-    uint64_t query;  /* has rows: the number that its latest piece has, see result_query */
+    uint64_t query;  /* of a query: the number that its latest piece has, see result_query */
     buffer_t data;   /* takes data: the bytes that are not sent yet */
     errinfo_t error; /* failed */
 } unfinished_t;

@@ -359,6 +359,9 @@ static txc_rm_status_t s_answer_overtaker (job_t *job, txc_rm_status_t status)
         return status;
 
     /* The item wants to prepare or commit a branch whose statement has failed. */
+    if (reader_is_canceled (item->reader))
+        job_fail (job, status, TXC_ETIMEDOUT,
+                  "the transaction's time-out passed while the commit dropped the unread rows of a query");
     txc_rm_error_t ignored = {0};
     status = job->target->plugin->branch->end (job->conn, job->xid, TXC_RM_END_ROLLBACK, &ignored);
     return status == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;

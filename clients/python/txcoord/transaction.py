@@ -67,7 +67,7 @@ def _lists(rm: bytes, sql: bytes, rows: Iterable[Sequence[Parameter]]) -> Iterat
 def _blocks(data: Iterable[Union[bytes, str]]) -> Iterator[bytes]:
     """Joins the small items of a COPY's data, because each call of the library costs more than a line."""
     block = bytearray()
-    for item in [data] if isinstance(data, (bytes, str)) else data:
+    for item in [data] if isinstance(data, (bytes, bytearray, str)) else data:
         block += item.encode() if isinstance(item, str) else item
         if len(block) >= _COPY_BYTES:
             yield bytes(block)

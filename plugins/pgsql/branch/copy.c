@@ -7,6 +7,7 @@
  */
 #include "pgsql/branch/branch.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Gives the server all data of the source.  Returns false if that is incomplete. */
@@ -96,6 +97,18 @@ static PGresult *s_run (txc_rm_conn_t *conn, const txc_rm_statement_t *statement
     return conn->lost ? NULL : s_read_to_end (conn, pg_next_result (conn));
 }
 
+/* Only the error's context tells which line of the data is wrong. */
+static txc_rm_status_t s_fail_with_line (const PGresult *result, txc_rm_error_t *error)
+{
+    pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, result);
+    const char *context = PQresultErrorField (result, PG_DIAG_CONTEXT);
+    if (error && context) {
+        txc_rm_error_t cause = *error;
+        snprintf (error->text, sizeof error->text, "%.160s (%.90s)", cause.text, context);
+    }
+    return TXC_RM_ERROR;
+}
+
 txc_rm_status_t pg_copy (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                          txc_rm_error_t *error)
 {
@@ -114,7 +127,7 @@ txc_rm_status_t pg_copy (txc_rm_conn_t *conn, const txc_rm_statement_t *statemen
     else if (refusal != TXC_OK)
         status = pg_fail (error, TXC_RM_ERROR, refusal, "the application has not ended the data of its COPY");
     else if (!pg_ok (result))
-        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, result);
+        status = s_fail_with_line (result, error);
     else if (sink)
         sink->done (sink->arg, strtoll (PQcmdTuples (result), NULL, 10), PQcmdStatus (result));
 

@@ -24,8 +24,9 @@ int txc_tx_rollback_to_savepoint (txc_tx_t *tx, const char *rm, const char *name
 /* Removes a savepoint.  Returns TXC_OK or an error, as txc_tx_exec. */
 int txc_tx_release_savepoint (txc_tx_t *tx, const char *rm, const char *name);
 
-/* Returns 1 if the transaction can only be rolled back: a statement has failed, a call has found that the
- * time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in a forked child. */
+/* Returns 1 if the transaction can only be rolled back: a statement has failed that no savepoint can undo, a
+ * call has found that the time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in
+ * a forked child. */
 int txc_tx_is_rollback_only (const txc_tx_t *tx);
 
 /* Returns 1 if a call has returned the final outcome.  Use it after TXC_UNKNOWN.  0: txc_tx_commit can be

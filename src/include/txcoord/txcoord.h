@@ -248,7 +248,8 @@ int txc_tx_set_rollback_only (txc_tx_t *tx, const char *reason);
 /* Runs a statement at the resource manager rm, in the transaction's branch there.  The first statement begins
  * the branch.  params: n_params parameters, which must stay valid during the call.  *result receives the
  * result, which the caller must destroy; result can be NULL.  Returns TXC_OK or an error.  After an error,
- * also a wrong argument, the transaction can only be rolled back (txc_tx_is_rollback_only). */
+ * also a wrong argument, the transaction can only be rolled back, wholly or to a savepoint (txc_control.h).
+ */
 int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result);
 

@@ -151,17 +151,22 @@ def test_an_error_in_a_late_row_fails_the_transaction(cluster, client, reads):
     assert caught.value.sqlstate == "22012" and ids(cluster, PG) == []
 
 
-@pytest.mark.parametrize("inner_rows", [1, 500])
-def test_dropped_rows_are_not_taken_for_the_end_of_a_query(client, inner_rows):
+def test_mariadb_waits_for_a_slow_reader_as_long_as_the_transaction_lasts(client):
+    with client.begin(timeout=3600) as tx:
+        assert tx.execute(MY, "SELECT @@net_write_timeout").scalar() >= 3600
+
+
+@pytest.mark.parametrize("outer_rows, inner_rows", [(500, 1), (500, 500), (2, 1)])
+def test_dropped_rows_are_not_taken_for_the_end_of_a_query(client, outer_rows, inner_rows):
     with pytest.raises(txcoord.Error, match="no longer open"), client.begin() as tx:
-        for number, _ in tx.query(PG, many_rows(PG, 500)):
+        for number, _ in tx.query(PG, many_rows(PG, outer_rows)):
             if number == 1:
                 tx.query(PG, many_rows(PG, inner_rows))
 
 
 @pytest.mark.parametrize("rm, endless", [(PG, "SELECT generate_series(1, 1e15)"), (MY, many_rows(MY, 10**15))])
 def test_a_commit_drops_rows_only_until_the_time_out(cluster, client, rm, endless):
-    with pytest.raises(txcoord.RolledBack), client.begin(timeout=2) as tx:
+    with pytest.raises(txcoord.RolledBack, match="time-out"), client.begin(timeout=2) as tx:
         add(tx, rm, 1)
         tx.query(rm, endless)
     assert ids(cluster, rm) == []
@@ -209,7 +214,7 @@ def test_copy_writes_what_it_has_read(client):
 def test_copy_tells_the_error_of_a_line(cluster, client):
     with pytest.raises(txcoord.Error) as caught, client.begin() as tx:
         tx.copy_in(PG, "COPY item FROM STDIN", ["1\ta\n", "one\tb\n", *(f"{n}\t{'x' * 99}\n" for n in range(2, 9999))])
-    assert caught.value.sqlstate == "22P02" and ids(cluster, PG) == []
+    assert caught.value.sqlstate == "22P02" and "line 2" in str(caught.value) and ids(cluster, PG) == []
 
 
 def test_a_copy_without_its_end_never_commits(cluster, client):
@@ -251,6 +256,15 @@ def test_an_error_that_is_not_undone_is_the_reason_of_the_rollback(cluster, clie
             with contextlib.suppress(txcoord.Error):
                 add(tx, rm, number)
     assert caught.value.sqlstate.startswith("23") and ids(cluster, rm) == []
+
+
+def test_a_consequence_does_not_replace_the_first_error(client):
+    with pytest.raises(txcoord.RolledBack) as caught, client.begin() as tx:
+        tx.savepoint(PG, "mark")
+        for statements in [(PG, "SELECT 1 / 0")], [(MY, "SELECT 1"), (PG, "SELECT 1")]:
+            with contextlib.suppress(txcoord.Error):
+                tx.execute_list(statements)
+    assert caught.value.sqlstate == "22012"
 
 
 def test_no_savepoint_outlives_a_deadlock_in_mariadb(cluster, client):
