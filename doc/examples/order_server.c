@@ -93,9 +93,12 @@ static void take_order (customer_t *customer, int id, int item, int cents)
 
     txc_param_t stock = txc_param_int (item), invoice[] = {txc_param_int (id), txc_param_int (cents)};
     txc_statement_t statements[] = {
-        {shop, "UPDATE stock SET n = n - 1 WHERE item = $1 AND n > 0", 1, &stock, TXC_ROWS (1), 0},
-        {billing, "INSERT INTO invoices (order_id, cents) VALUES (?, ?)", 2, invoice, TXC_ANY_ROWS, 0}};
-    txc_tx_exec_at_commit (tx, cents > 0 ? 2 : 1, statements); /* After an error, the commit rolls back. */
+        {billing, "INSERT INTO invoices (order_id, cents) VALUES (?, ?)", 2, invoice, TXC_ANY_ROWS, 0},
+        {shop, "UPDATE stock SET n = n - 1 WHERE item = $1 AND n > 0", 1, &stock, TXC_ROWS (1), 0}};
+
+    /* A free order needs no invoice.  After an error here, the commit rolls back. */
+    int first = cents > 0 ? 0 : 1;
+    txc_tx_exec_at_commit (tx, 2 - first, statements + first);
     go_on (tx, txc_tx_commit (tx));
 }
 

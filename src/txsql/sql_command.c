@@ -81,6 +81,9 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
     if (rc != TXC_OK || !shell->quiet || is_late)
         fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
                  s_outcome_text (rc));
+    for (const char *const *rm = txc_tx_report (shell->tx)->unapplied; rc == TXC_OK && *rm; rm++)
+        fprintf (shell->errors, "%s has yet to apply the commit: txctl show %s says why\n", *rm,
+                 txc_tx_gtrid (shell->tx));
     txc_error_info_t error = txc_tx_error (shell->tx);
 
     /* An unknown outcome has a reason if its text is more than the name of the code. */

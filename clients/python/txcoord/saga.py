@@ -318,7 +318,7 @@ class Saga:
 
     def _try(self, client: Client, record: Record) -> None:
         # The decision is not enough, because a service can still fail to confirm this step.
-        with contextlib.closing(client.begin(**self._options | {"commit_return": CommitReturn.ONLY_COMPLETED})) as tx:
+        with contextlib.closing(client.begin(commit_return=CommitReturn.ONLY_COMPLETED, **self._options)) as tx:
             try:
                 locked = self._select(tx, "id = ? FOR UPDATE", record.id)
                 if locked is None or locked != record or _is_past_deadline(locked):

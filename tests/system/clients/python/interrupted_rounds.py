@@ -65,6 +65,15 @@ async def statements(r):
     assert r.tx.outcome == Code.OK == await r.client.outcome(r.tx.gtrid), "committed"
 
 
+async def pieces(r):
+    async with r.client.begin(timeout=FOREVER) as r.tx:
+        await r.tx.execute_list([("bank_pg", TAKE), ("bank_my", GIVE)])
+        rows = [row async for row in r.tx.query("bank_pg", "SELECT repeat('x', 100000) FROM generate_series(1, 3)")]
+        assert len(rows) == 3, "all pieces"
+        assert await r.tx.copy_in("bank_pg", "COPY acct FROM STDIN WHERE id < 0", ["1\t0\n"]) == 0, "no row is loaded"
+    assert r.tx.outcome == Code.OK and r.tx.unapplied == [], "committed"
+
+
 async def a_long_statement(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
         await r.tx.execute_list([("bank_my", GIVE)])
@@ -222,7 +231,7 @@ class Abandoned(Exception):
 
 
 SCENARIOS = (statements, a_long_statement, own_connections, an_explicit_commit, an_explicit_rollback, an_explicit_close,
-             a_function,
+             a_function, pieces,
              a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, entries, a_change, no_change,
              a_client_of_its_own, a_client_that_is_closed_early, one_shots, a_snapshot)
 

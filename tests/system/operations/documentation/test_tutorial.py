@@ -225,9 +225,9 @@ def test_the_example_of_the_readme_commits(reader, example):
 def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
     program = examples.blocks("README.md", "c")[0]
     (reader.directory / "program.c").write_text(program)
-    order = reader.dev.field(r"^  C +(.*?)$") + ' && ./a.out "$(cat .txcoord/endpoint)"'
+    order = reader.dev.field(r"^  C +(.*?)$") + ' && TXCOORD="$(cat .txcoord/endpoint)" ./a.out'
     reader.servers.pg("CREATE TABLE stock (item text, n int)")
-    assert "TXC_ROLLED_BACK: " in reader.run(f"! ({order} 2>&1)").stdout
+    assert "not ordered: " in reader.run(f"! ({order} 2>&1)").stdout
     assert reader.servers.my("SELECT * FROM invoices") == ""
     reader.servers.pg("INSERT INTO stock VALUES ('book', 1)")
     assert reader.run(order).stdout == ""

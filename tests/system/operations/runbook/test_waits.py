@@ -149,8 +149,7 @@ def test_a_read_only_server(cluster):
     states("status says it of the database", output(cluster, "status", "-v"),
            f"bank_my .* down for {DURATION}, since .*read-only")
     code, said = transfer.outcome()
-    states("the application's commit gives up, and says why", said, "will be committed; it waits for .*read-only")
-    assert code == 4, f"which is no rollback: {code} {said}"
+    assert code == 0 and "bank_my has yet to apply the commit" in said
     cluster.mariadb.sql("SET GLOBAL read_only = 0")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "it ends")
     cluster.wait_ready()
@@ -165,8 +164,7 @@ def test_a_dead_agent(cluster):
     assert not [rm for rm in json.loads(output(cluster, "--json", "status"))["rms"]
                 if rm["rm"] == "bank_my" and rm["up"]], "it is not up"
     code, said = transfer.outcome()
-    states("the application's commit gives up, and says why", said, "will be committed; it waits for .*unreachable")
-    assert code == 4, f"which is no rollback: {code} {said}"
+    assert code == 0 and "bank_my has yet to apply the commit" in said
     cluster.start_agent("my")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "it ends")
     cluster.wait_ready()

@@ -124,6 +124,7 @@ def cluster():
         cluster.start_databases(rows=10)
         cluster.start_daemons()
         cluster.owners = {}  # for each key of begin_branch, a client that keeps its session open
+        cluster.branch_peers = []  # The agent would roll a branch of begin_branch back if its connection closed.
         yield cluster
         for client in cluster.owners.values():
             client.close()
@@ -456,6 +457,7 @@ def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"ban
     fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "seq": 1, "flags": flags,
               "timeout_ms": timeout_ms, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
     peer = peer_of(cluster, proto, who, "agent_both")
+    cluster.branch_peers.append(peer)
     if b"sleep" not in sql:
         return peer.ask("exec", "exec_reply", **fields)
     name = f".{session:x}.{number:x}p"

@@ -99,8 +99,8 @@ def test_a_commit_that_waits_for_ever_stops_nobody(cluster, client):
     with txcoord.Client(cluster.endpoint) as another:
         assert another.outcome(tx.gtrid) == Code.OK, "what another process is told"
     waits.join()
-    assert told == [Code.UNKNOWN], "its caller has waited in vain"
-    assert client.outcome(tx.gtrid) == Code.OK, "and is told the decision"
+    assert told == [None] and tx.unapplied == ["mem_b"], "its caller has waited in vain, and is told the decision"
+    assert client.outcome(tx.gtrid) == Code.OK
     cluster.processes["agent_mem_b"].signal(signal.SIGCONT)
     poll(lambda: "add k" not in cluster.txctl("list")[1] and cluster.txctl("in-doubt", "--older", "0")[0] == 0, 20,
          "nothing is in doubt")
