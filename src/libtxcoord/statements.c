@@ -205,7 +205,10 @@ static bool s_add_part (statement_set_t *self, int rm, int first, int end)
     }
 
     /* The core takes no request after a branch's last statement. */
-    blob_t *body = s_join (bodies, part.n, part.has_last_flag ? (statement_options_t){0} : self->options);
+    statement_options_t options = {0};
+    if (!part.has_last_flag)
+        options = self->options;
+    blob_t *body = s_join (bodies, part.n, options);
 
     /* A large list must not be in memory twice. */
     for (int i = first; i < end; i++)
