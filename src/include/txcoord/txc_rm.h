@@ -267,7 +267,8 @@ typedef struct txc_rm_statement {
 
 /* Receives the result of a statement while it is read.  The agent implements it.  Values must be valid only
  * during the call.  If a function does not return 0 (the result is too large), execute must stop, and return
- * TXC_RM_ERROR with TXC_ELIMIT.  `row` can wait for the application, until the transaction's time-out. */
+ * TXC_RM_ERROR with TXC_ELIMIT.  `row` can wait for the application, until the transaction's time-out, so
+ * the plugin must not call it while it holds a mutex that another connection needs. */
 typedef struct txc_rm_sink {
     void *arg;
     int (*columns) (void *arg, int n, const char *const *names, const char *const *types);

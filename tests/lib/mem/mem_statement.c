@@ -126,9 +126,15 @@ static txc_rm_status_t s_get (call_t *call)
     static const char *const names[] = {"key", "value"}, *const types[] = {"text", "text"};
     int stop = sink->columns ? sink->columns (sink->arg, 2, names, types) : 0;
     if (value && !stop && sink->row) {
-        const char *values[] = {call->words[1], value};
-        size_t sizes[] = {strlen (call->words[1]), strlen (value)};
+        char *copy = mem_strdup (value);
+        const char *values[] = {call->words[1], copy};
+        size_t sizes[] = {strlen (call->words[1]), strlen (copy)};
+
+        /* The sink can wait for the application, and the other connections must go on meanwhile. */
+        pthread_mutex_unlock (&call->conn->rm->mutex);
         stop = sink->row (sink->arg, 2, values, sizes);
+        pthread_mutex_lock (&call->conn->rm->mutex);
+        free (copy);
     }
     if (stop)
         return mem_fail (call->error, TXC_RM_ERROR, TXC_ELIMIT, "54000", "the result is too large");
