@@ -13,7 +13,7 @@ from pathlib import Path
 import setuptools
 from setuptools.command.build_py import build_py
 
-BUNDLE = Path(__file__).resolve().parent.parent / "bundle"
+BUNDLE = Path(__file__).resolve().parent.parent.parent / "contrib" / "bundle"
 PROGRAMS = ["txcoord", "txagent", "txctl", "txgate", "txsql"]
 
 
