@@ -37,6 +37,7 @@ type Client struct {
 	ReadOnly  bool          // The transactions only read. They then write no marker, and cost no fsync.
 	Recorded  bool          // Resolve can always tell the outcome. A single database then commits in two phases, too.
 	HTTP      *http.Client  // nil means a shared client
+	Parent    *Tx           // an open transaction whose work runs this client's transactions, and waits for them
 }
 
 // http.DefaultClient keeps only two idle connections, so concurrent transactions would reconnect all the time.

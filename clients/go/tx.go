@@ -43,11 +43,16 @@ type beginOptions struct {
 
 // MarshalJSON gives each repetition of the request the time that is left.
 func (o beginOptions) MarshalJSON() ([]byte, error) {
+	parent := ""
+	if o.client.Parent != nil {
+		parent = o.client.Parent.id
+	}
 	return json.Marshal(struct {
 		Timeout   int    `json:"timeout"`
 		Isolation string `json:"isolation,omitempty"`
 		Recorded  bool   `json:"recorded"`
-	}{int(math.Max(1, math.Ceil(time.Until(o.deadline).Seconds()))), o.client.Isolation, o.client.Recorded})
+		Parent    string `json:"parent,omitempty"`
+	}{int(math.Max(1, math.Ceil(time.Until(o.deadline).Seconds()))), o.client.Isolation, o.client.Recorded, parent})
 }
 
 func (c Client) begin(ctx context.Context, deadline time.Time) (*Tx, error) {

@@ -89,7 +89,7 @@ agents:
 gate:
   # A Secret of the type kubernetes.io/tls. Without it, the keys of HTTP clients cross the network in plain text.
   tlsSecret: ""
-  # More options of txgate(8), for example [--max-transactions=32].
+  # More options of txgate(8), for example [--host=gate.example].
   options: []
   service:
     type: ClusterIP

@@ -85,6 +85,18 @@ static const txc_rm_sessions_t s_sessions = {
     .marks_at_begin = true,
 };
 
+static const char *s_address (const txc_rm_t *rm)
+{
+    return rm->address;
+}
+
+static const txc_rm_server_t s_server = {
+    .address = s_address,
+    .test_lock = my_test_scope,
+    .budget = my_budget,
+    .list_prepared = my_xa_recover,
+};
+
 static const txc_rm_switch_t s_switch = {
     .abi = TXC_RM_ABI,
     .name = "mysql",
@@ -95,6 +107,7 @@ static const txc_rm_switch_t s_switch = {
     .recovery = &s_recovery,
     .markers = &s_markers,
     .sessions = &s_sessions,
+    .server = &s_server,
     .setup = my_setup,
 };
 

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -107,6 +108,28 @@ static char *s_copy (const char *text)
     return text ? mem_strdup (text) : NULL;
 }
 
+/* Returns the options of conninfo that choose the server, as one text. */
+static char *s_make_address (const char *conninfo)
+{
+    static const char *const keys[] = {"service", "host", "hostaddr", "port"};
+    buffer_t address = {0};
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        char *value = s_option (conninfo, keys[i]);
+        if (value)
+            buffer_add (&address, value, strlen (value));
+        buffer_add (&address, " ", 1);
+        free (value);
+    }
+
+    buffer_add (&address, "", 1);
+    return (char *) address.bytes;
+}
+
+static const char *s_address (const txc_rm_t *rm)
+{
+    return rm->address;
+}
+
 /* Finds the hosts, and the name of the recovery role.  Without dbname, libpq takes the role's name for the
  * database; then both roles must use the name of the work role.  libpq does not tell what the file of a
  * service contains. */
@@ -132,6 +155,7 @@ static bool s_read_conninfo (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, 
     rm->password_files[TXC_RM_WORK] = s_copy (config (arg, "password_file"));
     rm->password_files[TXC_RM_RECOVERY] = s_copy (config (arg, "recovery_password_file"));
 
+    rm->address = s_make_address (rm->conninfo);
     static const char *const lists[] = {[PG_HOST] = "host", [PG_HOSTADDR] = "hostaddr", [PG_PORT] = "port"};
     for (int i = 0; i < PG_HOST_LISTS && !service; i++)
         rm->hosts[i] = s_option (rm->conninfo, lists[i]);
@@ -176,6 +200,7 @@ static void s_close (txc_rm_t **rm_p)
     for (int i = 0; i < PG_SETTLING; i++)
         pthread_mutex_destroy (&rm->settling[i]);
     free (rm->conninfo);
+    free (rm->address);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         free (rm->hosts[i]);
     free (rm->database);
@@ -271,6 +296,12 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .lock_waits = pg_lock_waits,
         .end_session = pg_end_session,
     };
+    static const txc_rm_server_t server = {
+        .address = s_address,
+        .test_lock = pg_test_lock,
+        .budget = pg_budget,
+        .list_prepared = pg_list_prepared_in_server,
+    };
     static const txc_rm_switch_t table = {
         .abi = TXC_RM_ABI,
         .name = "pgsql",
@@ -282,6 +313,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .recovery = &recovery,
         .markers = &markers,
         .sessions = &sessions,
+        .server = &server,
         .setup = pg_setup,
         /* Coroutines share the thread's queue of OpenSSL errors.  That is safe here, because libpq clears it
          * before each call. */

@@ -81,33 +81,34 @@ void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool i
 }
 
 enum {
-    OWN_CONNECTIONS = 6, /* of the recovery account: five of the agent, and one of its standby */
-    SHARE_LEAST = 2
+    OWN_CONNECTIONS =
+        5, /* of the recovery account, beside one for each lock: four of the agent, and one of its standby */
+    BUDGET_LEAST = 2
 };
 
-/* A quarter of the connections is left to other programs. */
-static uint64_t s_room (uint64_t max_connections, uint64_t n_served)
+uint32_t findings_connection_budget (uint64_t max_connections, uint64_t n_own, uint64_t n_served)
 {
-    return max_connections * 3 / 4 / (n_served ? n_served : 1);
-}
+    /* A quarter of the connections is left to other programs. */
+    uint64_t room = max_connections * 3 / 4;
+    if (n_own < n_served)
+        room = room * n_own / n_served;
 
-uint32_t findings_connection_share (uint64_t max_connections, uint64_t n_served)
-{
-    uint64_t room = s_room (max_connections, n_served);
-    return room < OWN_CONNECTIONS + SHARE_LEAST ? SHARE_LEAST : (uint32_t) (room - OWN_CONNECTIONS);
+    /* A transaction can have branches in several of these databases. */
+    uint64_t least = n_own > 1 ? 2 * BUDGET_LEAST : BUDGET_LEAST, reserved = n_own + OWN_CONNECTIONS;
+    return (uint32_t) (room < reserved + least ? least : room - reserved);
 }
 
 void findings_connections (const findings_t *self, uint64_t max_connections, uint64_t n_served)
 {
+    uint64_t needed = n_served + OWN_CONNECTIONS + findings_connection_budget (0, n_served, n_served);
     char text[128], remedy[96];
     snprintf (text, sizeof text,
               "max_connections is %" PRIu64 ", and agents serve %" PRIu64 " of the server's databases",
               max_connections, n_served);
-    snprintf (remedy, sizeof remedy, "raise max_connections to at least %" PRIu64,
-              (n_served * (OWN_CONNECTIONS + SHARE_LEAST) * 4 + 2) / 3);
+    snprintf (remedy, sizeof remedy, "raise max_connections to at least %" PRIu64, (needed * 4 + 2) / 3);
 
     findings_judge (
-        self, s_room (max_connections, n_served) < OWN_CONNECTIONS + SHARE_LEAST, text,
+        self, max_connections * 3 / 4 < needed, text,
         &(txc_rm_finding_t){.check = "connections",
                             .result = TXC_RM_WARNING,
                             .text = text,

@@ -27,9 +27,9 @@ void findings_key (const findings_t *self, const char *key, const char *error);
 void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool is_verified,
                    const char *remedy);
 
-/* Returns how many connections the branches of one database may use, if the server allows max_connections,
- * and has n_served databases with agents. */
-uint32_t findings_connection_share (uint64_t max_connections, uint64_t n_served);
+/* Returns how many connections the branches of one agent may use.  The server allows max_connections, and has
+ * n_served databases with agents, of which this agent serves n_own. */
+uint32_t findings_connection_budget (uint64_t max_connections, uint64_t n_own, uint64_t n_served);
 
 /* Reports the check "connections" for these numbers. */
 void findings_connections (const findings_t *self, uint64_t max_connections, uint64_t n_served);

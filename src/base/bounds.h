@@ -15,7 +15,8 @@ enum {
     ENDPOINT_MAX = 127,     /* bytes of a ZeroMQ endpoint */
     BRANCHES_MAX = 32,      /* branches of one transaction */
     SNAPSHOT_RMS_MAX = 256, /* databases of one snapshot */
-    RMS_MAX = 64,           /* resource managers of one agent */
+    RMS_MAX = 255,          /* resource managers of one agent */
+    DIRECTORY_MAX = 16384,  /* resource managers of one cluster */
     ROSTER_AGENTS_MAX = 8,  /* agents of one database that the participants of a three-phase commit know */
     ROSTER_MAX = 40000,     /* bytes of the list of these participants */
     AGENTS_MAX = 256,       /* agents of one cluster */

@@ -154,7 +154,8 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
     if (first != item && !(key && key->flags & KEY_REPEATABLE))
         return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: repeated; it is already in line %u",
                           item->path, first->line);
-    if (section) {
+    /* A path that the table has both as a key and as a section is a key if the line has a value. */
+    if (section && !(key && key->type != KEY_FREE && *item->written)) {
         if (*item->written)
             return zpl_error (error, TXC_ECONFIG, file, item->line,
                               "%.80s: this is a section and cannot have a value", item->path);
@@ -329,7 +330,8 @@ const char *config_child (const config_t *self, const char *section, size_t inde
 bool config_is_section (const config_t *self, const char *path)
 {
     MAGIC_CHECK (self, MAGIC);
-    return s_is_section (self->keys, path);
+    const zpl_item_t *item = s_find (&self->zpl, path, 0);
+    return s_is_section (self->keys, path) && !(item && *item->written);
 }
 
 unsigned config_line (const config_t *self, const char *path)

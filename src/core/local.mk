@@ -37,6 +37,7 @@ src_core_kv_libkv_la_SOURCES = $(kv_sources)
 noinst_LTLIBRARIES += src/core/coordinator/libcoordinator.la
 coordinator_sources = \
 	src/core/coordinator/context.c src/core/coordinator/context.h src/core/coordinator/dispatch.c \
+	src/core/coordinator/relay.c src/core/coordinator/relay.h \
 	src/core/coordinator/dispatch.h src/core/coordinator/leadership.c src/core/coordinator/leadership.h \
 	src/core/coordinator/replica.c src/core/coordinator/replica.h src/core/coordinator/settings.h \
 	src/core/coordinator/status.c src/core/coordinator/view.c src/core/coordinator/view.h \
@@ -88,6 +89,7 @@ agent_sources = \
 	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/servers.c src/core/agent/servers.h \
 	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \

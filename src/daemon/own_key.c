@@ -12,13 +12,13 @@
 
 #include "daemon/report.h"
 
-enum { LINE_MAX_SIZE = KEY_TEXT + 512 + ENDPOINT_MAX };
+enum { LINE_MAX_SIZE = KEY_TEXT + 112 + RMS_MAX * (RM_NAME_MAX + 1) + ENDPOINT_MAX };
 
 /* Writes the line that the keyring must have for this daemon. */
 static void s_line (const own_key_t *self, const char *public_key, char line[LINE_MAX_SIZE])
 {
     bool tcp = strncmp (self->endpoint, "tcp://", 6) == 0;
-    snprintf (line, LINE_MAX_SIZE, "%s %s %s%s%.400s%s%s", public_key, role_name (self->role), self->name,
+    snprintf (line, LINE_MAX_SIZE, "%s %s %s%s%s%s%s", public_key, role_name (self->role), self->name,
               *self->rms ? " rm=" : "", self->rms, tcp ? " at=" : "", tcp ? self->endpoint : "");
 }
 
@@ -50,6 +50,12 @@ static const char *s_difference (const own_key_t *self, const principal_t *princ
 }
 
 #define ADVICE "%s %s: put this line there, on every machine, and reload the daemons: %s"
+
+/* The log would cut the line of an agent with many databases. */
+static const char *s_for_log (const char *line)
+{
+    return strlen (line) < 1024 ? line : "(it is too long for this log, and txagent --init prints it)";
+}
 
 /* A replica that has lost its disk comes back at its endpoint with a higher number, and the old number leaves
  * the keyring.  The configurations of the other replicas may still list the old number. */
@@ -102,7 +108,7 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
     const char *difference = s_difference (self, keyring_find (keyring, pair.public_key));
     if (difference) {
         s_line (self, pair.public_key, line);
-        report_line (REPORT_ERROR, NULL, ADVICE, path, difference, line);
+        report_line (REPORT_ERROR, NULL, ADVICE, path, difference, s_for_log (line));
         rc = error_set (error, TXC_ECONFIG, "the keyring does not match the configuration");
     }
 
@@ -147,6 +153,6 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
     }
     if (rc && access (keyring, F_OK) == 0)
         return rc; /* the keyring is unreadable and may have the key, so give no advice */
-    report_line (REPORT_WARNING, NULL, ADVICE, keyring, difference, line);
+    report_line (REPORT_WARNING, NULL, ADVICE, keyring, difference, s_for_log (line));
     return rc;
 }

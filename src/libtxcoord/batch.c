@@ -34,6 +34,10 @@ static bool s_options_are_equal (const txc_tx_options_t *a, const txc_tx_options
     bool commit_alike = a->commit_return == b->commit_return && a->mode == b->mode;
     if (!wait_alike || !run_alike || !commit_alike)
         return false;
+    /* A nested call must not wait in a batch that an agent holds back until the call's parent has ended. */
+    if (!s_texts_are_equal (a->parent, b->parent))
+        return false;
+
     return s_texts_are_equal (a->name, b->name) && s_texts_are_equal (a->traceparent, b->traceparent);
 }
 

@@ -12,6 +12,9 @@
 #include "libtxcoord/options.h"
 #include "os/guest.h"
 
+/* The latest transaction that this thread has begun, and has not destroyed.  It may have ended meanwhile. */
+static _Thread_local char s_innermost[GTRID_MAX + 1];
+
 /* The caller has the loop's lock. */
 static void s_forget (loop_t *loop, uint64_t handle)
 {
@@ -40,6 +43,8 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
     copy_text (self->label, sizeof self->label, options->name);
     self->options = *options;
     self->options.name = self->label;
+    copy_text (self->parent, sizeof self->parent, options->parent);
+    self->options.parent = self->parent;
     self->deadline_ms = shell_now_ms() + options->timeout_ms;
     self->cancel = (cancel_t){
         .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
@@ -79,6 +84,18 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     return engine;
 }
 
+/* Forgets a parent that is no longer open, so that it does not keep a call out of other threads' batches. */
+static void s_check_parent (txc_tx_t *self)
+{
+    gtrid_t parent;
+    if (!self->parent[0] || !gtrid_parse (self->parent, strlen (self->parent), &parent))
+        return;
+
+    if (!client_is_active (loop_lock (&self->engine->loop), &parent))
+        self->parent[0] = '\0';
+    loop_unlock (&self->engine->loop);
+}
+
 txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *given, size_t size)
 {
     errinfo_t error;
@@ -91,9 +108,20 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
         label_format (options.name, options.traceparent, label);
         options.name = label;
         options.traceparent = NULL;
+
+        /* One thread runs many non-blocking transactions side by side, so these are not nested in each other.
+         */
+        bool follows_thread = !options.parent && !options.nonblocking;
+        if (follows_thread)
+            options.parent = s_innermost;
+
         engine_answer_t answer = {0};
         engine_t *engine = s_begin (client, &options, &answer, &error);
         self = engine ? tx_new (engine, answer.tx, &options, &error) : NULL;
+        if (self && options.batch)
+            s_check_parent (self);
+        else if (self && follows_thread)
+            memcpy (s_innermost, self->gtrid, sizeof s_innermost);
     }
 
     if (!self)
@@ -148,6 +176,8 @@ void txc_tx_destroy (txc_tx_t **self_p)
     MAGIC_CHECK (self, TX_MAGIC);
 
     int guest_state = guest_enter();
+    if (!self->options.batch && strcmp (s_innermost, self->gtrid) == 0)
+        memcpy (s_innermost, self->parent, sizeof s_innermost);
     unfinished_destroy (&self->unfinished);
 
     /* In a forked child, the running calls belong to the parent, as the engine does. */

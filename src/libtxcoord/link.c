@@ -117,7 +117,7 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
     /* replica_links_route tells a lack of memory only by errno. */
     errno = 0;
     uint64_t route;
-    if (message->route == ROUTE_LEADER)
+    if (message->route == ROUTE_LEADER || route_is_replica (message->route))
         route = replica_links_route (&self->coordinators, self->net, endpoint);
     else
         route = s_agent_route (self, message->route, endpoint);

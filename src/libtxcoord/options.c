@@ -29,6 +29,9 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
         error_set (
             error, TXC_EINVAL,
             "traceparent must have the form 00-TRACE-PARENT-FLAGS of W3C Trace Context, in lower case");
+    else if (options->parent && *options->parent &&
+             !gtrid_parse (options->parent, strlen (options->parent), &(gtrid_t){0}))
+        error_set (error, TXC_EINVAL, "parent must be the id of a transaction, or empty");
     else if ((unsigned) options->commit_return > TXC_ONLY_COMPLETED)
         error_set (error, TXC_EINVAL, "commit_return %d is not one of txc_commit_return_t",
                    (int) options->commit_return);
@@ -58,7 +61,12 @@ int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t 
 
 client_event_t options_begin_event (const txc_tx_options_t *options)
 {
+    gtrid_t parent = {0};
+    if (options->parent && *options->parent)
+        gtrid_parse (options->parent, strlen (options->parent), &parent);
+
     return (client_event_t){.op = OP_BEGIN,
+                            .gtrid = parent,
                             .label = options->name,
                             .read_only = options->read_only != 0,
                             .isolation = (uint8_t) options->isolation,

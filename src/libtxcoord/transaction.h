@@ -35,7 +35,7 @@ enum { TX_MAGIC = 0x7c07a5ac, TX_WAITS = 200 };
 
 typedef enum tx_state {
     TX_STATE_OPEN,
-    /* One of these operations was started, and the application does not have its result yet. */
+    /* In the next seven states, an operation is running, or the application has not taken its result yet. */
     TX_STATE_EXECUTING,
     TX_STATE_SNAPSHOT,
     TX_STATE_ENLISTING,
@@ -63,6 +63,7 @@ struct txc_tx {
     txc_tx_options_t options; /* its name is `label`, which includes the traceparent */
     char label[LABEL_MAX + 1];
     char gtrid[GTRID_MAX + 1];
+    char parent[GTRID_MAX + 1]; /* the text of options.parent */
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */
 

@@ -449,6 +449,15 @@ const principal_t *keyring_nth (const keyring_t *self, size_t i)
     return i < self->n ? &self->principals[i] : NULL;
 }
 
+const principal_t *keyring_find_digest (const keyring_t *self, uint64_t digest)
+{
+    const principal_t *principal;
+    for (size_t i = 0; (principal = keyring_nth (self, i)) != NULL; i++)
+        if (principal->grant.key == digest)
+            return principal;
+    return NULL;
+}
+
 bool keyring_has_all (const keyring_t *self, const keyring_t *old)
 {
     for (size_t i = 0; i < old->n; i++) {

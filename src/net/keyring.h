@@ -82,6 +82,9 @@ bool keyring_has_agent_for (const keyring_t *self, const char *rm);
 /* Returns the principal of a key, or NULL.  Valid as long as the keyring. */
 const principal_t *keyring_find (const keyring_t *self, const char *key);
 
+/* Does the same for the key with this digest (key_grant_t.key). */
+const principal_t *keyring_find_digest (const keyring_t *self, uint64_t digest);
+
 /* Returns the principal of the i-th key, or NULL after the last one. */
 const principal_t *keyring_nth (const keyring_t *self, size_t i);
 

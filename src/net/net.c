@@ -356,6 +356,7 @@ typedef struct s_visit {
     uint64_t route, peer;
     net_visit_fn *visit;
     void *arg;
+    char key[KEY_TEXT + 1]; /* of the connection */
 } s_visit_t;
 
 static void s_report_refusal (net_t *self, const principal_t *sender, const msg_t *message, const char *why)
@@ -372,13 +373,50 @@ static void s_refuse (net_t *self, uint64_t route, const principal_t *sender, co
     errinfo_t error;
     msg_t answer;
     s_report_refusal (self, sender, message, why);
-    if (role_answer (sender, message, why, &error, &answer))
-        net_send (self, route, &answer);
+    if (!role_answer (sender, message, why, &error, &answer))
+        return;
+
+    if (message->relay.step == RELAY_FORWARDED)
+        answer.relay = (relay_t){.step = RELAY_RETURNING, .route = message->relay.route};
+    net_send (self, route, &answer);
+}
+
+/* Checks a message that a replica has passed on, and makes its first sender the sender.  Only a replica may
+ * do that, and only another replica believes it: so no replica can run SQL at an agent in a client's name. */
+static bool s_accept_relayed (net_t *self, const msg_t *message)
+{
+    if (!self->secure)
+        return true;
+
+    const principal_t *carrier = net_principal (self, self->sender);
+    bool is_from_replica = carrier ? carrier->role == ROLE_REPLICA : !self->sender[0];
+    if (!is_from_replica || self->secure->role != ROLE_REPLICA) {
+        if (carrier)
+            s_report_refusal (self, carrier, message, "only replicas relay messages, and only to each other");
+        return false;
+    }
+    if (message->relay.step == RELAY_RETURNING)
+        return true;
+
+    const principal_t *origin = keyring_find_digest (self->secure->keyring, message->relay.key);
+    if (!origin && message->relay.key != 0) {
+        self->counters.refused++;
+        net_report (self,
+                    "ignored a message that replica %u has relayed: its sender's key is not in this keyring",
+                    message->relay.replica);
+        return false;
+    }
+    copy_text (self->sender, sizeof self->sender, origin ? origin->key : "");
+    return true;
 }
 
 static void s_visit_message (void *arg, const msg_t *message)
 {
     s_visit_t *self = arg;
+    bool is_relayed = message->relay.step == RELAY_FORWARDED || message->relay.step == RELAY_RETURNING;
+    memcpy (self->net->sender, self->key, sizeof self->key);
+    if (is_relayed && !s_accept_relayed (self->net, message))
+        return;
 
     /* The key is looked up for each message, because a visit can read the keyring again. */
     const char *key = self->net->sender;
@@ -423,7 +461,8 @@ static bool s_skip_rest (socket_t *socket, zmq_msg_t *part)
 static void s_take_frame (net_t *self, uint64_t route, zmq_msg_t *part, net_visit_fn *visit, void *arg)
 {
     self->counters.frames_in++;
-    s_visit_t context = {self, route, socket_peer (part), visit, arg};
+    s_visit_t context = {.net = self, .route = route, .peer = socket_peer (part), .visit = visit, .arg = arg};
+    memcpy (context.key, self->sender, sizeof context.key);
     int rc =
         frame_reader_read (self->reader, zmq_msg_data (part), zmq_msg_size (part), s_visit_message, &context);
     if (rc == TXC_ENOMEM)

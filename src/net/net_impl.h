@@ -62,7 +62,7 @@ struct net {
     uint64_t report_window_ms;           /* when the present window began */
     unsigned reports;                    /* in this window, also those that were left out */
     uint8_t id_prefix[ZAP_ID_BYTES / 2]; /* of the routing ids that this process gives out; a secret */
-    char sender[KEY_TEXT + 1];           /* the key of the frame that is being read; "": it needed none */
+    char sender[KEY_TEXT + 1];           /* the key of the message that is being read; "": it needed none */
     secure_t *secure;                    /* NULL: without keys */
 
     /* When to look at the hosts, and at the handshakes for which messages wait, by the clock of

@@ -380,11 +380,8 @@ bool net_knows_name (const net_t *self, const char *name)
 bool net_grants (const net_t *self, uint64_t key, const char *rm)
 {
     MAGIC_CHECK (self, MAGIC);
-    const principal_t *principal;
-    for (size_t i = 0; self->secure && (principal = keyring_nth (self->secure->keyring, i)) != NULL; i++)
-        if (principal->grant.key == key)
-            return principal_has_rm (principal, rm);
-    return false;
+    const principal_t *principal = self->secure ? keyring_find_digest (self->secure->keyring, key) : NULL;
+    return principal && principal_has_rm (principal, rm);
 }
 
 uint64_t net_keyring (const net_t *self, const char **key)

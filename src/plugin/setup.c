@@ -195,6 +195,27 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
 
 /* --- output ------------------------------------------------------------------------------- */
 
+/* Remembers a note about the server.  Returns false if it was said before. */
+static bool s_is_news (const setup_options_t *options, const char *text)
+{
+    buffer_t *said = options->said;
+    if (!said)
+        return true;
+
+    size_t before = said->size;
+    buffer_add (said, options->database.url, url_server_size (options->database.url));
+    buffer_add (said, text, strlen (text) + 1);
+
+    const char *all = (const char *) said->bytes;
+    for (const char *earlier = all; earlier < all + before; earlier += strlen (earlier) + 1) {
+        if (strcmp (earlier, all + before) == 0) {
+            said->size = before;
+            return false;
+        }
+    }
+    return true;
+}
+
 static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 {
     setup_t *self = arg;
@@ -203,6 +224,12 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 
     if (kind == TXC_RM_SAY_TASK)
         self->n_tasks++;
+
+    /* Findings and restarts concern the server.  Other notes have statements for this database. */
+    bool concerns_server = strstr (text, "\n  consequence: ") || strstr (text, "restart");
+    if (kind != TXC_RM_SAY_SQL && concerns_server && !s_is_news (self->options, text))
+        return;
+
     fprintf (kind == TXC_RM_SAY_SQL ? self->options->out : self->options->notes, "%s%s\n",
              kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
 }

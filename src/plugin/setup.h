@@ -13,6 +13,7 @@
 
 #include <txcoord/txc_rm.h>
 
+#include "base/buffer.h"
 #include "core/protocol/message.h"
 
 typedef struct setup_options {
@@ -30,6 +31,9 @@ typedef struct setup_options {
     bool is_prepared;
     FILE *out;   /* gets the section for txagent.cfg, or the SQL of a dry run */
     FILE *notes; /* gets what the administrator should know or do, and a dry run's section */
+    /* The notes that earlier setups of this command have printed, each with a NUL byte.  They are not
+     * repeated for the same server.  May be NULL. */
+    buffer_t *said;
 } setup_options_t;
 
 /* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:

@@ -57,3 +57,10 @@ bool url_split (const char *text, url_t *url)
     url->is_ambiguous = s_is_ambiguous (url->address);
     return head_size == scheme_size || *url->driver;
 }
+
+size_t url_server_size (const char *text)
+{
+    const char *scheme_end = strstr (text, "://");
+    const char *address = scheme_end ? scheme_end + strlen ("://") : text;
+    return (size_t) (address - text) + strcspn (address, "/");
+}

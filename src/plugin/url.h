@@ -11,6 +11,7 @@
 #define PLUGIN_URL_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 typedef struct url {
     const char *plugin; /* "pgsql" or "mysql" */
@@ -25,6 +26,9 @@ typedef struct url {
 
 #define URL_SCHEME_REMEDY    "the URL must begin with postgres://, mariadb:// or mysql://"
 #define URL_AMBIGUITY_REMEDY "in a name, a password or a parameter, write @ as %40, / as %2F and ? as %3F"
+
+/* Returns the length of the part of a URL that names its account and its server.  Any thread. */
+size_t url_server_size (const char *text);
 
 /* Returns false if the text does not begin with the scheme of a plugin.  Any thread. */
 bool url_split (const char *text, url_t *url);

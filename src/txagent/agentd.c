@@ -220,7 +220,9 @@ static agent_rm_t s_describe (const served_t *served)
                      .service = plugin->is_service,
                      .snapshots = plugin->branch->snapshot != NULL,
                      .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
-                     .connections = served->target.connections};
+                     .connections = served->target.connections,
+                     .server = (uint8_t) (served->first_neighbour + 1),
+                     .shares_connections = served->target.shares_connections};
     copy_text (rm.name, sizeof rm.name, served->target.name);
     return rm;
 }
@@ -259,7 +261,9 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
     self->budget = budget_new (result_size);
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
-        rm->pool = pool_new (&rm->target, self->scheduler, self->budget);
+        list_init (&rm->server.groups);
+        rm->pool = pool_new (&rm->target, &self->served.items[rm->first_neighbour].server, self->scheduler,
+                             self->budget);
         watch_init (&rm->watch, rm->target.name);
     }
     return TXC_OK;
@@ -439,6 +443,13 @@ static void s_tell_core (agentd_t *self, item_t *item)
     if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
         watch_result (&rm->watch, item);
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});
+
+    /* Only these results change the number of permits. */
+    if (op == WORK_RECOVER || op == WORK_SCAN || item->done.is_server_full) {
+        database_view_t view;
+        agent_database (self->agent, item->done.id.rm, &view);
+        pool_set_permits (rm->pool, view.permits);
+    }
 }
 
 /* Passes each finished work item to its receiver.  Returns true if there was one. */

@@ -3,6 +3,8 @@
 
 #include "txagent/agentd_config.h"
 
+#include "core/agent/admission.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -327,6 +329,36 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     return rc;
 }
 
+static bool s_are_neighbours (const target_t *one, const target_t *other)
+{
+    const txc_rm_server_t *server = one->plugin->server;
+    return server && one->plugin == other->plugin &&
+           strcmp (server->address (one->rm), server->address (other->rm)) == 0;
+}
+
+static void s_find_neighbours (served_list_t *self)
+{
+    for (uint32_t i = 0; i < self->n; i++) {
+        served_t *rm = &self->items[i];
+        rm->first_neighbour = (uint8_t) i;
+        for (uint32_t k = 0; k < self->n; k++) {
+            if (k == i || !s_are_neighbours (&rm->target, &self->items[k].target))
+                continue;
+
+            rm->target.n_neighbours++;
+            if (k < rm->first_neighbour)
+                rm->first_neighbour = (uint8_t) k;
+        }
+
+        /* One database can use the whole budget of its server.  The extra workers are for nested
+         * transactions.
+         */
+        uint32_t n_shares = rm->target.shares_connections ? rm->target.n_neighbours + 1 : 1;
+        uint32_t extra = n_shares > 1 ? ADMISSION_SHARED_EXTRA : 1;
+        rm->target.branch_workers = n_shares * rm->target.connections + ADMISSION_DEPTH_MAX * extra;
+    }
+}
+
 int served_open (served_list_t *self, const config_t *config, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
@@ -347,7 +379,9 @@ int served_open (served_list_t *self, const config_t *config, errinfo_t *error)
 
     if (rc == TXC_OK && self->n == 0)
         rc = error_set (error, TXC_ECONFIG, "no resource manager is configured: add a section below 'rm'");
-    if (rc != TXC_OK)
+    if (rc == TXC_OK)
+        s_find_neighbours (self);
+    else
         served_close (self);
     return rc;
 }

@@ -18,7 +18,9 @@ typedef struct served {
     module_t module;
     early_prepare_t early_prepare;
     target_t target;
-    pool_t *pool; /* NULL until the agent runs */
+    uint8_t first_neighbour; /* the first resource manager in the same server, which can be this one */
+    server_t server;         /* only that of the first neighbour is used */
+    pool_t *pool;            /* NULL until the agent runs */
     watch_t watch;
 } served_t;
 

@@ -48,6 +48,7 @@ struct reader {
     size_t reading;  /* bytes of the running item, or result_size while a large row arrives; 0: it is small */
     size_t buffered; /* bytes of the largest row of this connection, if that was large */
     size_t unsent;   /* bytes that wait for the item's client */
+    bool has_large_row; /* the running item has read such a row, or expects one */
 };
 
 budget_t *budget_new (size_t result_size)
@@ -126,25 +127,42 @@ bool budget_review (budget_t *self, net_t *net)
 
 /* The memory that readers occupy, as one of them sees it. */
 typedef struct usage {
-    /* The large buffers of connections, and the half-read results whose clients have asked for a pause. */
-    size_t kept;
-
+    size_t buffered;        /* the large buffers of connections, as far as they count for this reader */
+    size_t held_back;       /* the half-read results whose clients have asked for a pause */
     size_t reading;         /* results of the other readers */
     size_t running;         /* the part of `reading` whose readers do not pause */
-    const reader_t *widest; /* has the largest buffer; may be NULL */
+    const reader_t *widest; /* has the largest of those buffers; may be NULL */
     const reader_t *runner; /* one of those that do not pause */
 } usage_t;
 
-static usage_t s_usage (const reader_t *self)
+/* Adds up the large buffers of the reader's database, or of all databases. */
+static usage_t s_buffers (const reader_t *self, bool of_all)
 {
     usage_t usage = {0};
     LIST_EACH (&self->budget->readers, link) {
         const reader_t *other = CONTAINER (link, reader_t, link);
-        usage.kept += other->buffered;
-        if (s_find_hold (self->budget, other->route))
-            usage.kept += other->reading;
+        if (!of_all && other->id.rm != self->id.rm)
+            continue;
+
+        usage.buffered += other->buffered;
         if (other->buffered > (usage.widest ? usage.widest->buffered : 0))
             usage.widest = other;
+    }
+    return usage;
+}
+
+static usage_t s_usage (const reader_t *self)
+{
+    /* All databases together may keep twice as much as one, so that one cannot stop the others. */
+    usage_t usage = s_buffers (self, false), of_all = s_buffers (self, true);
+    size_t second_share = FINISHED_FACTOR * self->budget->result_size;
+    if (of_all.buffered > usage.buffered + second_share)
+        usage = (usage_t){.buffered = of_all.buffered - second_share, .widest = of_all.widest};
+
+    LIST_EACH (&self->budget->readers, link) {
+        const reader_t *other = CONTAINER (link, reader_t, link);
+        if (s_find_hold (self->budget, other->route))
+            usage.held_back += other->reading;
         if (other == self || other->reading == 0)
             continue;
 
@@ -170,7 +188,12 @@ static bool s_has_room (const reader_t *reader, const usage_t *usage)
     if (unsent >= SEND_QUOTA_BYTES / 2) /* The network could drop the result. */
         return false;
 
-    size_t kept_by_others = reader == usage->widest ? 0 : usage->kept - reader->buffered;
+    /* A result of small rows leaves no buffer behind, and so need not wait for the buffers of others. */
+    size_t kept_by_others = usage->held_back;
+    if (reader->has_large_row)
+        kept_by_others += usage->buffered - reader->buffered;
+    if (reader == usage->widest)
+        kept_by_others = 0;
     return unsent + kept_by_others < FINISHED_FACTOR * budget->result_size;
 }
 
@@ -195,7 +218,11 @@ static const reader_t *s_blocker (const reader_t *self)
      */
     for (list_t *link = budget->readers.next; link != &self->link; link = link->next) {
         const reader_t *older = CONTAINER (link, reader_t, link);
-        if (older->reading > 0 && s_has_room (older, &usage))
+        if (older->reading == 0)
+            continue;
+
+        usage_t of_older = s_usage (older);
+        if (s_has_room (older, &of_older))
             return older;
     }
     return NULL;
@@ -269,6 +296,7 @@ void reader_begin (reader_t *self, const work_t *work)
         self->id = work->id;
         self->route = work->route;
         self->unsent = 0;
+        self->has_large_row = false;
     }
     pthread_mutex_unlock (&self->budget->lock);
 }
@@ -283,6 +311,8 @@ bool reader_grow (void *arg, size_t size, size_t row_size)
 
     pthread_mutex_lock (&self->budget->lock);
     bool was_expected = size < self->reading;
+    if (row_size > TXC_RM_LARGE_ROW)
+        self->has_large_row = true;
     if (row_size > TXC_RM_LARGE_ROW && row_size > self->buffered)
         self->buffered = row_size;
     s_set_reading (self, size < SMALL ? 0 : size);
@@ -296,11 +326,14 @@ int reader_expect (void *arg, int wait_ms)
     reader_t *self = arg;
     pthread_mutex_lock (&self->budget->lock);
     size_t before = self->reading;
+    bool had_large_row = self->has_large_row;
+    self->has_large_row = true;
 
     /* One byte keeps the reader in the list while it waits. */
     s_set_reading (self, before + 1);
     bool goes_on = s_await_turn (self, wait_ms < 0 ? UINT64_MAX : clock_ms() + (uint64_t) wait_ms);
     s_set_reading (self, goes_on ? self->budget->result_size : before);
+    self->has_large_row = had_large_row;
     pthread_mutex_unlock (&self->budget->lock);
 
     if (goes_on)

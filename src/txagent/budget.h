@@ -4,7 +4,8 @@
  *
  * A result of more than 128 KiB counts while it is read, and then until ZeroMQ has sent
  * it.  A row of more than 1 MiB also counts until its connection is closed, because the
- * client libraries of the databases never shrink their buffers.
+ * client libraries of the databases never shrink their buffers.  These buffers hold back
+ * only other rows that may be large, and first those of the same database.
  *
  * When the budget is used up, readers pause, and their servers wait.  The oldest reader
  * ignores those that pause, so that half-read results do not wait for each other.

@@ -31,6 +31,7 @@ void item_destroy (item_t **self_p)
     free (self->markers.bytes);
     free (self->foreign.bytes);
     free (self->others.bytes);
+    free (self->elsewhere.bytes);
     free (self->suspects.bytes);
     free (self->sessions.bytes);
     free (self->waits.bytes);
@@ -73,4 +74,9 @@ void array_move (buffer_t *to, buffer_t *from)
     free (to->bytes);
     *to = *from;
     *from = (buffer_t){0};
+}
+
+bool item_is_examination (const item_t *self)
+{
+    return self->purpose == ITEM_EXAMINE || self->purpose == ITEM_PROBE;
 }

@@ -112,15 +112,16 @@ typedef struct item {
     uint64_t route;                   /* of the operator's request */
 
     /* The lists that the item has read from the resource manager.  done.scan points into the first three. */
-    buffer_t prepared; /* found_t */
-    buffer_t open;     /* marker_t */
-    buffer_t markers;  /* marker_t */
-    buffer_t foreign;  /* listed_t: the branches of other clusters */
-    buffer_t others;   /* listed_t: the branches of this cluster under other names of resource managers */
-    buffer_t suspects; /* suspect_t; a scan keeps only the first few */
-    buffer_t sessions; /* enlisted_session_t */
-    buffer_t waits;    /* seen_wait_t */
-    buffer_t texts;    /* ITEM_DESCRIBE: a wait_text_t for each wait */
+    buffer_t prepared;  /* found_t */
+    buffer_t open;      /* marker_t */
+    buffer_t markers;   /* marker_t */
+    buffer_t foreign;   /* listed_t: the branches of other clusters */
+    buffer_t others;    /* listed_t: the branches of this cluster under other names of resource managers */
+    buffer_t elsewhere; /* rm_name_t: see scan_t */
+    buffer_t suspects;  /* suspect_t; a scan keeps only the first few */
+    buffer_t sessions;  /* enlisted_session_t */
+    buffer_t waits;     /* seen_wait_t */
+    buffer_t texts;     /* ITEM_DESCRIBE: a wait_text_t for each wait */
 
     buffer_t findings[SCOPES]; /* finding_t; empty: the scope was not examined */
 } item_t;
@@ -133,6 +134,9 @@ void item_destroy (item_t **self_p);
 
 /* True for the operations that only the recovery worker runs. */
 bool item_is_for_recovery_worker (const item_t *self);
+
+/* True for ITEM_EXAMINE and ITEM_PROBE, which open further connections. */
+bool item_is_examination (const item_t *self);
 
 /* Clears the result of an item that has not run, so that another worker can run it. */
 void item_rewind (item_t *self);

@@ -18,7 +18,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/target.c src/txagent/target.h \
 	src/txagent/waits.c src/txagent/waits.h \
 	src/txagent/watch.c src/txagent/watch.h \
-	src/txagent/worker.c src/txagent/worker.h
+	src/txagent/server.h src/txagent/worker.c src/txagent/worker.h
 src_txagent_libtxagent_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 src_txagent_libtxagent_la_LIBADD = src/plugin/libplugin.la
 

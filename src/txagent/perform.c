@@ -167,6 +167,18 @@ static txc_rm_status_t s_take_over (job_t *job)
     return connection_ops->evict (job->conn, &job->error);
 }
 
+/* `check` waits a while for a lock that is taken, which would add up with many databases. */
+static txc_rm_status_t s_test_lock (job_t *job)
+{
+    bool is_taken = false;
+    txc_rm_status_t status = job->target->plugin->server->test_lock (job->conn, &is_taken, &job->error);
+    if (status != TXC_RM_OK || !is_taken)
+        return status;
+    return job_fail (
+        job, TXC_RM_ERROR, TXC_ELOCKED,
+        "another agent serves this database; this one can take over when that agent ends or falls silent");
+}
+
 /* Collects the findings for txctl status and txctl doctor: all of them when the agent takes a database over
  * or an operator asks, and only those about its rights in the regular probe. */
 static void s_examine (const job_t *job)
@@ -219,6 +231,8 @@ void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
     txc_rm_status_t status = item->dead ? s_fence (&job) : TXC_RM_OK;
     if (status == TXC_RM_OK && item->work.take_over)
         status = s_take_over (&job);
+    if (status == TXC_RM_OK && item->work.op == WORK_RECOVER && item->work.skips_taken_lock)
+        status = s_test_lock (&job);
     if (status == TXC_RM_OK && item->work.op == WORK_RECOVER)
         status = connection_ops->check (conn, target->instance, item->work.lock, s_warn, &job, &job.error);
     if (status == TXC_RM_OK)

@@ -21,7 +21,9 @@ enum {
     CANCEL_LAST_MS = 100,   /* the same interval while the pool is destroyed */
     FENCE_AFTER_MS = 200,   /* usually the branch's next item comes sooner, and ends the lost session */
     FENCE_AGAIN_MS = 2000,
-    UNUSED_MS = 60000 /* a connection that was not needed for this time is closed */
+    UNUSED_MS = 60000,       /* a connection that was not needed for this time is closed */
+    UNUSED_SHARED_MS = 5000, /* the same in a server with several databases, where such connections add up */
+    EXAMINING_MAX = 2        /* databases of one server */
 };
 
 /* The lost connection of a branch.  Its session may hold locks or still prepare the branch, so it must be
@@ -38,9 +40,7 @@ typedef struct lost {
 struct pool {
     uint32_t magic;
     worker_group_t group;
-    uint32_t n_of_kind[WORKER_KINDS]; /* without the retired ones */
-    uint32_t connections;             /* the limit of branch workers */
-    list_t retired; /* branch workers without a connection, which a lowered limit has left over */
+    uint32_t n_of_kind[WORKER_KINDS];
     /* The worker that was used last comes first.  Workers without a connection come last. */
     list_t idle[WORKER_KINDS];
     hash_t pinned;                  /* workers, by the number of their branch */
@@ -62,8 +62,10 @@ struct pool {
     uint64_t waits_asked_ms; /* when the server was last asked for waits, also for the core */
     examined_t examined;
     progress_t *progress;
-    bool is_probing;       /* an ITEM_PROBE is running */
-    uint64_t examining_ms; /* when the running ITEM_EXAMINE began; 0: there is none */
+    bool is_probing;       /* an ITEM_PROBE is waiting or running */
+    uint64_t examining_ms; /* when the waiting or running ITEM_EXAMINE was asked for; 0: there is none */
+    bool probe_waits, examination_waits; /* for those of other databases in the server */
+    bool has_turn;                       /* one of the two is running */
 };
 
 /* Returns due_ms, and makes sure that pool_tick is due by then. */
@@ -119,13 +121,11 @@ static worker_t *s_new_worker (pool_t *self, worker_kind_t kind)
     const target_t *target = self->group.target;
     const uint32_t limits[WORKER_KINDS] = {[WORKER_RECOVERY] = 1,
                                            [WORKER_SERVICE] = target->service_connections,
-                                           [WORKER_BRANCH] = self->connections};
+                                           [WORKER_BRANCH] = target->branch_workers};
     if (self->n_of_kind[kind] >= limits[kind])
         return NULL;
 
     self->n_of_kind[kind]++;
-    if (kind == WORKER_BRANCH && !list_is_empty (&self->retired))
-        return CONTAINER (list_take_first (&self->retired), worker_t, node);
     return worker_new (&self->group, kind);
 }
 
@@ -145,16 +145,23 @@ static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_
     return s_new_worker (self, kind);
 }
 
-/* Takes a branch worker out of service, because the limit was lowered.  If the worker has a connection, it
- * first closes that; after that item, s_release calls this function again. */
-static void s_retire (pool_t *self, worker_t *worker)
+/* Lets a worker of any pool close its connection. */
+static void s_let_disconnect (worker_t *worker)
 {
-    if (worker->conn) {
-        s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
-        return;
-    }
-    self->n_of_kind[WORKER_BRANCH]--;
-    list_append (&self->retired, &worker->node);
+    pool_t *pool = CONTAINER (worker->group, pool_t, group);
+    list_remove (&worker->node);
+    s_post (pool, worker, s_item_new (pool, ITEM_CLOSE, &(work_t){0}));
+}
+
+/* Returns when the connection of an idle worker expires.  That of a lone database's service worker never
+ * does, because it must be able to commit when the server takes no more connections. */
+static uint64_t s_unused_ms (const worker_t *worker)
+{
+    if (worker->kind == WORKER_RECOVERY)
+        return UINT64_MAX;
+    if (worker->group->server->n_databases > 1)
+        return worker->used_ms + UNUSED_SHARED_MS;
+    return worker->kind == WORKER_BRANCH ? worker->used_ms + UNUSED_MS : UINT64_MAX;
 }
 
 /* Urgent items and others take turns, so that a stream of one kind cannot hold up the other kind. */
@@ -168,21 +175,18 @@ static list_t *s_take_waiting (pool_t *self, worker_kind_t kind)
 /* Gives a free worker its next item.  Those of `finishing` come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
-    if (worker->kind == WORKER_BRANCH && self->n_of_kind[WORKER_BRANCH] > self->connections) {
-        s_retire (self, worker);
-        return;
-    }
-
+    const server_t *server = self->group.server;
     list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
         node = s_take_waiting (self, worker->kind);
 
     if (node)
         s_post (self, worker, CONTAINER (node, item_t, node));
+    else if (worker->conn && worker_uses_budget (worker) && server->n_connections > server->max_connections)
+        s_let_disconnect (worker);
     else if (worker->conn) {
         list_append (self->idle[worker->kind].next, &worker->node); /* at the front */
-        if (worker->kind == WORKER_BRANCH)
-            s_schedule (self, worker->used_ms + UNUSED_MS);
+        s_schedule (self, s_unused_ms (worker));
     } else
         list_append (&self->idle[worker->kind], &worker->node);
 }
@@ -220,6 +224,18 @@ static bool s_needs_open_branch (const work_t *work)
            work->op == WORK_END;
 }
 
+/* True if the item is a quick query for which the recovery worker can save a new connection.  With many
+ * databases, these connections would cost the server more than the branches do. */
+static bool s_suits_recovery_worker (const pool_t *self, const item_t *item)
+{
+    bool is_quick = item->work.op == WORK_LOCK_WAITS && !item->dead;
+    if (!is_quick || self->group.server->n_databases == 1 || list_is_empty (&self->idle[WORKER_RECOVERY]))
+        return false;
+
+    const list_t *services = &self->idle[WORKER_SERVICE];
+    return list_is_empty (services) || !CONTAINER (services->next, worker_t, node)->conn;
+}
+
 /* Runs an item that has no pinned worker.  Only the recovery account can end the session of a dead
  * connection. */
 static void s_run_unpinned (pool_t *self, item_t *item)
@@ -230,6 +246,10 @@ static void s_run_unpinned (pool_t *self, item_t *item)
                          "the connection of this branch was lost");
         item->done.connection_lost = true;
         list_append (&self->group.finished, &item->back);
+        return;
+    }
+    if (s_suits_recovery_worker (self, item)) {
+        s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
         return;
     }
     if (!s_is_finish (&item->work) || !item->work.own || item->dead) {
@@ -295,7 +315,7 @@ static void s_unpin (pool_t *self, worker_t *worker)
     hash_remove (&self->pinned, &worker->pin);
     worker->branch = 0;
     if (worker->holds_prepared || s_is_bloated (self, worker))
-        s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+        s_let_disconnect (worker);
     else
         s_release (self, worker);
 }
@@ -319,7 +339,7 @@ static void s_cancel (pool_t *self, item_t *item, uint64_t now_ms)
     list_append (&self->group.finished, &item->back);
 }
 
-/* Returns the branch's EXEC or PREPARE that runs or waits for a worker, or NULL. */
+/* Returns the branch's EXEC or PREPARE that runs, or its EXEC or SETTLE that waits for a worker, or NULL. */
 static item_t *s_find_cancelable (const pool_t *self, uint64_t branch)
 {
     const worker_t *worker = s_pinned (self, branch);
@@ -327,9 +347,13 @@ static item_t *s_find_cancelable (const pool_t *self, uint64_t branch)
     if (item)
         return item->work.op == WORK_EXEC || item->work.op == WORK_PREPARE ? item : NULL;
 
-    LIST_EACH (&self->waiting[WORKER_BRANCH], node) {
-        if (CONTAINER (node, item_t, node)->work.branch == branch)
-            return CONTAINER (node, item_t, node);
+    for (int kind = 0; kind < WORKER_KINDS; kind++) {
+        LIST_EACH (&self->waiting[kind], node) {
+            item = CONTAINER (node, item_t, node);
+            bool is_cancelable = item->work.op == WORK_EXEC || (item->work.op == WORK_SETTLE && !item->dead);
+            if (item->work.branch == branch && is_cancelable)
+                return item;
+        }
     }
     return NULL;
 }
@@ -481,13 +505,35 @@ const described_t *pool_waits (const pool_t *self)
 
 /* --- findings -------------------------------------------------------------------------------- */
 
+/* Starts the waiting probes and examinations of a server's databases, but only a few at a time, because each
+ * opens several connections. */
+static void s_start_examinations (server_t *server)
+{
+    LIST_EACH (&server->groups, link) {
+        pool_t *pool = CONTAINER (CONTAINER (link, worker_group_t, neighbours), pool_t, group);
+        bool has_room = !pool->has_turn && server->n_examining < EXAMINING_MAX;
+        if (has_room && (pool->probe_waits || pool->examination_waits)) {
+            item_purpose_t purpose = pool->probe_waits ? ITEM_PROBE : ITEM_EXAMINE;
+            if (purpose == ITEM_PROBE)
+                pool->probe_waits = false;
+            else
+                pool->examination_waits = false;
+
+            pool->has_turn = true;
+            server->n_examining++;
+            s_run_unpinned (pool, s_item_new (pool, purpose, &(work_t){.lock = pool->lock}));
+        }
+    }
+}
+
 void pool_examine (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
     if (self->examining_ms)
         return;
     self->examining_ms = clock_ms();
-    s_run_unpinned (self, s_item_new (self, ITEM_EXAMINE, &(work_t){.lock = self->lock}));
+    self->examination_waits = true;
+    s_start_examinations (self->group.server);
 }
 
 bool pool_probe (pool_t *self)
@@ -495,8 +541,8 @@ bool pool_probe (pool_t *self)
     MAGIC_CHECK (self, POOL_MAGIC);
     if (self->is_probing || !progress_wants_probe (self->progress, clock_ms()))
         return self->is_probing;
-    self->is_probing = true;
-    s_run_unpinned (self, s_item_new (self, ITEM_PROBE, &(work_t){.lock = self->lock}));
+    self->is_probing = self->probe_waits = true;
+    s_start_examinations (self->group.server);
     return true;
 }
 
@@ -521,24 +567,35 @@ static bool s_has_finding (const buffer_t *list, const finding_t *finding)
     return false;
 }
 
+/* True if a database of this server has the finding already.  Then the log has it, too. */
+static bool s_is_known (const server_t *server, int scope, const finding_t *finding)
+{
+    LIST_EACH (&server->groups, link) {
+        const pool_t *pool = CONTAINER (CONTAINER (link, worker_group_t, neighbours), pool_t, group);
+        if (s_has_finding (&pool->examined.findings[scope], finding))
+            return true;
+    }
+    return false;
+}
+
 /* Replaces the known findings of a scope, and logs those that are new. */
-static void s_take_findings (const pool_t *self, buffer_t *known, buffer_t *fresh)
+static void s_take_findings (pool_t *self, int scope, buffer_t *fresh)
 {
     for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *fresh); i++) {
         const finding_t *one = &ARRAY_OF (finding_t, *fresh)[i];
-        if (one->result != TXC_RM_FINE && !s_has_finding (known, one))
+        if (one->result != TXC_RM_FINE && !s_is_known (self->group.server, scope, one))
             report_line (one->result == TXC_RM_NOTE ? REPORT_DEBUG : REPORT_WARNING, NULL,
                          "resource manager %s: %s: %s%s%s", self->group.target->name, one->text,
                          one->consequence, one->remedy[0] ? "; " : "", one->remedy);
     }
-    array_move (known, fresh);
+    array_move (&self->examined.findings[scope], fresh);
 }
 
 static void s_note_examination (pool_t *self, item_t *item)
 {
     for (int scope = 0; scope < SCOPES; scope++)
         if (item->findings[scope].size > 0)
-            s_take_findings (self, &self->examined.findings[scope], &item->findings[scope]);
+            s_take_findings (self, scope, &item->findings[scope]);
     if (item->purpose == ITEM_PROBE)
         self->is_probing = false;
     if (item->purpose != ITEM_EXAMINE)
@@ -607,23 +664,58 @@ static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
     s_release (self, worker);
 }
 
-/* Keeps the pool within this database's share of the server's connections.  Busy workers retire later. */
-static void s_take_share (pool_t *self, uint32_t share)
+void pool_set_permits (pool_t *self, uint32_t permits)
 {
-    uint32_t most = self->group.target->connections;
-    self->connections = share < most ? share : most;
-    list_t *idle = &self->idle[WORKER_BRANCH];
-    for (uint32_t n = self->n_of_kind[WORKER_BRANCH]; n > self->connections && !list_is_empty (idle); n--)
-        s_retire (self, s_take_idle (idle->prev));
+    MAGIC_CHECK (self, POOL_MAGIC);
+    server_t *server = self->group.server;
+    if (!self->group.target->shares_connections)
+        return;
+
+    /* Busy workers close their connections later, if there are still too many. */
+    uint32_t before = server->max_connections;
+    server->max_connections = permits + self->group.target->service_connections;
+    for (uint32_t n = server->n_connections; server->max_connections < before && n > server->max_connections;
+         n--) {
+        worker_t *idle = worker_longest_idle (server);
+        if (idle)
+            s_let_disconnect (idle);
+    }
+}
+
+/* Makes room in the server after an attempt to take the lock. */
+static void s_after_recover (pool_t *self, const item_t *item)
+{
+    /* The lock is worth more than an idle connection of a neighbour. */
+    server_t *server = self->group.server;
+    worker_t *idle = item->done.error.code == TXC_EOVERLOAD ? worker_longest_idle (server) : NULL;
+    if (idle)
+        s_let_disconnect (idle);
+    if (item->done.error.code != TXC_ELOCKED)
+        return;
+
+    /* A standby keeps one connection to the server, so that it can take over when the server is full. */
+    LIST_EACH (&server->groups, link) {
+        pool_t *other = CONTAINER (CONTAINER (link, worker_group_t, neighbours), pool_t, group);
+        if (other == self || list_is_empty (&other->idle[WORKER_RECOVERY]))
+            continue;
+
+        worker_t *worker = CONTAINER (other->idle[WORKER_RECOVERY].next, worker_t, node);
+        if (worker->conn && worker->lock == 0)
+            s_let_disconnect (worker);
+    }
 }
 
 static void s_close_idle (pool_t *self, uint64_t spared_sender)
 {
     LIST_EACH (&self->idle[WORKER_BRANCH], node) {
-        const worker_t *worker = CONTAINER (node, worker_t, node);
+        worker_t *worker = CONTAINER (node, worker_t, node);
         if (worker->conn && worker->sender != spared_sender)
-            s_post (self, s_take_idle (node), s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+            s_let_disconnect (worker);
     }
+
+    worker_t *idle = worker_longest_idle (self->group.server);
+    if (idle && idle->group != &self->group)
+        s_let_disconnect (idle);
 }
 
 /* Takes an item back from its worker.  Returns false if the item concerns only the pool. */
@@ -646,15 +738,21 @@ static bool s_take_back (pool_t *self, item_t *item)
         self->cluster = item->work.id.gtrid.cluster;
     if (item->done.scan.database)
         self->database = item->done.scan.database;
-    if (item->done.scan.connections)
-        s_take_share (self, item->done.scan.connections);
+    if (item->work.op == WORK_RECOVER)
+        s_after_recover (self, item);
 
     if (worker)
         s_take_worker (self, worker, item);
     if (item->dead || item->purpose == ITEM_FENCE)
         s_take_dead (self, item);
+    if (item_is_examination (item)) {
+        self->has_turn = false;
+        self->group.server->n_examining--;
+        s_start_examinations (self->group.server);
+    }
 
-    if (item->done.is_server_full) /* Idle connections of other keys may be what fills the server. */
+    if (item->done
+            .is_server_full) /* Idle connections of other keys or databases may be what fills the server. */
         s_close_idle (self, item->work.sender);
 
     /* A commit or rollback whose branch worker could not connect goes to a service worker.  The server may
@@ -674,7 +772,7 @@ static bool s_pass_to_recovery_worker (pool_t *self, item_t *item)
 {
     if (!item->done.is_server_full || item->worker->kind != WORKER_SERVICE)
         return false;
-    if (item->purpose == ITEM_EXAMINE || item->purpose == ITEM_PROBE)
+    if (item_is_examination (item))
         return false; /* These need further connections anyway. */
     s_take_worker (self, item->worker, item);
     item_rewind (item);
@@ -704,19 +802,20 @@ uint64_t pool_next_ms (const pool_t *self)
     return self->next_ms;
 }
 
-/* Closes the connections that branch workers have not used for UNUSED_MS.  Every outage lets branches pile up
- * and fill the pool, and the database should get these sessions back.  Service workers keep theirs, because
- * they must be able to commit when the server takes no more connections. */
-static void s_close_unused (pool_t *self, uint64_t now_ms)
+/* Every outage lets branches pile up and fill the pool, and the database should get these sessions back.  A
+ * worker whose connection a neighbour has closed still has a fiber, which this also ends. */
+static void s_close_unused (pool_t *self, worker_kind_t kind, uint64_t now_ms)
 {
-    LIST_EACH (&self->idle[WORKER_BRANCH], node) {
-        const worker_t *worker = CONTAINER (node, worker_t, node);
-        if (!worker->conn)
+    LIST_EACH (&self->idle[kind], node) {
+        worker_t *worker = CONTAINER (node, worker_t, node);
+        worker_reap (worker);
+        if (!worker->fiber)
             continue;
-        if (worker->used_ms + UNUSED_MS > now_ms)
-            s_schedule (self, worker->used_ms + UNUSED_MS);
+
+        if (s_unused_ms (worker) > now_ms)
+            s_schedule (self, s_unused_ms (worker));
         else
-            s_post (self, s_take_idle (node), s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+            s_let_disconnect (worker);
     }
 }
 
@@ -747,28 +846,30 @@ void pool_tick (pool_t *self, uint64_t now_ms)
         else
             s_fence (self, lost);
     }
-    s_close_unused (self, now_ms);
+    s_close_unused (self, WORKER_BRANCH, now_ms);
+    s_close_unused (self, WORKER_SERVICE, now_ms);
 }
 
 /* --- creation and destruction --- */
 
-pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budget)
+pool_t *pool_new (const target_t *target, server_t *server, scheduler_t *scheduler, budget_t *budget)
 {
-    ASSERT (target->connections > 0 && target->service_connections > 0);
+    ASSERT (target->branch_workers > 0 && target->service_connections > 0);
     pool_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, POOL_MAGIC);
     if (target->plugin->use_loop)
         target->plugin->use_loop (&fiber_waiting);
-    worker_group_init (&self->group, target, scheduler, budget);
+    worker_group_init (&self->group, target, server, scheduler, budget);
     for (int kind = 0; kind < WORKER_KINDS; kind++) {
         list_init (&self->idle[kind]);
         list_init (&self->waiting[kind]);
         list_init (&self->urgent[kind]);
     }
 
-    self->connections = target->connections;
-    self->progress = progress_new (target->plugin->connection->examine != NULL);
-    list_init (&self->retired);
+    if (target->shares_connections)
+        server->max_connections = target->connections + target->service_connections;
+    self->progress = progress_new (target->plugin->connection->examine != NULL, target->n_neighbours);
+
     list_init (&self->finishing);
     list_init (&self->items);
     list_init (&self->lost);
@@ -804,7 +905,7 @@ static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
     LIST_EACH (&self->group.workers, node) {
         worker_t *worker = CONTAINER (node, worker_t, owned);
         if (worker->is_suspended && !worker->item)
-            s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+            s_let_disconnect (worker);
     }
 
     for (uint64_t cancel_ms = 0; !worker_group_stop (&self->group); scheduler_run (self->group.scheduler)) {

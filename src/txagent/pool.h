@@ -21,7 +21,8 @@
  * A connection of a branch worker serves one key name (see WORKER_BRANCH).  A new
  * branch gets an idle worker of its key, else a new worker, else the worker that
  * has been idle longest, which then opens a new connection.  A branch worker
- * closes a connection that it has not used for a minute.
+ * closes a connection that it has not used for a minute.  server.h explains how
+ * the pools of one server share its connections.
  *
  * The workers run only when the caller runs their loop (fiber.h).
  */
@@ -34,11 +35,14 @@
 typedef struct pool pool_t;
 
 /* The arguments belong to the caller, and must outlive the pool. */
-pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budget);
+pool_t *pool_new (const target_t *target, server_t *server, scheduler_t *scheduler, budget_t *budget);
 
 /* Cancels the running items, and runs the loop for up to timeout_ms, until the workers end.  If one does not
  * end, returns false and frees nothing; then the process must exit at once. */
 bool pool_destroy (pool_t **self_p, uint32_t timeout_ms);
+
+/* Tells the pool how many permits the core has for this database and those that share its budget. */
+void pool_set_permits (pool_t *self, uint32_t permits);
 
 /* Starts an item of the core.  Takes work->body. */
 void pool_submit (pool_t *self, work_t *work);

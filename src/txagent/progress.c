@@ -29,6 +29,7 @@ typedef struct slow_write {
 /* Each time is 0 until its event has happened. */
 struct progress {
     bool has_probe;
+    uint32_t n_neighbours;
     uint64_t committed_ms; /* when a commit last ended that was not slow */
     slow_write_t slow;     /* the latest slow write since then */
     uint64_t read_ms;      /* when a branch that has only read last ended well */
@@ -39,10 +40,11 @@ struct progress {
     errinfo_t probe_error;
 };
 
-progress_t *progress_new (bool has_probe)
+progress_t *progress_new (bool has_probe, uint32_t n_neighbours)
 {
     progress_t *self = mem_calloc (1, sizeof *self);
     self->has_probe = has_probe;
+    self->n_neighbours = n_neighbours;
     return self;
 }
 
@@ -169,9 +171,17 @@ void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
         self->ended_ms = now_ms;
 }
 
+/* Returns for how much longer than usual the last probe counts.  Otherwise a monitor would make the agent
+ * connect to each database of a server again and again.  A failure is examined again soon. */
+static uint64_t s_probe_extension_ms (const progress_t *self)
+{
+    return self->probe_error.code == TXC_OK ? (uint64_t) self->n_neighbours * PROBE_PAUSE_MS : 0;
+}
+
 bool progress_wants_probe (const progress_t *self, uint64_t now_ms)
 {
-    return self->has_probe && !s_is_within (self->probed_ms, PROBE_PAUSE_MS, now_ms);
+    return self->has_probe &&
+           !s_is_within (self->probed_ms, PROBE_PAUSE_MS + s_probe_extension_ms (self), now_ms);
 }
 
 /* --- the verdict --------------------------------------------------------------------------- */
@@ -240,7 +250,7 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     if (queued_ms >= STUCK_MS && !s_is_within (self->ended_ms, STUCK_MS, now_ms))
         return s_by_wait (PROGRESS_FAILING, "transactions have waited for a connection", queued_ms);
 
-    bool is_probed = s_is_within (self->probed_ms, RECENT_MS, now_ms);
+    bool is_probed = s_is_within (self->probed_ms, RECENT_MS + s_probe_extension_ms (self), now_ms);
     bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
     if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
         return s_by_error ("the agent's probe fails", &self->probe_error);

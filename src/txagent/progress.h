@@ -39,8 +39,8 @@ typedef struct progress_verdict {
 } progress_verdict_t;
 
 /* has_probe: the plugin can examine its resource manager.  Otherwise the agent's scans stand for the
- * probe. */
-progress_t *progress_new (bool has_probe);
+ * probe.  A successful probe counts for one more second for each other database in the server. */
+progress_t *progress_new (bool has_probe, uint32_t n_neighbours);
 void progress_destroy (progress_t **self_p);
 
 /* Takes the result of any item. */

@@ -335,12 +335,39 @@ static txc_rm_status_t s_drop_neighbours (job_t *job)
     return TXC_RM_OK;
 }
 
+static void s_add_elsewhere (void *arg, const txc_rm_found_t *branch)
+{
+    item_t *item = arg;
+    listed_t listed;
+    if (!target_parse (branch, &listed) || listed.found.gtrid.cluster != s_cluster (item))
+        return;
+
+    rm_name_t name;
+    copy_text (name.text, sizeof name.text, listed.rm);
+    buffer_add (&item->elsewhere, &name, sizeof name);
+}
+
+/* Reads what the core has asked about the whole server. */
+static txc_rm_status_t s_scan_server (job_t *job)
+{
+    item_t *item = job->item;
+    const txc_rm_server_t *server = job->target->plugin->server;
+    txc_rm_status_t status = TXC_RM_OK;
+    if (server && item->work.n_sharing > 0)
+        status = server->budget (job->conn, item->work.n_sharing, &item->done.scan.connections, &job->error);
+    if (server && status == TXC_RM_OK && item->work.lists_neighbours)
+        status = server->list_prepared (job->conn, s_add_elsewhere, item, &job->error);
+    return status;
+}
+
 txc_rm_status_t recovery_scan (job_t *job)
 {
     item_t *item = job->item;
     scan_t *scan = &item->done.scan;
     txc_rm_identity_t identity = {0};
     txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
+    if (status == TXC_RM_OK)
+        status = s_scan_server (job);
     if (status == TXC_RM_OK)
         status = s_go_on_if_blocked (job, s_list_markers (job));
     if (status == TXC_RM_OK)
@@ -361,7 +388,8 @@ txc_rm_status_t recovery_scan (job_t *job)
         return status;
     }
 
-    scan->connections = job->target->shares_connections ? identity.connections : 0;
+    scan->elsewhere = ARRAY_OF (rm_name_t, item->elsewhere);
+    scan->n_elsewhere = ARRAY_COUNT (rm_name_t, item->elsewhere);
     scan->logs_prepares = identity.logs_prepares;
     scan->needs_prepare = identity.needs_prepare;
     scan->secret = (proof_key_t){identity.secret[0], identity.secret[1]};

@@ -25,8 +25,10 @@ typedef struct target {
     txc_rm_login_t *logins;       /* owns its texts */
     senders_t *senders;           /* for each login */
     uint32_t connections;         /* for branches */
-    bool shares_connections;      /* the server's limit can lower `connections` */
+    bool shares_connections;      /* the server's budget counts in place of `connections` (server.h) */
+    uint32_t branch_workers;      /* their limit, which is above what the core's permits need */
     uint32_t service_connections; /* with the recovery account, without the one that holds the lock */
+    uint32_t n_neighbours;        /* the other databases of this agent in the same server */
     uint32_t lock_timeout_ms;     /* of a branch */
     size_t result_size;           /* the limit in bytes */
     size_t statement_size;        /* the limit in bytes */

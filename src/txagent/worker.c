@@ -148,6 +148,11 @@ static void s_await_canceler (worker_t *self)
     list_remove (&self->order);
 }
 
+bool worker_uses_budget (const worker_t *self)
+{
+    return self->kind != WORKER_RECOVERY && self->group->target->shares_connections;
+}
+
 /* Takes the connection away from the worker.  Returns NULL if there is none. */
 static txc_rm_conn_t *s_take_connection (worker_t *self)
 {
@@ -155,6 +160,8 @@ static txc_rm_conn_t *s_take_connection (worker_t *self)
     txc_rm_conn_t *conn = self->conn;
     if (conn)
         self->group->connections--;
+    if (conn && worker_uses_budget (self))
+        self->group->server->n_connections--;
     self->conn = NULL;
     self->has_sent_large = false;
     self->lock = self->session = 0;
@@ -179,11 +186,54 @@ static outage_t *s_outage (const worker_t *self)
     return &self->group->outages[WORKER_KINDS + account - TXC_RM_FIRST_KEY];
 }
 
+worker_t *worker_longest_idle (const server_t *server)
+{
+    worker_t *longest = NULL;
+    LIST_EACH (&server->groups, link) {
+        LIST_EACH (&CONTAINER (link, worker_group_t, neighbours)->workers, node) {
+            worker_t *worker = CONTAINER (node, worker_t, owned);
+            bool is_idle = worker->conn && !list_is_empty (&worker->node) && worker_uses_budget (worker);
+            if (is_idle && (!longest || worker->used_ms < longest->used_ms))
+                longest = worker;
+        }
+    }
+    return longest;
+}
+
+/* True if a service worker must leave its item to the recovery worker, because the server's budget is used
+ * up.  Such an item is short, and not worth the connection of a neighbour. */
+static bool s_finds_no_room (const worker_t *self)
+{
+    const server_t *server = self->group->server;
+    if (self->kind != WORKER_SERVICE || !worker_uses_budget (self) || server->n_databases == 1 ||
+        item_is_examination (self->item))
+        return false;
+    return server->n_connections >= server->max_connections;
+}
+
+/* Returns a new connection that counts for the server's budget, or NULL with error set. */
+static txc_rm_conn_t *s_dial_within_budget (worker_t *self, txc_rm_error_t *error)
+{
+    server_t *server = self->group->server;
+    worker_t *idle = server->n_connections >= server->max_connections ? worker_longest_idle (server) : NULL;
+
+    /* Other workers run during the next two calls, and must already see the new count. */
+    server->n_connections++;
+    if (idle)
+        s_disconnect (self, s_take_connection (idle));
+
+    txc_rm_conn_t *conn = s_dial (self, s_account (self), error);
+    if (!conn)
+        server->n_connections--;
+    return conn;
+}
+
 /* Replaces the worker's connection, if it has one, only when the new one is open. */
 static bool s_connect (worker_t *self, txc_rm_error_t *error)
 {
     const txc_rm_sessions_t *sessions = self->group->target->plugin->sessions;
-    txc_rm_conn_t *conn = s_dial (self, s_account (self), error);
+    txc_rm_conn_t *conn = worker_uses_budget (self) ? s_dial_within_budget (self, error)
+                                                    : s_dial (self, s_account (self), error);
     if (!conn)
         return false;
 
@@ -250,6 +300,12 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     self->sender = work->sender;
     if (work->op == WORK_EXEC && s_outage (self)->lock == work->lock && s_backs_off (s_outage (self), error))
         return false;
+
+    if (s_finds_no_room (self)) {
+        *error =
+            (txc_rm_error_t){.code = TXC_EOVERLOAD, .text = "the agent's budget of connections is used up"};
+        return false;
+    }
 
     bool is_connected = s_connect_and_ping (self, work->lock, error);
     if (!is_connected && error->code == TXC_EPERM)
@@ -336,6 +392,7 @@ static void s_run (worker_t *self, item_t *item)
         target_answer (target, item, TXC_RM_LOST, &error);
         item->unconnected = true;
         item->done.is_server_full = error.code == TXC_EOVERLOAD;
+        item->done.is_database_full = error.is_database_full;
         return;
     }
 
@@ -440,6 +497,12 @@ static bool s_connect_for_lock (worker_t *self, txc_rm_error_t *error)
     return s_connect (self, error) || (self->conn && error->code == TXC_EOVERLOAD);
 }
 
+/* Most findings concern the whole server, so only one of its databases needs to look often. */
+static uint64_t s_next_examination_ms (const work_t *work)
+{
+    return clock_ms() + (work->speaks_for_server ? WORKER_EXAMINE_MS : 6 * WORKER_EXAMINE_MS);
+}
+
 static void s_recover (worker_t *self, item_t *item)
 {
     worker_group_t *group = self->group;
@@ -459,7 +522,7 @@ static void s_recover (worker_t *self, item_t *item)
         return;
 
     self->lock = item->work.lock;
-    self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
+    self->recovery_worker.examine_ms = s_next_examination_ms (&item->work);
     for (uint32_t i = 0; i < s_n_outages (group); i++)
         s_set_outage (&group->outages[i], "");
 }
@@ -481,7 +544,7 @@ static void s_run_with_lock (worker_t *self, item_t *item)
 {
     const work_t *work = &item->work;
     const work_done_t *done = &item->done;
-    if (work->op == WORK_RELEASE) {
+    if (work->op == WORK_RELEASE || item->purpose == ITEM_CLOSE) {
         s_give_up_lock (self);
         return;
     }
@@ -502,7 +565,7 @@ static void s_run_with_lock (worker_t *self, item_t *item)
         /* If the examination loses the connection, the next item reports it. */
         if (work->op == WORK_SCAN && done->status == WORK_OK &&
             clock_ms() >= self->recovery_worker.examine_ms) {
-            self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
+            self->recovery_worker.examine_ms = s_next_examination_ms (work);
             s_call (self, (plugin_call_t){.function = EXAMINE});
         }
     }
@@ -592,7 +655,7 @@ static void s_worker (void *arg)
 
         /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.
          * The thread ends first.  The worker still has its item then, and so gets no other one meanwhile. */
-        bool ends = self->kind == WORKER_BRANCH && !self->conn;
+        bool ends = self->kind != WORKER_RECOVERY && !self->conn;
         if (ends)
             fiber_end_thread();
         list_append (&self->group->finished, &self->item->back);
@@ -642,10 +705,13 @@ void worker_reap (worker_t *self)
     s_reap (&self->fiber);
 }
 
-void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler,
-                        budget_t *budget)
+void worker_group_init (worker_group_t *self, const target_t *target, server_t *server,
+                        scheduler_t *scheduler, budget_t *budget)
 {
-    *self = (worker_group_t){.target = target, .scheduler = scheduler, .budget = budget};
+    *self = (worker_group_t){.target = target, .scheduler = scheduler, .budget = budget, .server = server};
+    list_append (&server->groups, &self->neighbours);
+    server->n_databases++;
+
     list_init (&self->finished);
     self->outages = mem_calloc (s_n_outages (self), sizeof *self->outages);
     list_init (&self->workers);
@@ -677,5 +743,6 @@ void worker_group_fini (worker_group_t *self)
         reader_destroy (&worker->reader);
         free (worker);
     }
+    list_remove (&self->neighbours);
     free (self->outages);
 }

@@ -24,6 +24,7 @@
 #include "txagent/budget.h"
 #include "txagent/fiber.h"
 #include "txagent/perform.h"
+#include "txagent/server.h"
 
 enum {
     WORKER_LOOK_MS = 10000,   /* after this time, the server is asked whether the item still runs */
@@ -69,7 +70,9 @@ typedef struct worker_group {
     const target_t *target;
     scheduler_t *scheduler;
     budget_t *budget;
-    list_t workers; /* by their node `owned` */
+    server_t *server;
+    list_t neighbours; /* in server->groups */
+    list_t workers;    /* by their node `owned` */
     bool stop;
     list_t finished;      /* items, by their node `back` */
     uint32_t connections; /* that are open now */
@@ -122,8 +125,8 @@ typedef struct worker {
     } recovery_worker;
 } worker_t;
 
-void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler,
-                        budget_t *budget);
+void worker_group_init (worker_group_t *self, const target_t *target, server_t *server,
+                        scheduler_t *scheduler, budget_t *budget);
 
 /* Tells the workers to finish their items, close their connections and end.  Returns true if all have ended.
  * Only then can worker_group_fini follow, which frees them. */
@@ -135,11 +138,17 @@ const char *worker_group_error (const worker_group_t *self);
 
 worker_t *worker_new (worker_group_t *group, worker_kind_t kind);
 
+/* Returns the worker whose connection counts for the server's budget and has been idle longest, or NULL. */
+worker_t *worker_longest_idle (const server_t *server);
+
+/* True if this worker's connection counts for the budget of its server. */
+bool worker_uses_budget (const worker_t *self);
+
 /* Gives an item to a worker that has none. */
 void worker_post (worker_t *self, item_t *item);
 
-/* Frees the worker's fiber if it has ended.  The fiber of a branch worker ends when an item leaves this
- * worker without a connection. */
+/* Frees the worker's fiber if it has ended.  The fiber of a branch worker or a service worker ends when an
+ * item leaves this worker without a connection. */
 void worker_reap (worker_t *self);
 
 /* Lets the canceler look after the worker's item, if there is one.  The caller repeats this until the item

@@ -7,11 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* How many election time-outs the answer to a transfer of leadership may wait. */
-enum {
-    HANDOVER_ELECTIONS = 3, /* while this replica leads; the core gives a transfer up after two */
-    VACANCY_ELECTIONS = 10  /* while no leader is known */
-};
+/* How many election time-outs the answer to a transfer of leadership may wait while no leader is known. */
+enum { VACANCY_ELECTIONS = 10 };
 
 /* --- answers --------------------------------------------------------------------------- */
 
@@ -133,10 +130,10 @@ static bool s_answer_transfer (coord_t *self, const coord_held_t *held, const re
     json_t *answer;
     if (is_wanted)
         answer = coord_answer_change ("replica %u leads now", elected);
-    else if (status->leading && elections >= HANDOVER_ELECTIONS)
+    else if (status->leading && !status->is_handing_over)
         answer = coord_answer_error (TXC_ENOTREADY,
                                      "the other replica did not take over in time: this replica still leads");
-    else if (is_other || elections >= VACANCY_ELECTIONS)
+    else if (is_other || (!status->leading && elections >= VACANCY_ELECTIONS))
         answer = coord_answer_not_leader (status);
     else
         return false;

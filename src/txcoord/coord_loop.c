@@ -44,7 +44,8 @@ static void s_handle_message (void *arg, const msg_t *message)
 {
     static report_limit_t limit;
     coord_t *self = arg;
-    if (message->type == MSG_ADMIN) {
+    /* The core refuses a relayed command.  No follower would pass one on. */
+    if (message->type == MSG_ADMIN && message->relay.step == RELAY_NONE) {
         coord_admin (self, message);
         return;
     }
@@ -52,7 +53,8 @@ static void s_handle_message (void *arg, const msg_t *message)
         coord_activity_notice (self, message);
         return;
     }
-    if (paxos_is_message (message->type) && !coord_peers_heard (self, message)) {
+    if (paxos_is_message (message->type) &&
+        (message->relay.step != RELAY_NONE || !coord_peers_heard (self, message))) {
         self->refused++;
         return;
     }
@@ -75,7 +77,7 @@ static void s_handle_message (void *arg, const msg_t *message)
 static void s_message_while_blocked (void *arg, const msg_t *message)
 {
     coord_t *self = arg;
-    if (message->type == MSG_ADMIN)
+    if (message->type == MSG_ADMIN && message->relay.step == RELAY_NONE)
         coord_admin (self, message);
     else
         self->refused++;

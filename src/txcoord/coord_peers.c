@@ -202,12 +202,18 @@ void coord_peers_send (coord_t *self, const msg_t *message)
 {
     const coord_peer_t *peer = s_find (self, (uint32_t) message->route);
     msg_t sent = *message;
-    sent.paxos.cluster = self->cluster;
-    sent.paxos.settings = self->settings;
-    sent.paxos.your_disk = s_disk_of (self, (uint32_t) message->route);
+    if (paxos_is_message (message->type)) {
+        sent.paxos.cluster = self->cluster;
+        sent.paxos.settings = self->settings;
+        sent.paxos.your_disk = s_disk_of (self, (uint32_t) message->route);
+    }
 
     uint64_t route = 0;
     if (peer)
         route = peer->route ? peer->route : peer->answers;
+    /* Relayed messages share this link with the log, and must not hold it up.  Their senders repeat them. */
+    enum { RELAY_BACKLOG_MAX = 4 << 20 };
+    if (message->relay.step != RELAY_NONE && net_unsent (self->net, route) > RELAY_BACKLOG_MAX)
+        return;
     net_send (self->net, route, &sent);
 }

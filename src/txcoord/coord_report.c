@@ -46,8 +46,7 @@ void coord_report_message (const msg_t *message)
     static report_limit_t refused, rejected, foreign, heuristic;
     static const char *const reasons[] = {[HANDOVER_REQUESTED] = "this was requested",
                                           [HANDOVER_SPACE] = "the log of this replica is almost full",
-                                          [HANDOVER_DISK] = "the disk of this replica has stalled",
-                                          [HANDOVER_AGENTS] = "agents reach that replica, but not this one"};
+                                          [HANDOVER_DISK] = "the disk of this replica has stalled"};
     if (message->type == MSG_PAXOS_TRANSFER)
         report_line (REPORT_NOTICE, NULL, "handing leadership over to replica %" PRIu32 ": %s",
                      (uint32_t) message->route, reasons[message->paxos.transfer.reason]);

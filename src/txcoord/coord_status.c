@@ -66,7 +66,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
 
 static status_rm_list_t s_rms (const coord_t *self, region_t *region)
 {
-    static rm_entry_t entries[AGENTS_MAX * RMS_MAX];
+    static rm_entry_t entries[DIRECTORY_MAX];
     uint32_t n = replica_directory (self->replica, entries, sizeof entries / sizeof *entries);
     status_rm_t *items = region_alloc (region, n, sizeof *items);
     for (uint32_t i = 0; i < n; i++)

@@ -7,12 +7,6 @@
 #include "os/system.h"
 #include "txcoord/coord.h"
 
-/* The core's route to a replica has the highest bit set, and the replica's number in its low bits. */
-static bool s_is_for_replica (uint64_t route)
-{
-    return (route >> 63) != 0 && route != ROUTE_ALL;
-}
-
 /* Appends the entries and then sends the messages, as core/protocol/update.h requires.  No message of an
  * update depends on an entry of the same update, so the messages need not wait for the disk. */
 void coord_carry_out (coord_t *self)
@@ -27,17 +21,22 @@ void coord_carry_out (coord_t *self)
         const msg_t *message = &update->messages[i];
         if (message->type == MSG_NONE)
             continue; /* coord_admin.c has taken this message out of the update */
-        coord_report_message (message);
-        coord_activity_sent (self, message);
+        /* The leader reports its own answers, and not the follower that passes them on. */
+        bool is_own = message->relay.step != RELAY_FORWARDED && message->relay.step != RELAY_RETURNED;
+        if (is_own) {
+            coord_report_message (message);
+            coord_activity_sent (self, message);
+        }
 
-        /* The client needs the agents' public keys to use the directory, and only the shell has the
-         * keyring. */
-        if (message->type == MSG_DIRECTORY_REPLY) {
+        /* The client needs the agents' public keys to use the directory, and only the shell has the keyring.
+         * A relayed directory gets those of the follower. */
+        if (message->type == MSG_DIRECTORY_REPLY && !route_is_replica (message->route)) {
             crash_send (msg_name (MSG_AGENT_KEYS));
             net_send_agent_keys (self->net, message->route);
         }
+
         crash_send (msg_name (message->type));
-        if (s_is_for_replica (message->route))
+        if (route_is_replica (message->route))
             coord_peers_send (self, message);
         else
             net_send (self->net, message->route, message);

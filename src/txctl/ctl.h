@@ -217,6 +217,10 @@ ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
 
 /* ctl_health.c: adds the verdict, "findings" and "problems" (a sentence for each finding) to a status. */
+/* Returns the findings for a person to read: what several databases have in common is said once.  That is
+ * usually a property of their server. */
+health_finding_list_t ctl_merge_findings (health_finding_list_t findings, region_t *region);
+
 void ctl_health_add_json (const health_findings_t *findings, json_t *status);
 
 /* Prints the verdict and a summary in at most ten lines, or with all problems. */

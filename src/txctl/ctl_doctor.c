@@ -50,19 +50,33 @@ static size_t s_count (health_finding_list_t checks, status_result_t result)
     return count;
 }
 
+static void s_print_failovers (const doctor_report_t *report, region_t *region)
+{
+    health_finding_t *items = region_alloc (region, report->failover.n, sizeof *items);
+    for (size_t i = 0; i < report->failover.n; i++) {
+        const field_pair_t *pair = &report->failover.items[i];
+        items[i] = (health_finding_t){.subject = pair->key, .check = "", .text = pair->value, .remedy = ""};
+    }
+
+    health_finding_list_t merged =
+        ctl_merge_findings ((health_finding_list_t){items, report->failover.n}, region);
+    for (size_t i = 0; i < merged.n; i++)
+        printf ("%s: %s\n", merged.items[i].subject, merged.items[i].text);
+}
+
 static void s_print (const doctor_report_t *report, bool verbose)
 {
-    health_finding_list_t checks = report->checks;
+    region_t region = {0};
+    health_finding_list_t checks = verbose ? report->checks : ctl_merge_findings (report->checks, &region);
     for (size_t i = 0; i < checks.n; i++)
         if (verbose || checks.items[i].result != RESULT_OK)
             s_print_check (&checks.items[i]);
 
-    printf ("\n%zu checks; failed: %zu, warnings: %zu, accepted: %zu\n\n", checks.n,
+    printf ("\n%zu checks; failed: %zu, warnings: %zu, accepted: %zu\n\n", report->checks.n,
             s_count (checks, RESULT_FAILED), s_count (checks, RESULT_WARNING),
             s_count (checks, RESULT_ACCEPTED));
-
-    for (size_t i = 0; i < report->failover.n; i++)
-        printf ("%s: %s\n", report->failover.items[i].key, report->failover.items[i].value);
+    s_print_failovers (report, &region);
+    region_clear (&region);
 }
 
 ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)

@@ -27,6 +27,57 @@ static const char *s_problem (const health_finding_t *finding, region_t *region)
     return region_printf (region, "%s: %s; %s", subject, text, remedy);
 }
 
+/* Returns the finding's text without its subject, if it begins with that. */
+static const char *s_predicate (const health_finding_t *finding)
+{
+    size_t size = strlen (finding->subject);
+    bool names_subject = strncmp (finding->text, finding->subject, size) == 0 && finding->text[size] == ' ';
+    return names_subject ? finding->text + size : finding->text;
+}
+
+/* True if two findings say the same of different databases.  The subjects of daemons have two words. */
+static bool s_are_alike (const health_finding_t *one, const health_finding_t *other)
+{
+    if (strchr (one->subject, ' ') || strchr (other->subject, ' ') ||
+        strcmp (one->subject, other->subject) == 0)
+        return false;
+    if (one->result != other->result || strcmp (one->check, other->check) != 0)
+        return false;
+    return strcmp (s_predicate (one), s_predicate (other)) == 0 && strcmp (one->remedy, other->remedy) == 0;
+}
+
+health_finding_list_t ctl_merge_findings (health_finding_list_t findings, region_t *region)
+{
+    health_finding_t *merged = region_alloc (region, findings.n, sizeof *merged);
+    bool *is_merged = region_alloc (region, findings.n, sizeof *is_merged);
+    size_t n = 0;
+
+    for (size_t i = 0; i < findings.n; i++) {
+        if (is_merged[i])
+            continue;
+
+        const health_finding_t *first = &findings.items[i];
+        const char *subjects = first->subject;
+        size_t count = 1;
+        for (size_t k = i + 1; k < findings.n; k++) {
+            if (!s_are_alike (first, &findings.items[k]))
+                continue;
+            is_merged[k] = true;
+            if (++count <= NAMES_SHOWN)
+                subjects = region_printf (region, "%s, %s", subjects, findings.items[k].subject);
+        }
+        if (count > NAMES_SHOWN)
+            subjects = region_printf (region, "%s and %zu more", subjects, count - NAMES_SHOWN);
+
+        merged[n] = *first;
+        merged[n].subject = subjects;
+        if (count > 1 && s_predicate (first) != first->text)
+            merged[n].text = region_printf (region, "each%s", s_predicate (first));
+        n++;
+    }
+    return (health_finding_list_t){merged, n};
+}
+
 ctl_status_t ctl_health_status (health_finding_list_t findings)
 {
     static const ctl_status_t statuses[] = {
@@ -109,12 +160,26 @@ static void s_print_coordinator (const survey_t *survey)
             status->transactions, status->counters.commits, status->counters.aborts);
 }
 
-static size_t s_count_unaccepted (status_finding_list_t warnings)
+static bool s_has_warning (status_finding_list_t warnings, const status_finding_t *wanted)
+{
+    for (size_t i = 0; i < warnings.n; i++)
+        if (warnings.items[i].result == wanted->result && strcmp (warnings.items[i].text, wanted->text) == 0)
+            return true;
+    return false;
+}
+
+/* Counts the unaccepted warnings of one database that no earlier one has.  Doctor shows those once, too. */
+static size_t s_count_new_warnings (const survey_rm_t *rms, size_t index)
 {
     size_t n = 0;
-    for (size_t i = 0; i < warnings.n; i++)
-        if (warnings.items[i].result == RESULT_WARNING)
+    for (size_t i = 0; i < rms[index].warnings.n; i++) {
+        const status_finding_t *warning = &rms[index].warnings.items[i];
+        bool counts = warning->result == RESULT_WARNING;
+        for (size_t earlier = 0; counts && earlier < index; earlier++)
+            counts = !s_has_warning (rms[earlier].warnings, warning);
+        if (counts)
             n++;
+    }
     return n;
 }
 
@@ -125,7 +190,7 @@ static void s_print_databases (const survey_t *survey)
     for (size_t i = 0; i < n; i++) {
         if (rms[i].condition == CONDITION_UP)
             up++;
-        warnings += s_count_unaccepted (rms[i].warnings);
+        warnings += s_count_new_warnings (rms, i);
     }
 
     s_print_label ("databases", TOOL_BOLD);
@@ -155,7 +220,9 @@ static void s_print_databases (const survey_t *survey)
 void ctl_health_print (const survey_t *survey, const health_findings_t *findings, bool all)
 {
     const survey_daemon_t *first = &survey->first;
-    size_t n = findings->list.n;
+    health_finding_list_t problems =
+        all ? findings->list : ctl_merge_findings (findings->list, findings->region);
+    size_t n = problems.n;
     size_t shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
 
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
@@ -176,7 +243,7 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
 
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);
-        ctl_print_advice (stdout, s_problem (&findings->list.items[i], findings->region));
+        ctl_print_advice (stdout, s_problem (&problems.items[i], findings->region));
         putchar ('\n');
     }
 

@@ -26,6 +26,7 @@ typedef struct draft {
     host_t hosts[HOSTS_MAX];
     unsigned n_hosts;
     const char *databases; /* their names */
+    const char *server;    /* the URL of the last database, up to its name; NULL: there is none yet */
 } draft_t;
 
 /* --- hosts --------------------------------------------------------------------------------------- */
@@ -137,8 +138,19 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
         return ctl_refuse ("two databases have the name %s", name);
     self->databases = names_add (self->databases, name, &self->region);
 
+    /* The first database of a server shows the keys of a section.  Further ones need only a line. */
+    const char *url = word + head_size + 1;
+    const char *server = region_printf (&self->region, "%.*s", (int) url_server_size (url), url);
+    bool follows_neighbour = self->server && strcmp (server, self->server) == 0;
+    self->server = server;
+    if (follows_neighbour && word[name_size] != '@' && !self->options->setup.database.work &&
+        !self->options->is_prepared) {
+        setup_print_line (out, 1, name, url);
+        return true;
+    }
+
     fprintf (out, "    %s\n", name);
-    setup_print_line (out, 2, "url", word + head_size + 1);
+    setup_print_line (out, 2, "url", url);
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
     fputs (self->options->is_prepared ? "        prepared = 1\n" : "        password = 1\n", out);

@@ -166,13 +166,19 @@ static bool s_is_fatal (const api_request_t *request, const char *rest, answer_t
     return strcmp (retry, "request") != 0 || !s_find_route (request->method, rest);
 }
 
-void api_expect (const api_request_t *request)
+void api_expect (const api_request_t *request, char gtrid[GTRID_MAX + 1])
 {
-    char id[GTRID_MAX + 1];
-    const char *rest = s_split_path (request->path, id);
+    const char *rest = s_split_path (request->path, gtrid);
     const struct route *route = rest ? s_find_route (request->method, rest) : NULL;
-    if (route && route->expect)
-        route->expect (&(operation_t){request->caller, id, rest + strlen (route->path), NULL, NULL});
+    operation_t operation = {.caller = request->caller, .gtrid = gtrid};
+    if (!route || !transaction_request_begins (&operation)) {
+        gtrid[0] = '\0';
+        return;
+    }
+
+    operation.name = rest + strlen (route->path);
+    if (route->expect)
+        route->expect (&operation);
 }
 
 /* The sender of this header believes that a second request has no further effect.  That holds for all
@@ -218,12 +224,10 @@ void api_print_metrics (FILE *out)
     fprintf (out,
              "# HELP txgate_open_transactions Transactions over HTTP that have not ended, at this txgate.\n"
              "# TYPE txgate_open_transactions gauge\ntxgate_open_transactions %u\n"
-             "# HELP txgate_waiting_transactions Transactions that wait to begin (--max-transactions).\n"
-             "# TYPE txgate_waiting_transactions gauge\ntxgate_waiting_transactions %u\n"
              "# HELP txgate_requests_total Requests for transactions at this txgate, by the status of the "
              "answer.\n"
              "# TYPE txgate_requests_total counter\n",
-             transactions_open(), transactions_waiting());
+             transactions_open());
     for (unsigned status = 0; status < STATUSES; status++)
         if (s_answers[status] || status == 200)
             fprintf (out, "txgate_requests_total{status=\"%u\"} %llu\n", status,

@@ -64,7 +64,7 @@ typedef struct caller {
 typedef struct api_config {
     const char *endpoints, *keyring; /* must stay valid */
     bool asks_with_keyring;          /* txgate's own requests to the daemons use this keyring, too */
-    unsigned max_transactions;
+    unsigned max_connections;        /* of the server */
 } api_config_t;
 
 typedef struct api_request {
@@ -85,8 +85,9 @@ void api_start (const api_config_t *config);
 void api_stop (void);
 
 /* Notes the work that a request asks for, as soon as its headers have come.  The transaction cannot commit
- * without this work, even if the body never arrives. */
-void api_expect (const api_request_t *request);
+ * without this work, even if the body never arrives.  Writes the id of the request's transaction, or "".  For
+ * an id, transaction_request_ends must follow. */
+void api_expect (const api_request_t *request, char gtrid[GTRID_MAX + 1]);
 
 /* Can wait for as long as a statement takes. */
 answer_t api_serve (const api_request_t *request);
@@ -179,30 +180,25 @@ void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
 
-/* Returns how many transactions wait for a permit. */
-unsigned transactions_waiting (void);
-
-/* One of the permits that --max-transactions limits. */
-typedef struct permit {
-    list_t link;        /* empty while the permit is not taken */
-    uint64_t principal; /* principal_t.id */
-    uint64_t begun_ms;  /* of its transaction */
-    uint32_t timeout_ms;
-    uint64_t taken_ms; /* when the transaction first got a permit; 0: it has not */
-} permit_t;
-
-/* A one-shot transaction, or one that is just beginning, is not in the table, because no other request
- * works on it.  But it counts as open, and transactions_interrupt cancels it. */
-typedef struct oneshot_permit {
-    list_t link;
-    permit_t permit;
+/* The first work of a transaction, while it runs or waits at an agent: a begin with its snapshot, a first
+ * statement, or a one-shot transaction.  txgate cancels this work if its caller leaves. */
+typedef struct entry {
     txc_tx_t *tx;
-    int socket; /* of its caller */
-} oneshot_permit_t;
+    char parent[GTRID_MAX + 1]; /* the transaction in which this one is nested, or "" */
+    const char *rm;             /* the database of the first statement, or NULL */
+    bool is_repeatable;         /* the caller can repeat its request on another connection */
 
-/* Waits for a permit, for half of the transaction's time-out.  Status 0: transactions_leave must follow. */
-answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_permit_t *permit);
-void transactions_leave (oneshot_permit_t *permit);
+    /* transactions.c sets the remaining fields. */
+    list_t link;
+    uint64_t principal; /* principal_t.id */
+    uint64_t since_ms;
+    int socket;       /* of the caller; -1: it is no longer watched */
+    uint64_t left_ms; /* when the caller was found to have left; 0: it has not */
+} entry_t;
+
+/* Admits the first work of a transaction, without waiting.  Status 0: transactions_leave must follow. */
+answer_t transactions_enter (const caller_t *caller, entry_t *entry);
+void transactions_leave (entry_t *entry);
 
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they
  * are valid. */
@@ -232,6 +228,11 @@ answer_t transaction_roll_back (const operation_t *operation);
 /* Unlike transaction_roll_back, this lets the program end the branches on its own connections. */
 answer_t transaction_roll_back_in_steps (const operation_t *operation);
 answer_t transaction_state (const operation_t *operation);
+
+/* A transaction is not silent while one of its requests arrives, runs or is answered.  If the first function
+ * returns true, the second one must follow. */
+bool transaction_request_begins (const operation_t *operation);
+void transaction_request_ends (const char *gtrid);
 
 /* The next three functions do nothing unless the caller has begun the transaction, and it is active. */
 

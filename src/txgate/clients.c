@@ -27,8 +27,7 @@
 #include "txgate/api.h"
 
 enum {
-    HANDLES_MAX =
-        30000, /* transactions of one key; those without work hold no permit, so only this limits them */
+    HANDLES_MAX = 30000, /* the open transactions of one key */
     IDLE_MS = 600000,
     KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
 };

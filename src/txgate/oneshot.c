@@ -13,6 +13,7 @@
 #include "config.h"
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "txgate/api.h"
 
 typedef struct oneshot {
@@ -105,18 +106,19 @@ static answer_t s_run (const oneshot_t *self, const caller_t *caller)
 {
     answer_t answer = {0};
     gateway_client_t *client;
-    oneshot_permit_t permit = {.tx = client_begin (caller, &self->options, &client, &answer)};
-    if (!permit.tx)
+    entry_t entry = {.tx = client_begin (caller, &self->options, &client, &answer)};
+    if (!entry.tx)
         return answer;
 
-    list_init (&permit.link);
-    answer = transactions_enter (caller, self->options.timeout_ms, &permit);
+    copy_text (entry.parent, sizeof entry.parent, self->options.parent);
+    entry.rm = self->statements.n > 0 ? self->statements.all[0].rm : NULL;
+    answer = transactions_enter (caller, &entry);
     if (!answer.status) {
-        answer = s_execute (self, client_library (client), permit.tx, caller->claim);
-        transactions_leave (&permit);
+        answer = s_execute (self, client_library (client), entry.tx, caller->claim);
+        transactions_leave (&entry);
     }
 
-    txc_tx_destroy (&permit.tx);
+    txc_tx_destroy (&entry.tx);
     client_give_back (&client);
     return answer;
 }

@@ -410,6 +410,7 @@ typedef struct upload {
     bool has_caller;
     caller_t caller;
     claim_t claim;
+    char gtrid[GTRID_MAX + 1]; /* from api_expect */
     char base[NAME_SIZE + 16];
     char *body;
     size_t size;
@@ -488,6 +489,8 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
     json_decref (self->refusal.body);
     caller_clear (&self->caller);
     budget_release (&self->claim);
+    if (self->gtrid[0])
+        transaction_request_ends (self->gtrid);
     if (self->has_caller)
         s_requests--;
     s_uploaded -= self->size;
@@ -535,7 +538,8 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
         const char *path = url + strlen (api) - 1;
         upload_t *upload = *state = s_upload_new (connection, fault);
         if (upload->has_caller)
-            api_expect (&(api_request_t){.caller = &upload->caller, .method = method, .path = path});
+            api_expect (&(api_request_t){.caller = &upload->caller, .method = method, .path = path},
+                        upload->gtrid);
         return fault ? s_serve_api (connection, method, path, upload) : MHD_YES;
     }
     if (fault)

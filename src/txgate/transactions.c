@@ -11,9 +11,8 @@
  * One request at a time works on a transaction: it "holds" it.  The table's lock is
  * never held while a request waits for the cluster.
  *
- * A transaction needs one of the permits that --max-transactions limits.  It gets one
- * at its begin, gives it back if no work follows soon, and then waits for another one
- * with its first statement.
+ * txgate has no queue of its own: a transaction waits at the agent of the database that it needs.  The only
+ * thing that can run short here is connections, and s_check_room keeps some for the ends of transactions.
  */
 #include "config.h"
 
@@ -38,16 +37,10 @@ enum {
      */
     IDLE_MS = 10000,
 
-    /* After this time, a transaction without work gives up its permit: the answer to its begin may be lost.
-     */
-    UNUSED_MS = 500,
-
     SWEEP_MS = 1000,
     WATCH_MS = 100, /* how often txgate looks for callers that have left, while any may be waiting */
     LEFT_MS = 1000, /* a caller whose connection has closed may repeat its first statement for this time */
 
-    /* More waiting begins would take the connections that other requests need to end transactions. */
-    WAITING_MAX = 512,
     KEPT_MAX = 32 << 20, /* bytes of the results that are kept for repeated requests */
     REPEATED_S = 5,      /* how long a repeated request waits for the first one */
     PENDING_MS = 500,    /* how long the answer to a commit waits for services */
@@ -60,17 +53,16 @@ enum {
 
 typedef struct transaction {
     hash_node_t node;
-    list_t link;  /* in s.by_use, which is in the order of used_ms */
-    list_t fresh; /* in s.fresh until its first work, or for UNUSED_MS */
-    permit_t permit;
+    list_t link;        /* in s.by_use, which is in the order of used_ms */
+    uint64_t principal; /* principal_t.id of the key that has begun the transaction */
+    uint64_t begun_ms;
+    uint32_t timeout_ms;
     char gtrid[GTRID_MAX + 1];
     uint64_t used_ms;
+    uint64_t child_ms; /* when a transaction that is nested in this one was last seen open */
 
-    /* While the first statement runs, and until another request comes, txgate watches whether its caller
-     * leaves. */
-    list_t watched;   /* in s.watched */
-    int socket;       /* of that caller */
-    uint64_t left_ms; /* when that caller was found to have left; 0: it has not */
+    unsigned n_requests; /* that are arriving, running or being answered */
+    entry_t entry;       /* while the first statement runs */
 
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
@@ -95,13 +87,6 @@ typedef struct transaction {
     answer_t end; /* once it has an outcome: the answer to its commit */
 } transaction_t;
 
-/* A request that waits for a permit. */
-typedef struct waiter {
-    list_t link;
-    uint64_t principal;
-    pthread_cond_t turn;
-} waiter_t;
-
 static _Atomic size_t s_kept; /* the sum of all result_size */
 
 static struct {
@@ -110,12 +95,10 @@ static struct {
     pthread_t sweeper;
     bool stopping;
     hash_t by_gtrid;
-    list_t by_use, fresh, watched;
-    list_t oneshots; /* of oneshot_permit_t */
-    list_t permits;  /* of permit_t; there are `open` */
-    list_t waiters;  /* of waiter_t; there are `waiting` */
-    unsigned open, waiting, max;
-    enum { ADMITS_ALL, ADMITS_BEGUN, ADMITS_NONE } admits; /* changes when txgate stops */
+    list_t by_use;
+    list_t entries; /* of entry_t */
+    unsigned max_entries;
+    enum { ADMITS_ALL, ADMITS_NESTED, ADMITS_NONE } admits; /* changes when txgate stops */
     unsigned rolling_back; /* the number of threads that roll a silent transaction back */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
 
@@ -146,75 +129,10 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
-/* Returns how many permits one key may have.  It leaves a quarter of them to the other keys. */
-static unsigned s_share (void)
+/* The library's table also decides whether a rollback for a reason of txgate's own is worth another try. */
+static retry_t s_retry_of (int code)
 {
-    return s.max - (s.max + 2) / 4;
-}
-
-static unsigned s_count_permits (uint64_t principal)
-{
-    unsigned count = 0;
-    LIST_EACH (&s.permits, link) {
-        if (CONTAINER (link, permit_t, link)->principal == principal)
-            count++;
-    }
-    return count;
-}
-
-/* Returns the first waiter for which there is a permit, or NULL. */
-static waiter_t *s_next_waiter (void)
-{
-    if (s.open >= s.max)
-        return NULL;
-
-    /* If a key has its share, its next waiters need not be counted again. */
-    const waiter_t *previous = NULL;
-    LIST_EACH (&s.waiters, link) {
-        waiter_t *waiter = CONTAINER (link, waiter_t, link);
-        bool has_same_key = previous && previous->principal == waiter->principal;
-        if (!has_same_key && s_count_permits (waiter->principal) < s_share())
-            return waiter;
-        previous = waiter;
-    }
-    return NULL;
-}
-
-static void s_wake_next (void)
-{
-    waiter_t *next = s_next_waiter();
-    if (next)
-        pthread_cond_signal (&next->turn);
-}
-
-static void s_set_taken (permit_t *permit, bool is_taken)
-{
-    if (!list_is_empty (&permit->link)) {
-        list_remove (&permit->link);
-        s.open--;
-    }
-
-    if (is_taken) {
-        list_append (&s.permits, &permit->link);
-        s.open++;
-    } else
-        s_wake_next();
-}
-
-static void s_set_has_permit (transaction_t *self, bool has_permit)
-{
-    list_remove (&self->fresh);
-    s_set_taken (&self->permit, has_permit);
-}
-
-static void s_free_unused_permits (void)
-{
-    LIST_EACH (&s.fresh, link) {
-        transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
-        if (clock_ms() - oldest->permit.taken_ms < UNUSED_MS)
-            break;
-        s_set_has_permit (oldest, false);
-    }
+    return txc_error_is_retryable (&(txc_error_info_t){.code = code}) ? RETRY_TRANSACTION : RETRY_NO;
 }
 
 /* The caller holds the table's lock. */
@@ -232,59 +150,48 @@ static bool s_has_left (int socket)
     return poll (&(struct pollfd){.fd = socket, .events = POLLRDHUP}, 1, 0) > 0;
 }
 
-/* Returns status 0 when the waiter can have a permit.  The caller holds the table's lock. */
-static answer_t s_await_turn (waiter_t *waiter, const permit_t *permit, const caller_t *caller)
+/* True if this key has an open transaction with this id here.  The caller holds the table's lock. */
+static bool s_is_open (const char *gtrid, uint64_t principal)
 {
-    bool is_new = permit->taken_ms == 0;
-    do {
-        if (s.admits == ADMITS_NONE || (s.admits == ADMITS_BEGUN && is_new))
-            return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "this txgate is stopping");
-
-        s_free_unused_permits();
-        if (s_next_waiter() == waiter)
-            return (answer_t){0};
-
-        if (s.waiting > WAITING_MAX && s.waiters.prev == &waiter->link)
-            return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST,
-                                "too many transactions wait at this txgate");
-        if (clock_ms() >= permit->begun_ms + (is_new ? permit->timeout_ms / 2 : permit->timeout_ms))
-            return api_problem (503, TXC_EOVERLOAD, RETRY_NO,
-                                "the transaction could not begin in half of its time-out: %u are open at "
-                                "this txgate, or %u of this key (--max-transactions)",
-                                s.max, s_share());
-
-        s_wait (&waiter->turn, WATCH_MS);
-    } while (!s_has_left (caller->socket));
-    return api_problem (503, TXC_ECONN, RETRY_REQUEST, "the connection was closed while the request waited");
+    const transaction_t *self = gtrid ? s_find (gtrid) : NULL;
+    return self && self->tx && self->principal == principal;
 }
 
-/* Waits for the permit, and takes it.  A transaction that has had one before goes first.  The caller holds
- * the table's lock. */
-static answer_t s_take_permit (permit_t *permit, const caller_t *caller)
+/* Returns status 0 if a transaction may begin now.  A stopping txgate waits for its open transactions, and so
+ * must admit those that are nested in them.  The caller holds the table's lock. */
+static answer_t s_check_not_stopping (const entry_t *entry)
 {
-    waiter_t waiter = {.principal = permit->principal, .turn = PTHREAD_COND_INITIALIZER};
-    list_append (permit->taken_ms == 0 ? &s.waiters : s.waiters.next, &waiter.link);
-    s.waiting++;
-    answer_t problem = s_await_turn (&waiter, permit, caller);
-    s.waiting--;
-    list_remove (&waiter.link);
-    pthread_cond_destroy (&waiter.turn);
-    if (!problem.status)
-        s_set_taken (permit, true);
-    s_wake_next();
-    return problem;
+    if (s.admits == ADMITS_ALL || (s.admits == ADMITS_NESTED && s_is_open (entry->parent, entry->principal)))
+        return (answer_t){0};
+    return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "this txgate is stopping");
 }
 
-/* Makes sure that the transaction has a permit, and keeps it from now on.  Status 0: it has. */
-static answer_t s_admit (transaction_t *self, const caller_t *caller)
+/* Returns status 0 if one more request may wait for its first work.  Each such request occupies a connection,
+ * and may wait for a lock whose owner needs another connection to commit.  One key leaves a quarter of the
+ * room to the other keys, and one database leaves half of it to the others.  The caller holds the table's
+ * lock. */
+static answer_t s_check_room (const entry_t *entry)
 {
-    answer_t problem = {0};
-    pthread_mutex_lock (&s.lock);
-    list_remove (&self->fresh);
-    if (list_is_empty (&self->permit.link))
-        problem = s_take_permit (&self->permit, caller);
-    pthread_mutex_unlock (&s.lock);
-    return problem;
+    unsigned n_all = 0, n_of_key = 0, n_of_database = 0;
+    LIST_EACH (&s.entries, link) {
+        const entry_t *other = CONTAINER (link, entry_t, link);
+        n_all++;
+        if (other->principal == entry->principal)
+            n_of_key++;
+        if (other->rm && entry->rm && strcmp (other->rm, entry->rm) == 0)
+            n_of_database++;
+    }
+
+    bool has_room =
+        n_all < s.max_entries && n_of_key < s.max_entries * 3 / 4 && n_of_database < s.max_entries / 2;
+    /* A nested transaction gets some room beyond that, because its parent may be what the others wait for. */
+    bool has_extra_room = n_all < s.max_entries * 5 / 4 && n_of_key < s.max_entries;
+    if (has_room || (has_extra_room && s_is_open (entry->parent, entry->principal)))
+        return (answer_t){0};
+    return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST,
+                        "this txgate has too few connections: %u requests already wait for databases, %u of "
+                        "them from this key, and %u for this database",
+                        n_all, n_of_key, n_of_database);
 }
 
 /* Holds the transaction for this request, and returns it.  With `cancel`, first interrupts the statement of
@@ -296,13 +203,13 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
     *problem = (answer_t){0};
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find (operation->gtrid);
-    if (self && self->permit.principal != operation->caller->principal.id) {
+    if (self && self->principal != operation->caller->principal.id) {
         *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
 
     if (self)
-        list_remove (&self->watched);
+        self->entry.socket = -1; /* The caller is back, so the sweeper stops watching its old connection. */
     if (self && self->held && cancel && self->tx)
         txc_tx_cancel (self->tx);
 
@@ -357,7 +264,6 @@ static void s_drop_tx (transaction_t *self)
     pthread_mutex_lock (&s.lock);
     txc_tx_t *tx = self->tx;
     self->tx = NULL;
-    s_set_has_permit (self, false);
     pthread_mutex_unlock (&s.lock);
     self->binding = (binding_t){0};
     txc_tx_destroy (&tx);
@@ -480,9 +386,9 @@ static answer_t s_roll_back (transaction_t *self, answer_t problem)
     return s_keep_rollback (self, txc_tx_rollback (self->tx), problem);
 }
 
-static void s_give_up (transaction_t *self, int code, retry_t retry, const char *why)
+static void s_give_up (transaction_t *self, int code, const char *why)
 {
-    json_decref (s_roll_back (self, api_problem (409, code, retry, "%s", why)).body);
+    json_decref (s_roll_back (self, api_problem (409, code, s_retry_of (code), "%s", why)).body);
 }
 
 /* Asks the coordinator.  TXC_UNKNOWN if it does not answer, or has no proof. */
@@ -506,7 +412,7 @@ static int s_outcome (const operation_t *operation, uint32_t wait_ms)
 static void *s_roll_back_silent (void *arg)
 {
     transaction_t *self = arg;
-    s_give_up (self, TXC_ECONN, RETRY_TRANSACTION, "the transaction had no request for 10 s");
+    s_give_up (self, TXC_ECONN, "the transaction had no request for 10 s");
     pthread_mutex_lock (&s.lock);
     self->held = false;
     s_touch (self);
@@ -528,7 +434,6 @@ static void s_start_rollback (transaction_t *self)
     pthread_detach (thread);
     self->held = true;
     s.rolling_back++;
-    s_set_has_permit (self, false);
     report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
                     IDLE_MS / 1000);
 }
@@ -544,7 +449,7 @@ static void s_sweep (uint64_t idle_ms)
         transaction_t *self = CONTAINER (link, transaction_t, link);
         if (clock_ms() - self->used_ms < idle_ms)
             break;
-        if (self->held || self->awaited)
+        if (self->held || self->awaited || self->n_requests > 0 || clock_ms() - self->child_ms < idle_ms)
             continue;
         if (idle_ms && s_is_active (self)) {
             s_start_rollback (self);
@@ -560,22 +465,39 @@ static void s_sweep (uint64_t idle_ms)
         s_destroy (CONTAINER (link, transaction_t, link));
 }
 
-/* A statement whose caller has left would keep its turn at the agent, and then run for nobody.  The caller
- * holds the table's lock. */
+/* Work whose caller has left would keep its turn at the agent, and then run for nobody.  The caller holds the
+ * table's lock. */
 static void s_cancel_abandoned (void)
 {
-    LIST_EACH (&s.oneshots, link) {
-        const oneshot_permit_t *oneshot = CONTAINER (link, oneshot_permit_t, link);
-        if (s_has_left (oneshot->socket))
-            txc_tx_cancel (oneshot->tx);
-    }
+    LIST_EACH (&s.entries, link) {
+        entry_t *entry = CONTAINER (link, entry_t, link);
+        if (entry->socket < 0)
+            continue;
 
-    LIST_EACH (&s.watched, link) {
-        transaction_t *self = CONTAINER (link, transaction_t, watched);
-        if (self->left_ms == 0 && s_has_left (self->socket))
-            self->left_ms = clock_ms();
-        else if (self->left_ms != 0 && clock_ms() >= self->left_ms + LEFT_MS)
-            txc_tx_cancel (self->tx);
+        if (entry->left_ms == 0 && s_has_left (entry->socket))
+            entry->left_ms = clock_ms();
+        if (entry->left_ms != 0 && clock_ms() >= entry->left_ms + (entry->is_repeatable ? LEFT_MS : 0))
+            txc_tx_cancel (entry->tx);
+    }
+}
+
+static void s_note_child (const char *parent, uint64_t principal)
+{
+    if (parent[0] && s_is_open (parent, principal))
+        s_find (parent)->child_ms = clock_ms();
+}
+
+/* A transaction is not silent while it waits for a nested one.  The caller holds the table's lock. */
+static void s_note_children (void)
+{
+    LIST_EACH (&s.entries, link) {
+        const entry_t *entry = CONTAINER (link, entry_t, link);
+        s_note_child (entry->parent, entry->principal);
+    }
+    LIST_EACH (&s.by_use, link) {
+        const transaction_t *child = CONTAINER (link, transaction_t, link);
+        if (child->tx)
+            s_note_child (child->entry.parent, child->principal);
     }
 }
 
@@ -583,8 +505,9 @@ static void *s_sweeper (void *unused)
 {
     pthread_mutex_lock (&s.lock);
     while (!s.stopping) {
-        s_wait (&s.stop, s.open > 0 ? WATCH_MS : SWEEP_MS);
+        s_wait (&s.stop, list_is_empty (&s.entries) ? SWEEP_MS : WATCH_MS);
         s_cancel_abandoned();
+        s_note_children();
         pthread_mutex_unlock (&s.lock);
         s_sweep (IDLE_MS);
         clients_sweep();
@@ -599,14 +522,11 @@ static void *s_sweeper (void *unused)
 
 void transactions_start (const api_config_t *config)
 {
-    list_init (&s.permits);
-    s.max = config->max_transactions;
+    s.max_entries = config->max_connections / 2;
     hash_init (&s.by_gtrid);
     list_init (&s.by_use);
-    list_init (&s.fresh);
-    list_init (&s.oneshots);
-    list_init (&s.waiters);
-    list_init (&s.watched);
+    list_init (&s.entries);
+
     int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
     ASSERT (rc == 0);
 }
@@ -617,16 +537,15 @@ bool transactions_drain (const drain_t *drain)
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.by_use, link) {
         const transaction_t *self = CONTAINER (link, transaction_t, link);
-        if (self->tx && self->permit.taken_ms < oldest_ms)
-            oldest_ms = self->permit.taken_ms;
+        if (self->tx && self->begun_ms < oldest_ms)
+            oldest_ms = self->begun_ms;
+    }
+    LIST_EACH (&s.entries, link) {
+        if (CONTAINER (link, entry_t, link)->since_ms < oldest_ms)
+            oldest_ms = CONTAINER (link, entry_t, link)->since_ms;
     }
 
-    LIST_EACH (&s.permits, link) {
-        if (CONTAINER (link, permit_t, link)->taken_ms < oldest_ms)
-            oldest_ms = CONTAINER (link, permit_t, link)->taken_ms;
-    }
-
-    s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_BEGUN : ADMITS_ALL;
+    s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_NESTED : ADMITS_ALL;
     pthread_mutex_unlock (&s.lock);
     return oldest_ms == UINT64_MAX;
 }
@@ -641,8 +560,8 @@ void transactions_interrupt (void)
             txc_tx_cancel (self->tx);
     }
 
-    LIST_EACH (&s.oneshots, link) {
-        txc_tx_cancel (CONTAINER (link, oneshot_permit_t, link)->tx);
+    LIST_EACH (&s.entries, link) {
+        txc_tx_cancel (CONTAINER (link, entry_t, link)->tx);
     }
     pthread_mutex_unlock (&s.lock);
 }
@@ -661,39 +580,43 @@ void transactions_stop (void)
 unsigned transactions_open (void)
 {
     pthread_mutex_lock (&s.lock);
-    unsigned open = s.open;
+    unsigned open = 0;
+    LIST_EACH (&s.by_use, link)
+        if (CONTAINER (link, transaction_t, link)->tx)
+            open++;
+    LIST_EACH (&s.entries, link)
+        if (!CONTAINER (link, entry_t, link)->is_repeatable) /* The others are in the table. */
+            open++;
     pthread_mutex_unlock (&s.lock);
     return open;
 }
 
-unsigned transactions_waiting (void)
+answer_t transactions_enter (const caller_t *caller, entry_t *entry)
 {
     pthread_mutex_lock (&s.lock);
-    unsigned waiting = s.waiting;
-    pthread_mutex_unlock (&s.lock);
-    return waiting;
-}
+    entry->principal = caller->principal.id;
+    entry->socket = caller->socket;
+    entry->since_ms = clock_ms();
+    entry->left_ms = 0;
 
-answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_permit_t *permit)
-{
-    permit->permit =
-        (permit_t){.principal = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
-    permit->socket = caller->socket;
-    list_init (&permit->permit.link);
-    pthread_mutex_lock (&s.lock);
-    answer_t problem = s_take_permit (&permit->permit, caller);
-    permit->permit.taken_ms = clock_ms();
+    /* Only an older transaction can be the parent.  Otherwise two could keep each other alive. */
+    if (!s_is_open (entry->parent, entry->principal))
+        entry->parent[0] = '\0';
+
+    /* A repeatable entry belongs to a transaction that has begun already, and for which a stop waits. */
+    answer_t problem = entry->is_repeatable ? (answer_t){0} : s_check_not_stopping (entry);
     if (!problem.status)
-        list_append (&s.oneshots, &permit->link);
+        problem = s_check_room (entry);
+    if (!problem.status)
+        list_append (&s.entries, &entry->link);
     pthread_mutex_unlock (&s.lock);
     return problem;
 }
 
-void transactions_leave (oneshot_permit_t *permit)
+void transactions_leave (entry_t *entry)
 {
     pthread_mutex_lock (&s.lock);
-    s_set_taken (&permit->permit, false);
-    list_remove (&permit->link);
+    list_remove (&entry->link);
     pthread_mutex_unlock (&s.lock);
 }
 
@@ -722,9 +645,11 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
      * ignores the header, too, because requests with different traces could never share a transaction. */
     if (request->traceparent && traceparent_is_valid (request->traceparent) && !options->batch)
         options->traceparent = request->traceparent;
-    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?I s?s s?s s?s s?s s?b}", "timeout", &timeout,
+    options->parent =
+        ""; /* The thread of a connection serves transactions that know nothing of each other. */
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?I s?s s?s s?s s?s s?s s?b}", "timeout", &timeout,
                         "isolation", &level, "mode", &mode, "name", &options->name, "traceparent",
-                        &options->traceparent, "parallel", &options->parallel))
+                        &options->traceparent, "parent", &options->parent, "parallel", &options->parallel))
         return api_invalid (&error);
     if (timeout < 1 || timeout > TIMEOUT_MAX_S)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "timeout must be 1 to %d seconds", TIMEOUT_MAX_S);
@@ -741,20 +666,15 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
     return (answer_t){0};
 }
 
-/* Moves a transaction into the table, with the permit for which it has waited. */
-static answer_t s_add (transaction_t *self, oneshot_permit_t *permit, const char *base)
+/* Moves a transaction from the entries into the table, so that a stop cannot overlook it. */
+static answer_t s_add (transaction_t *self, entry_t *entry, const char *base)
 {
     json_t *body = json_pack ("{ss so}", "id", self->gtrid, "url",
                               json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
     pthread_mutex_lock (&s.lock);
     hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
     s_touch (self);
-    s_set_has_permit (self, true);
-    self->permit.taken_ms = self->used_ms;
-    s_set_taken (&permit->permit, false);
-    list_remove (&permit->link);
-    if (!self->is_snapshot) /* a snapshot already has connections of the agents */
-        list_append (&s.fresh, &self->fresh);
+    list_remove (&entry->link);
     pthread_mutex_unlock (&s.lock);
     return (answer_t){201, body};
 }
@@ -773,31 +693,32 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
         return answer;
 
     transaction_t *self = mem_alloc (sizeof *self);
-    *self = (transaction_t){.permit.principal = caller->principal.id,
-                            .permit.begun_ms = clock_ms(),
+    *self = (transaction_t){.principal = caller->principal.id,
+                            .begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
                             .tx = tx,
                             .is_snapshot = snapshot != NULL,
-                            .permit.timeout_ms = options.timeout_ms,
+                            .timeout_ms = options.timeout_ms,
                             .expected_connections = json_object(),
                             .rms = json_object()};
     copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
-    list_init (&self->fresh);
-    list_init (&self->watched);
-    list_init (&self->permit.link);
 
-    oneshot_permit_t permit = {.tx = tx};
-    answer = transactions_enter (caller, options.timeout_ms, &permit);
+    entry_t entry = {.tx = tx};
+    copy_text (entry.parent, sizeof entry.parent, options.parent);
+    answer = transactions_enter (caller, &entry);
+    self->entry = (entry_t){.tx = tx, .is_repeatable = true};
+    memcpy (self->entry.parent, entry.parent, sizeof entry.parent);
+
     if (!answer.status && snapshot) {
         answer = snapshot_take (caller, tx, snapshot);
         if (answer.status)
-            transactions_leave (&permit);
+            transactions_leave (&entry);
     }
     if (!answer.status)
-        return s_add (self, &permit, request->base);
+        return s_add (self, &entry, request->base);
     s_destroy (self);
     return answer;
 }
@@ -830,11 +751,7 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
     transaction_t *self = s_hold (operation, false, answer);
     if (self && !s_is_active (self))
         *answer = s_release (self, self->committing ? s_commit_was_requested() : s_kept_answer (self));
-    else if (self) {
-        *answer = s_admit (self, operation->caller);
-        if (answer->status)
-            s_release (self, *answer);
-    } else if (!answer->status) {
+    else if (!self && !answer->status) {
         int outcome = s_outcome (operation, OUTCOME_MS);
         *answer = outcome == TXC_OK ? s_commit_was_requested() : answer_not_committed (outcome, NULL);
     }
@@ -882,27 +799,21 @@ static answer_t s_failed_after_savepoint (transaction_t *self, const statements_
     return answer;
 }
 
-/* Lets the sweeper watch whether this caller leaves.  NULL ends the watch. */
-static void s_watch (transaction_t *self, const caller_t *caller)
-{
-    pthread_mutex_lock (&s.lock);
-    list_remove (&self->watched);
-    if (caller) {
-        self->socket = caller->socket;
-        list_append (&s.watched, &self->watched);
-    }
-    pthread_mutex_unlock (&s.lock);
-}
-
 static answer_t s_execute (transaction_t *self, const statements_t *list, const operation_t *operation)
 {
     bool is_first_work = self->statements == 0 && self->binding.rounds == 0;
-    s_watch (self, is_first_work ? operation->caller : NULL);
+    self->entry.rm = list->n > 0 ? list->all[0].rm : NULL;
+    answer_t refusal = is_first_work ? transactions_enter (operation->caller, &self->entry) : (answer_t){0};
+    if (refusal.status)
+        return refusal;
+
     int rc = txc_tx_exec_list (self->tx, list->n, list->all, list->results);
-    s_watch (self, NULL);
-    if (rc == TXC_ECANCELED && self->left_ms != 0)
+    if (is_first_work)
+        transactions_leave (&self->entry);
+
+    if (rc == TXC_ECANCELED && self->entry.left_ms != 0)
         return s_roll_back (
-            self, api_problem (409, TXC_ECONN, RETRY_TRANSACTION,
+            self, api_problem (409, TXC_ECONN, s_retry_of (TXC_ECONN),
                                "the connection was closed while the first statement waited or ran"));
     if (rc == TXC_ERM && !txc_tx_is_rollback_only (self->tx))
         return s_failed_after_savepoint (self, list, operation);
@@ -941,7 +852,7 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
         return (answer_t){self->result_status, json_incref (self->result)};
     if (is_repeated)
         return s_roll_back (
-            self, api_problem (409, TXC_EBRANCH, RETRY_TRANSACTION,
+            self, api_problem (409, TXC_EBRANCH, s_retry_of (TXC_EBRANCH),
                                "the statement's result was lost on its way, and was too large to keep"));
 
     return api_problem (
@@ -1007,7 +918,27 @@ answer_t transaction_enlist (const operation_t *operation)
 static transaction_t *s_find_own (const operation_t *operation)
 {
     transaction_t *self = s_find (operation->gtrid);
-    return self && self->permit.principal == operation->caller->principal.id ? self : NULL;
+    return self && self->principal == operation->caller->principal.id ? self : NULL;
+}
+
+bool transaction_request_begins (const operation_t *operation)
+{
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find_own (operation);
+    if (self)
+        self->n_requests++;
+    pthread_mutex_unlock (&s.lock);
+    return self != NULL;
+}
+
+void transaction_request_ends (const char *gtrid)
+{
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find (gtrid);
+    ASSERT (self && self->n_requests > 0); /* s_sweep spares a transaction that has a request */
+    self->n_requests--;
+    s_touch (self);
+    pthread_mutex_unlock (&s.lock);
 }
 
 void transaction_expect_statement (const operation_t *operation)
@@ -1040,14 +971,14 @@ static answer_t s_check_expected (const transaction_t *self)
     pthread_mutex_lock (&s.lock);
     json_t *connections = self->expected_connections;
     if (self->expected_statements > self->statements)
-        problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+        problem = api_problem (409, TXC_ECOUNT, s_retry_of (TXC_ECOUNT),
                                "statement %lld was sent, but has not run: repeat a request until it succeeds",
                                (long long) self->expected_statements);
 
     for (void *at = json_object_iter (connections); at && !problem.status;
          at = json_object_iter_next (connections, at))
         if (!s_is_kind (self, json_object_iter_key (at), "connection"))
-            problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+            problem = api_problem (409, TXC_ECOUNT, s_retry_of (TXC_ECOUNT),
                                    "the connection to %s was asked for, but has not been added: repeat a "
                                    "request until it succeeds",
                                    json_object_iter_key (at));
@@ -1131,22 +1062,12 @@ static int s_await_commit (transaction_t *self, bool waits)
     return txc_tx_report (self->tx)->unapplied[0] ? s_continue_commit (self, false) : TXC_UNKNOWN;
 }
 
-/* A program may end without reporting its last steps, so the transaction gives up its permit with them. */
-static answer_t s_commit_steps (transaction_t *self)
-{
-    pthread_mutex_lock (&s.lock);
-    if (self->binding.steps->is_last)
-        s_set_has_permit (self, false);
-    pthread_mutex_unlock (&s.lock);
-    return binding_answer (&self->binding);
-}
-
 static answer_t s_commit (transaction_t *self, bool waits)
 {
     self->committing = true;
     int rc = s_await_commit (self, waits);
     if (rc == TXC_PENDING)
-        return s_commit_steps (self);
+        return binding_answer (&self->binding);
     if (rc == TXC_OK)
         return s_keep_answer (self, TXC_OK, s_committed (self));
     if (rc == TXC_ROLLED_BACK && self->binding.is_abandoned) /* the sender of DELETE wants no other try */
@@ -1175,7 +1096,7 @@ static answer_t s_commit_checked (transaction_t *self, json_int_t statements, bo
     if (problem.status)
         return s_roll_back (self, problem);
     if (statements >= 0 && statements != self->statements)
-        return s_roll_back (self, api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+        return s_roll_back (self, api_problem (409, TXC_ECOUNT, s_retry_of (TXC_ECOUNT),
                                                "%lld statements have run, but the commit names %lld",
                                                (long long) self->statements, (long long) statements));
     return s_commit (self, waits);
@@ -1233,7 +1154,7 @@ answer_t transaction_roll_back (const operation_t *operation)
         return problem;
 
     if (self && s_is_active (self))
-        s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM);
+        s_give_up (self, TXC_ROLLED_BACK, BY_PROGRAM);
     else if (self)
         self->binding.is_abandoned = true;
 
@@ -1356,9 +1277,9 @@ answer_t transaction_state (const operation_t *operation)
 
     /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
      * then show whether the program has committed a part by itself. */
-    bool is_late = clock_ms() - self->permit.begun_ms >= self->permit.timeout_ms;
+    bool is_late = clock_ms() - self->begun_ms >= self->timeout_ms;
     if (is_late && s_is_active (self) && self->binding.rounds == 0)
-        s_give_up (self, TXC_ETIMEDOUT, RETRY_NO, "the transaction's time-out has passed");
+        s_give_up (self, TXC_ETIMEDOUT, "the transaction's time-out has passed");
 
     const char *state = s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation));
     return s_release (self, s_state (state));

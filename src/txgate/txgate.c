@@ -28,7 +28,7 @@
 #include "txgate/api.h"
 #include "txgate/server.h"
 
-enum { USAGE = 2, FAILED = 1, TRANSACTIONS_MAX = 10000, SPARE_CONNECTIONS = 1024, URL_MAX = 256 };
+enum { USAGE = 2, FAILED = 1, CONNECTIONS_MAX = 2048, URL_MAX = 256 };
 
 static const char s_usage[] =
     "usage: txgate [OPTION]...\n"
@@ -45,7 +45,6 @@ static const char s_usage[] =
     "                                 [$TXCOORD_CONFIG, $TXCOORD, client.cfg]\n"
     "      --keyring FILE             the public keys of clients and monitors\n"
     "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
-    "      --max-transactions N       how many may be open at once; further ones wait [64]\n"
     "      --url URL                  where programs reach this txgate, if it is behind a proxy\n"
     "      --host NAME                a further name to which it answers; can be repeated\n"
     "      --console-key              the console always needs the key of a monitor or an operator\n"
@@ -132,17 +131,6 @@ static bool s_set_url (options_t *self, const char *url)
     return s_add_host (self, host);
 }
 
-static bool s_set_max_transactions (options_t *self, const char *text)
-{
-    char *end;
-    long number = strtol (text, &end, 10);
-    if (*end || number < 1 || number > TRANSACTIONS_MAX)
-        return s_refuse ("--max-transactions must be 1 to 10000");
-
-    self->api.max_transactions = (unsigned) number;
-    return true;
-}
-
 static bool s_set_console (options_t *self, console_access_t access)
 {
     if (self->server.console != CONSOLE_DEFAULT)
@@ -164,7 +152,11 @@ static bool s_take_option (options_t *self, int option, const char *value)
         self->api.keyring = value;
         return true;
     case 'm':
-        return s_set_max_transactions (self, value);
+        /* A service file of 0.5 may have this option, and must not stop the upgrade. */
+        fputs (
+            "txgate: remove --max-transactions: it has no effect, because transactions wait at the agents\n",
+            stderr);
+        return true;
     case 'u':
         return s_set_url (self, value);
     case 'H':
@@ -224,12 +216,12 @@ static bool s_read_options (options_t *self, int argc, char **argv)
 
 /* --- start, reload and stop --- */
 
-/* Returns how many connections txgate can have, and raises the limit of open files.  It wants two connections
- * for each transaction, and spare ones.  Connections may use only half of the descriptors. */
-static unsigned s_max_connections (unsigned max_transactions)
+/* Returns how many connections txgate can have, and raises the limit of open files.  Connections may
+ * use only half of the descriptors. */
+static unsigned s_max_connections (void)
 {
     struct rlimit files;
-    unsigned wanted = 2 * max_transactions + SPARE_CONNECTIONS;
+    unsigned wanted = CONNECTIONS_MAX;
     if (getrlimit (RLIMIT_NOFILE, &files) != 0)
         return wanted;
 
@@ -344,7 +336,7 @@ static int s_run (options_t *self)
     sigaddset (&signals, SIGHUP);
     pthread_sigmask (SIG_BLOCK, &signals, NULL); /* before there is a second thread */
 
-    self->server.max_connections = s_max_connections (self->api.max_transactions);
+    self->server.max_connections = self->api.max_connections = s_max_connections();
     api_start (&self->api);
     server_t *server = server_start (&self->server);
     if (!server) {
@@ -373,7 +365,7 @@ static int s_run (options_t *self)
 
 int main (int argc, char **argv)
 {
-    static options_t options = {.listen = "127.0.0.1:7480", .api.max_transactions = 64};
+    static options_t options = {.listen = "127.0.0.1:7480"};
     errinfo_t error;
     standard_files_reserve();
     memory_use_thread_heaps();

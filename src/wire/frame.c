@@ -22,7 +22,8 @@ enum {
     READER_FIRST = 32 << 10,  /* bytes in which most frames are decoded without the heap */
     WITH_LENGTH = 2,          /* wire types of protobuf */
     FIXED_64 = 1,
-    TAG_CLOCK = 100 << 3 | FIXED_64,    /* Message.clock; the number of a kind is the message's type */
+    FIELD_CLOCK = 100, /* Message.clock, which the fields of the relay follow */
+    TAIL_FIELDS = 6,
     TAG_VERSION = 1 << 3,               /* Frame.version: field 1, a varint */
     TAG_MESSAGE = 2 << 3 | WITH_LENGTH, /* Frame.messages: field 2, with its length in front */
     VARINT_MAX = 5                      /* bytes of a length */
@@ -150,15 +151,21 @@ static int s_store (arena_t *arena, const msg_t *message, ProtobufCMessage **kin
     return shape_check (shape, *kind, &list_size) ? TXC_OK : TXC_EINVAL;
 }
 
-/* Writes the field Message.clock, unless the clock is 0.  Returns the size written. */
-static size_t s_put_clock (uint8_t *bytes, uint64_t clock)
+/* Writes the fields of Message that follow its kind, as far as they are not 0.  Returns the size written. */
+static size_t s_put_tail (uint8_t *bytes, const msg_t *message)
 {
-    if (clock == 0)
-        return 0;
+    const relay_t *relay = &message->relay;
+    const uint64_t values[TAIL_FIELDS] = {message->clock, relay->step, relay->route,
+                                          relay->replica, relay->key,  relay->peer};
 
-    size_t size = s_put_varint (bytes, TAG_CLOCK);
-    for (unsigned i = 0; i < sizeof clock; i++)
-        bytes[size++] = (uint8_t) (clock >> 8 * i);
+    size_t size = 0;
+    for (size_t field = 0; field < TAIL_FIELDS; field++) {
+        if (values[field] == 0)
+            continue;
+        size += s_put_varint (bytes + size, (FIELD_CLOCK + field) << 3 | FIXED_64);
+        for (unsigned i = 0; i < sizeof *values; i++)
+            bytes[size++] = (uint8_t) (values[field] >> 8 * i);
+    }
     return size;
 }
 
@@ -172,13 +179,13 @@ int frame_add (frame_t *self, const msg_t *message)
         return rc;
 
     /* The enclosing Message is encoded by hand, because protobuf-c would loop over all kinds of messages
-     * twice.  It consists of a head (the tag and the length of the kind), the kind, and a tail (the clock).
+     * twice.  It consists of a head (the tag and the length of the kind), the kind, and a tail.
      */
-    uint8_t head[2 * VARINT_MAX], tail[VARINT_MAX + sizeof message->clock];
+    uint8_t head[2 * VARINT_MAX], tail[TAIL_FIELDS * (VARINT_MAX + sizeof (uint64_t))];
     size_t kind_size = protobuf_c_message_get_packed_size (kind);
     size_t head_size = s_put_varint (head, (size_t) message->type << 3 | WITH_LENGTH);
     head_size += s_put_varint (head + head_size, kind_size);
-    size_t tail_size = s_put_clock (tail, message->clock);
+    size_t tail_size = s_put_tail (tail, message);
     size_t size = head_size + kind_size + tail_size;
 
     rc = s_reserve (self, 1 + VARINT_MAX + size);
@@ -253,6 +260,8 @@ static int s_check (const Txcoord__Frame *frame, size_t *list_size)
         const shape_t *shape = shape_of_message ((unsigned) message->kind_case);
         if (!shape || !shape_check (shape, s_kind_of (message), list_size))
             return TXC_ECORRUPT;
+        if (message->relay_step > RELAY_PROBE || message->relay_replica > UINT32_MAX)
+            return TXC_ECORRUPT;
     }
     return TXC_OK;
 }
@@ -264,6 +273,11 @@ static int s_visit (frame_reader_t *self, const Txcoord__Message *wire, const lo
     memset (message, 0, sizeof *message);
     message->type = (uint8_t) wire->kind_case;
     message->clock = wire->clock;
+    message->relay = (relay_t){.step = (uint8_t) wire->relay_step,
+                               .replica = (uint32_t) wire->relay_replica,
+                               .route = wire->relay_route,
+                               .key = wire->relay_key,
+                               .peer = wire->relay_peer};
     if (!shape_load (shape_of_message (message->type), s_kind_of (wire), message, loan))
         return TXC_ENOMEM;
 

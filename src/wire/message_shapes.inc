@@ -187,10 +187,10 @@ SHAPE (s_directory, directory,
 #define CORE msg_t
 SHAPE (s_directory_reply, directory_reply,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_BORROWED_LIST (entries, directory_reply.entries, directory_reply.n_entries, AGENTS_MAX*RMS_MAX, rm_entry_t)},
+       {SHAPE_BORROWED_LIST (entries, directory_reply.entries, directory_reply.n_entries, DIRECTORY_MAX, rm_entry_t)},
        {SHAPE_U64 (version, directory_reply.version)},
        {SHAPE_U64 (session, directory_reply.session)},
-       {SHAPE_BODY (AGENTS_MAX*RMS_MAX*16)})
+       {SHAPE_BODY (DIRECTORY_MAX*16)})
 #undef WIRE
 #undef CORE
 
@@ -258,7 +258,8 @@ SHAPE (s_exec, exec,
        {SHAPE_U32 (held_ms, exec.held_ms)},
        {SHAPE_U32 (databases, exec.databases)},
        {SHAPE_BOOL (pauses_results, exec.pauses_results)},
-       {SHAPE_BOOL (read_only, exec.read_only)})
+       {SHAPE_BOOL (read_only, exec.read_only)},
+       {SHAPE_U32 (depth, exec.depth)})
 #undef WIRE
 #undef CORE
 
@@ -322,11 +323,10 @@ SHAPE (s_branch_ended, branch_ended,
 SHAPE (s_agent_hello, agent_hello,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_U64 (cluster, agent_hello.cluster)},
-       {SHAPE_BORROWED_LIST (entries, agent_hello.entries, agent_hello.n_entries, AGENTS_MAX*RMS_MAX, rm_entry_t)},
+       {SHAPE_BORROWED_LIST (entries, agent_hello.entries, agent_hello.n_entries, DIRECTORY_MAX, rm_entry_t)},
        {SHAPE_BODY (SESSIONS_NAMED*8)},
        {SHAPE_U64 (incarnation, agent_hello.incarnation)},
-       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true},
-       {SHAPE_U64 (answerers, agent_hello.answerers)})
+       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true})
 #undef WIRE
 #undef CORE
 
@@ -465,7 +465,8 @@ SHAPE (s_admin_reply, admin_reply,
 SHAPE (s_not_leader, not_leader,
        {SHAPE_U32 (replica, not_leader.replica)},
        {SHAPE_BORROWED_LIST (members, not_leader.members, not_leader.n_members, REPLICAS_MAX, member_t)},
-       {SHAPE_U32 (answerer, not_leader.answerer)})
+       {SHAPE_U32 (answerer, not_leader.answerer)},
+       {SHAPE_BOOL (relays, not_leader.relays)})
 #undef WIRE
 #undef CORE
 
@@ -586,7 +587,8 @@ SHAPE (s_heartbeat, heartbeat,
        {SHAPE_U64 (your_disk, paxos.your_disk)},
        {SHAPE_U64 (number, paxos.heartbeat.number)},
        {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
-       {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)})
+       {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
+       {SHAPE_BOOL (takes_relayed, paxos.heartbeat.takes_relayed)})
 #undef WIRE
 #undef CORE
 
@@ -605,8 +607,7 @@ SHAPE (s_grant, grant,
        {SHAPE_BOOL (space_low, paxos.heartbeat.space_low)},
        {SHAPE_U64 (run, paxos.heartbeat.run)},
        {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
-       {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)},
-       {SHAPE_U32 (n_databases, paxos.heartbeat.n_databases)})
+       {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)})
 #undef WIRE
 #undef CORE
 
@@ -890,7 +891,8 @@ SHAPE (s_sweep, sweep,
        {SHAPE_BOOL (more, sweep.more)},
        {SHAPE_U64 (era, sweep.era)},
        {SHAPE_U64 (rival, sweep.rival)},
-       {SHAPE_U64 (take_over, sweep.take_over)})
+       {SHAPE_U64 (take_over, sweep.take_over)},
+       {SHAPE_BOOL (is_vacant, sweep.is_vacant)})
 #undef WIRE
 #undef CORE
 

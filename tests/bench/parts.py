@@ -30,7 +30,7 @@ DELAYS_MS = (1, 20)
 IN_FLIGHT = 1024  # decisions
 READERS = ("0", "1", "10", "100", "hostile")  # snapshots a second
 OVERLOADS = (0.5, 1, 3, 10)  # times the capacity
-PAUSE_LIMIT_MS = 50  # the default of snapshot/pause
+PAUSE_LIMIT_MS = 500  # the default of snapshot/pause
 
 SETTINGS = {"database": "bench", "scan": "10s", "agent": f"    sweep = {SWEEP_MS}ms"}
 

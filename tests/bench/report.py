@@ -353,7 +353,7 @@ def ceilings(figures):
                 "**Use batches** where the transactions allow it. A batch is one transaction for the agent, "
                 "the leader and the databases.",
                 "**Give each database its own agent**, on the database's host. A cluster can have 256 agents, "
-                "and an agent 64 resource managers. A standby agent takes no load: only one agent serves a resource "
+                "and an agent 255 resource managers. A standby agent takes no load: only one agent serves a resource "
                 "manager.",
                 "**Move the SQL out of the agent**, if one database is too much for one agent. "
                 "A program that enlists its own connections runs, prepares and commits its branches itself.",

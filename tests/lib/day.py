@@ -68,6 +68,8 @@ class Callers:
             if text == "ok":
                 self.commits += 1
             else:
+                if not self.failures:
+                    print(f"the first failed call: {text}", flush=True)
                 self.failures[re.sub(r"txc-[\w.]+", "GTRID", text)] += 1
 
     def await_calls(self, count):

@@ -68,10 +68,10 @@ class Gateway:
         with open(file, encoding="ascii") as secret:
             return secret.read().splitlines()[-1]
 
-    def start(self):
+    def start(self, prefix=()):
         self.cluster.start_daemon(self.name,
                                   ["--listen", f"127.0.0.1:{self.port}", "--coordinator", self.cluster.endpoint,
-                                   "--keyring", self.keyring, *self.options], program="txgate")
+                                   "--keyring", self.keyring, *self.options], program="txgate", prefix=prefix)
         poll(lambda: listens(self.port), 30, "txgate listens")
         return self
 

@@ -261,6 +261,7 @@ extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use entries and locks */
 extern bool sim_calls;        /* most transactions call other processes (sim_calls.h) */
 extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
+extern bool sim_cut_link;     /* the only fault is one link that is cut (sim_lasting.h) */
 extern bool sim_lasting;      /* disks are slow at times, and a last fault stays (sim_lasting.h) */
 extern bool sim_readers;      /* applications also read snapshots of several databases */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */

@@ -101,9 +101,18 @@ static void s_check_waits (sim_t *sim, const sim_agent_t *self)
     enum { WAIT_MAX_MS = 20000 };
     pool_use_t use = {0};
     agent_each (self->core, s_count_use, &use);
-    for (uint32_t rm = 0; rm < self->config.n_rms; rm++)
-        if (use.n_connected[rm] > self->config.rms[rm].connections)
+    uint32_t n_shared = 0, budget = 0;
+    for (uint32_t rm = 0; rm < self->config.n_rms; rm++) {
+        const agent_rm_t *config = &self->config.rms[rm];
+        if (config->shares_connections) {
+            n_shared += use.n_connected[rm];
+            budget += config->connections;
+        } else if (use.n_connected[rm] > config->connections)
             sim_violation (sim, "pool-exceeded", "%s has more branches than connections", self->proc.name);
+    }
+    if (n_shared > budget)
+        sim_violation (sim, "pool-exceeded", "%s has more branches than the budget allows", self->proc.name);
+
     if (sim->calm && use.longest_wait_ms > WAIT_MAX_MS)
         sim_violation (sim, "waits-for-ever", "a branch gets no connection of %s", self->proc.name);
     if (sim->calm && sim_proc_ms (sim, &self->proc) > self->stopped_by_ms)
@@ -127,6 +136,9 @@ static int s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
         s_check_waits (sim, self);
     if (self->proc.up && agent_has_stopped (self->core)) {
         sim->stats->planned_stops++;
+        for (uint32_t i = 0; i < self->config.n_rms;
+             i++) /* The daemon closes its connections before it exits. */
+            sim_rm_release_lock (sim, &self->links[i]);
         sim_agent_crash (sim, self, false);
     }
     if (self->proc.up)
@@ -241,6 +253,15 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         config->snapshots = !rm->service;
         config->service = rm->service;
         config->connections = sim_crowded ? (uint32_t) sim_between (sim, 1, 4) : 0;
+    }
+
+    /* In a third of the worlds, the agent takes its databases for neighbours.  A transaction then needs a
+     * permit of the same budget for each of them. */
+    for (uint32_t i = 0; sim->seed % 3 == 0 && i < self->config.n_rms; i++) {
+        agent_rm_t *config = &self->config.rms[i];
+        config->server = 1;
+        config->shares_connections = true;
+        config->connections = self->config.rms[0].connections;
     }
 }
 

@@ -262,11 +262,13 @@ void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, cons
                        agent->proc.name, msg_name (message->type), message->epoch.round, known.round);
 }
 
-/* ENDED lets the agent forget the branch. */
+/* ENDED lets the agent forget a participant of a three-phase commit, or a heuristic end.  For any other
+ * branch it only withdraws an order, which the next leader can give again. */
 static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 {
     bool commit = tx->logged == SIM_OUTCOME_COMMIT && sim_check_is_listed (tx, message->token);
-    if (commit && !tx->logged_end)
+    bool is_forgotten = message->gtrid.mode == MODE_3PC || message->ended.heur != HEUR_NONE;
+    if (commit && is_forgotten && !tx->logged_end)
         sim_violation (sim, "ended-not-durable", "ENDED of %s, no End is durable", s_gtrid (&message->gtrid));
 
     /* Without markers, the agent's report is the only trace of a commit by hand. */

@@ -36,7 +36,9 @@ static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
     sim_check_from_client (sim, message);
     sim_proc_t *to = sim_coordinator_at (sim, client_leader (self->core));
-    if (message->route) {
+    if (route_is_replica (message->route))
+        to = sim_coordinator_at (sim, client_endpoint (self->core, message->route));
+    else if (message->route) {
         unsigned agent;
         const char *endpoint = client_endpoint (self->core, message->route);
         if (!endpoint || sscanf (endpoint, "sim://%u", &agent) != 1 || agent >= sim->n_agents) {
@@ -177,6 +179,8 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
                                                                 sim->enlisting > 50 ? 20
                                                                 : sim_readers       ? 14
                                                                                     : 8);
+    for (uint32_t i = 0; sim_cut_link && i < SIM_SLOTS; i++)
+        self->slots[i].left = UINT32_MAX;
     for (uint32_t i = 0; i < SIM_CALLEES; i++)
         self->callees[i].state = SIM_SLOT_OVER;
     if (sim_readers)

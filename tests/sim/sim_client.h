@@ -84,6 +84,8 @@ struct sim_client {
     client_config_t config;
     update_t spare; /* an update's arrays, for the next step */
     uint64_t operations;
+    uint64_t committed_at; /* when it last learned that a transaction of several branches had committed */
+
     bool open, closing, gone; /* gone: it will not come back */
     bool auditor;             /* asks for every outcome and does nothing else */
     uint32_t audits_left;

@@ -62,9 +62,10 @@ static void s_carry_out (sim_t *sim, sim_coordinator_t *self)
             message->paxos.prevoted.code = TXC_OK;
         if (s_dies (sim, self, SIM_FAULT_CRASH_BEFORE_SEND))
             return;
-        sim_check_from_coordinator (sim, self, message);
+        if (message->relay.step != RELAY_FORWARDED && message->relay.step != RELAY_RETURNED)
+            sim_check_from_coordinator (sim, self, message);
         sim_group_sent (sim, self, message);
-        if (message->route >> 63 && message->route != ROUTE_ALL) {
+        if (route_is_replica (message->route)) {
             uint32_t id = (uint32_t) message->route;
             if (id >= 1 && id <= sim->n_replicas)
                 sim_net_send (sim, &self->proc, &sim->coordinators[id - 1]->proc, message);

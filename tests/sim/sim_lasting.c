@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "sim_agent.h"
+#include "sim_client.h"
 #include "sim_coordinator.h"
 #include "sim_trace.h"
 #include "sim_world.h"
@@ -129,6 +130,14 @@ static void s_hung_disk (sim_t *sim, sim_coordinator_t *leader)
         return;
     sim_trace (sim, leader->proc.name, "its disk hangs");
     sim_log_slow_down (leader->log, HUNG_S * SIM_S);
+    leader = s_await_leader (sim, leader, HANDOVER_S);
+
+    /* A group of five can lose a second disk.  Its next leader must wait for the rest of the minute. */
+    if (!leader || sim->n_replicas < 5)
+        return;
+    sim_trace (sim, leader->proc.name, "its disk hangs, too");
+    sim_log_slow_down (leader->log, HUNG_S * SIM_S);
+    s_check_stays (sim, REST_S - 2);
     s_await_leader (sim, leader, HANDOVER_S);
 }
 
@@ -140,23 +149,10 @@ static void s_cut_from_replicas (sim_t *sim, sim_coordinator_t *leader)
     s_await_leader (sim, victim, HANDOVER_S);
 }
 
-/* The fault follows the leadership once, which must then wait for the rest of the minute. */
-static void s_cut_from_agents (sim_t *sim, sim_coordinator_t *leader)
-{
-    s_cut_one_way (sim, leader, SIM_AGENT);
-    leader = s_await_leader (sim, leader, HANDOVER_S);
-    if (!leader)
-        return;
-    memset (sim->cut, 0, sizeof sim->cut);
-    s_cut_one_way (sim, leader, SIM_AGENT);
-    s_check_stays (sim, REST_S - 2);
-    s_await_leader (sim, leader, HANDOVER_S);
-}
-
 void sim_lasting_check (sim_t *sim)
 {
     static void (*const faults[]) (sim_t *, sim_coordinator_t *) = {s_slow_disks, s_slow_links, s_hung_disk,
-                                                                    s_cut_from_replicas, s_cut_from_agents};
+                                                                    s_cut_from_replicas};
     s_run_for (sim,
                2 * REST_S * SIM_S); /* A restarted replica may have learned late of an earlier handover. */
     sim_coordinator_t *leader = s_await_leader (sim, NULL, HANDOVER_S);
@@ -164,4 +160,47 @@ void sim_lasting_check (sim_t *sim)
         return;
     faults[sim_below (sim, sizeof faults / sizeof *faults)](sim, leader);
     s_check_stays (sim, REST_S + HANDOVER_S);
+}
+
+/* --- one link is cut ----------------------------------------------------------------------- */
+
+static void s_run_until_all_commit (sim_t *sim, uint32_t seconds, const char *violation)
+{
+    uint64_t since = sim->now;
+    for (uint32_t i = 0; i < sim->n_clients; i++) {
+        while (!sim->violation && sim->clients[i]->committed_at <= since &&
+               sim->now < since + seconds * SIM_S)
+            s_run_for (sim, SIM_MS);
+        if (!sim->violation && sim->clients[i]->committed_at <= since)
+            sim_violation (sim, violation, "%s has not committed for %u s", sim->clients[i]->proc.name,
+                           seconds);
+    }
+}
+
+void sim_lasting_cut_link (sim_t *sim)
+{
+    enum { START_S = 20, GAP_S = 5, ROUNDS = 4 };
+    s_run_until_all_commit (sim, START_S, "no-commit");
+    s_run_for (sim, sim_below (sim, SIM_S));
+
+    const sim_proc_t *replica = &sim_coordinator_leader (sim)->proc, *other;
+    if (sim_percent (sim, 20))
+        replica = &sim->coordinators[sim_below (sim, sim->n_replicas)]->proc;
+    do
+        other = sim->procs[sim_below (sim, sim->n_procs)];
+    while (other == replica || other->kind == SIM_RM);
+
+    uint32_t directions = 1 + sim_below (sim, 3);
+    sim_trace (sim, "network", "cuts the link of %s and %s, in the directions %u", replica->name, other->name,
+               directions);
+    sim->cut[replica->number][other->number] = directions & 1;
+    sim->cut[other->number][replica->number] = (directions & 2) != 0;
+
+    /* The first second can still bring the answers that were on their way. */
+    s_run_for (sim, SIM_S);
+    s_run_until_all_commit (sim, GAP_S - 1, "cut-link-stops-commits");
+    for (int round = 0; round < ROUNDS; round++) {
+        s_run_for (sim, SIM_S);
+        s_run_until_all_commit (sim, GAP_S - 1, "cut-link-stops-commits");
+    }
 }

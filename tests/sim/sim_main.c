@@ -52,7 +52,7 @@ static int s_usage (void)
            "[--any-candidate] "
            "[--forger] "
            "[--services] [--propagation] "
-           "[--kv] [--snapshots] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
+           "[--kv] [--snapshots] [--crowded] [--lasting] [--cut-link] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
            "       txsim --schedule partition|leader-dies [--mutant NAME] [--trace]\n"
@@ -236,6 +236,7 @@ int main (int argc, char **argv)
         OPT_READERS,
         OPT_CROWDED,
         OPT_CALLS,
+        OPT_CUT_LINK,
         OPT_LASTING,
         OPT_SCHEDULE
     };
@@ -263,6 +264,7 @@ int main (int argc, char **argv)
                                           {"propagation", no_argument, NULL, OPT_CALLS},
                                           {"crowded", no_argument, NULL, OPT_CROWDED},
                                           {"lasting", no_argument, NULL, OPT_LASTING},
+                                          {"cut-link", no_argument, NULL, OPT_CUT_LINK},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
                                           {"schedule", required_argument, NULL, OPT_SCHEDULE},
                                           {NULL, 0, NULL, 0}};
@@ -327,6 +329,9 @@ int main (int argc, char **argv)
         case OPT_NAMES:
             sim_with_kv = true;
             break;
+        case OPT_CUT_LINK:
+            sim_cut_link = true;
+            break;
         case OPT_LASTING:
             sim_lasting = true;
             break;
@@ -375,7 +380,7 @@ int main (int argc, char **argv)
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
     bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile ||
-                   sim_with_kv || sim_lasting;
+                   sim_with_kv || sim_lasting || sim_cut_link;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     if (sim_stopped) {

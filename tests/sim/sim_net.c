@@ -183,7 +183,8 @@ static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t rou
     event->b = route;
     msg_t *copy = event->data;
     copy->route = sim_net_route (sim, from);
-    copy->sender = sim_forger && from->kind == SIM_CLIENT ? SIM_APPLICATIONS_KEY : 0;
+    if (copy->relay.step != RELAY_FORWARDED) /* As in the daemon, a relayed request keeps its first sender. */
+        copy->sender = sim_forger && from->kind == SIM_CLIENT ? SIM_APPLICATIONS_KEY : 0;
     /* On the way from an application to an agent, one socket, ZeroMQ itself neither repeats nor reorders. */
     if (copy->type == MSG_BRANCH_COMMIT && (again || late) && !MUTANT (ALWAYS_FIRST))
         copy->branch_commit.first = false;

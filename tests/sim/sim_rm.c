@@ -246,6 +246,12 @@ static void s_on_lock_closed (sim_t *sim, sim_event_t *event)
     server->lock = 0;
 }
 
+void sim_rm_release_lock (sim_t *sim, const sim_link_t *link)
+{
+    if (link->server)
+        s_on_lock_closed (sim, &(sim_event_t){.data = link->server, .a = link->lock});
+}
+
 void sim_rm_lose_lock (sim_t *sim, const sim_link_t *link)
 {
     if (!link->server)

@@ -151,6 +151,9 @@ void sim_rm_lose_client (sim_t *sim, sim_branch_t *branch);
 /* The agent has lost the connection with its lock.  The server notices this some time later. */
 void sim_rm_lose_lock (sim_t *sim, const sim_link_t *link);
 
+/* The agent closes the connection in good order, so the server releases the lock at once. */
+void sim_rm_release_lock (sim_t *sim, const sim_link_t *link);
+
 /* A copy of this request runs later, unless its session is ended first. */
 void sim_rm_expect_late (sim_t *sim, const sim_request_t *request);
 

@@ -35,8 +35,8 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_any_candidate, sim_calls, sim_crowded, sim_forger, sim_forgets, sim_lasting, sim_maintenance,
-    sim_readers;
+bool sim_any_candidate, sim_calls, sim_crowded, sim_cut_link, sim_forger, sim_forgets, sim_lasting,
+    sim_maintenance, sim_readers;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -72,10 +72,10 @@ static void s_assign_agents (sim_t *sim)
 static void s_build (sim_t *sim)
 {
     uint32_t size = sim_below (sim, 10);
-    sim->n_founders = sim->n_replicas = sim_replicas               ? sim_replicas
-                                        : size < 4 && !sim_lasting ? 1
-                                        : size < 8                 ? 3
-                                                                   : 5;
+    sim->n_founders = sim->n_replicas = sim_replicas                                ? sim_replicas
+                                        : size < 4 && !sim_lasting && !sim_cut_link ? 1
+                                        : size < 8                                  ? 3
+                                                                                    : 5;
     sim->n_agents = 1 + sim_below (sim, SIM_AGENTS_MAX - 1);
     sim->n_rms = sim->n_agents + sim_below (sim, SIM_RMS_MAX - sim->n_agents + 1);
     if (sim->n_rms == 1)
@@ -610,6 +610,11 @@ static void s_live (sim_t *sim)
         s_live_stopped (sim);
         return;
     }
+    if (sim_cut_link) {
+        sim_lasting_cut_link (sim);
+        return;
+    }
+
     uint64_t active = sim_between (sim, 5, 40) * SIM_S;
     if (sim_gone) {
         active = sim_between (sim, 100, 10000) * SIM_MS;

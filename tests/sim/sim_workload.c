@@ -410,6 +410,8 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     if (s_is_outcome (completion->code))
         sim_check_told (sim, self->proc.name, tx, completion->code,
                         has_waited ? SIM_PROMISE_ENDED : SIM_PROMISE_DECISION);
+    if (pending->op == OP_COMMIT && completion->code == TXC_OK && slot->written & (slot->written - 1))
+        self->committed_at = sim->now;
     int reason = completion->error.code;
     bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
     if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed &&

@@ -15,6 +15,7 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "4001-4400 --kv",
          "4401-4600 --kv --mode mixed", "7001-7300 --snapshots --enlisted", "7301-7600 --snapshots --mode mixed",
          "8001-8300 --maintenance --mode mixed", "8301-8490 --maintenance --goes-back",
+         "101-300 --cut-link --mode mixed",
          "10001-10500 --crowded --mode mixed", "10501-10800 --crowded --enlisted", "10801-11000 --crowded --kv",
          "1-190 --crowded --snapshots", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
          "12001-13000 --propagation", "13001-13300 --propagation --enlisted", "1-190 --propagation --snapshots",

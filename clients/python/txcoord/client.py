@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import inspect
 import random
@@ -26,6 +27,10 @@ from .uninterrupted import sleep, uninterrupted
 
 Returned = TypeVar("Returned")
 Made = TypeVar("Made", bound=Transaction)
+
+
+NESTING_MAX = 8  # The library follows no longer chain of parents.
+_begun: contextvars.ContextVar[tuple[weakref.ref[Transaction], ...]] = contextvars.ContextVar("begun", default=())
 
 
 class Client:
@@ -72,6 +77,7 @@ class Client:
             transaction.close()
         self.shared_handle.free_if_unused()
 
+    @uninterrupted
     def _new_transaction(self, function: Callable[..., Any], argument: object,
                          make: Callable[[SharedHandle, int], Made]) -> Made:
         with self.shared_handle.use() as client:
@@ -87,9 +93,20 @@ class Client:
                 self.shared_handle.check_open()
         return transaction
 
+    def _begin(self, options: TxOptions, make: Callable[[SharedHandle, int], Made]) -> Made:
+        """Begins a transaction that is nested in the latest open one of this task.
+
+        The library would take the latest one of the thread, which all tasks and greenlets share.  This method must
+        run in the caller's own context, and so not in a worker.
+        """
+        begun = [tx for tx in (ref() for ref in _begun.get()) if tx and tx.is_open_in(self.shared_handle)]
+        options.parent = begun[-1].gtrid.encode() if begun else b""
+        transaction = self._new_transaction(tx_begin, byref(options), make)
+        _begun.set(tuple(map(weakref.ref, [*begun, transaction][-NESTING_MAX:])))
+        return transaction
+
     # --- transactions
 
-    @uninterrupted
     def begin(self, *, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
               commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
@@ -110,7 +127,7 @@ class Client:
                             None if name is None else encode(name, "name"),
                             None if traceparent is None else encode(traceparent, "traceparent"),
                             batch=bool(batch), parallel=bool(parallel), read_only=bool(read_only))
-        return self._new_transaction(tx_begin, byref(options), Transaction)
+        return self._begin(options, Transaction)
 
     def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
                  during: Optional[Callable[[], object]] = None,
@@ -318,7 +335,6 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
 # --- for the other modules of this package
 
 
-@uninterrupted
 def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
                  during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
                  wait: Optional[float] = None, parallel: bool = False,
@@ -329,7 +345,7 @@ def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Ma
                         else encode(name, "name"), parallel=bool(parallel),
                         traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
     request = Request(rms, connections or {}, during, wait, pause)
-    return client._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
+    return client._begin(options, functools.partial(Snapshot, request=request))
 
 
 def begin_try(client: Client, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:

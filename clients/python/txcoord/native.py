@@ -30,7 +30,8 @@ class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
                 ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("refuse_commit", c_int),
                 ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
-                ("parallel", c_int), ("read_only", c_int), ("reserved", c_int), ("after_try", c_void_p)]
+                ("parallel", c_int), ("read_only", c_int), ("reserved", c_int), ("after_try", c_void_p),
+                ("parent", c_char_p)]
 
 
 class SnapshotOptions(ctypes.Structure):

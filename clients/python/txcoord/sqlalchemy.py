@@ -163,7 +163,7 @@ class GlobalSession(Session):
             if call := served_call():
                 self._block = SessionBlock(self._take_part(call), self, call.options)
             else:
-                tx = self._wait_for(lambda: self.connected_client().begin(**self.default_options))
+                tx = self._wait_for(self.connected_client).begin(**self.default_options)
                 self._block = SessionBlock(tx, self, self.default_options)
             self._block.add_engines()
         return self._block

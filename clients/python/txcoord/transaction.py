@@ -199,6 +199,10 @@ class Transaction:
                 lib.txc_tx_destroy(byref(handle))
         self._shared.leave(self)
 
+    def is_open_in(self, client: SharedHandle) -> bool:
+        """True if this client has begun the transaction, which has an id and has not ended."""
+        return self._shared is client and bool(self.gtrid and self._handle.value) and not self._over
+
     # --- calls
 
     def _ask(self, function: Callable[..., int], *arguments: object) -> int:

@@ -508,12 +508,7 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
 static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     char has_log[8] = "";
-    uint64_t max_connections, n_agents;
-    int rc = my_count_agents (conn, &max_connections, &n_agents, error);
-    if (rc == 0)
-        rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
-
-    identity->connections = findings_connection_share (max_connections, n_agents);
+    int rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
     identity->logs_prepares = strcmp (has_log, "1") == 0;
     identity->lists_server = true;
 
@@ -595,4 +590,16 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         return TXC_RM_LOST;
     shared_secret_tell (&conn->rm->secret, identity);
     return my_status (conn, 0, error);
+}
+
+txc_rm_status_t my_budget (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *connections,
+                           txc_rm_error_t *error)
+{
+    uint64_t max_connections, n_served;
+    int rc = my_count_agents (conn, &max_connections, &n_served, error);
+    if (rc != 0)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
+    *connections = findings_connection_budget (max_connections, n_databases, n_served);
+    return TXC_RM_OK;
 }

@@ -385,6 +385,12 @@ static void s_tell_consequences (administrator_t *self)
         return;
     my_examine_jobs (self->conn, &(findings_t){findings_tell_administrator, &self->request}, &ignored);
     my_examine (self->conn, TXC_RM_SERVER, findings_tell_administrator, &self->request, &ignored);
+
+    uint64_t max_connections, n_served;
+    if (self->request->n_databases > 1 &&
+        my_count_agents (self->conn, &max_connections, &n_served, &ignored) == 0)
+        findings_connections (&(findings_t){findings_tell_administrator, &self->request}, max_connections,
+                              self->request->n_databases);
 }
 
 static void s_set_up (administrator_t *self)

@@ -101,11 +101,23 @@ void my_close (txc_rm_t **rm_p)
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         free (*texts[i]);
     free (rm->kill_procedure);
+    free (rm->address);
 
     int rc = pthread_mutex_destroy (&rm->lock);
     ASSERT (rc == 0);
     free (rm);
     *rm_p = NULL;
+}
+
+/* Returns the keys that choose the server, as one text.  An option file can name the server, too. */
+static char *s_make_address (const txc_rm_t *rm)
+{
+    const char *const texts[] = {rm->host, rm->socket, rm->default_file, rm->default_group};
+    buffer_t address = {0};
+    my_append (&address, "%u", rm->port);
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        my_append (&address, " %s", texts[i] ? texts[i] : "");
+    return (char *) address.bytes;
 }
 
 txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
@@ -160,6 +172,8 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
         my_close (&rm);
         return TXC_RM_ERROR;
     }
+
+    rm->address = s_make_address (rm);
 
     *rm_p = rm;
     return TXC_RM_OK;

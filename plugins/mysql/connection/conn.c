@@ -246,6 +246,9 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
         my_fail (error, TXC_RM_LOST, s_is_full (mysql_errno (my)) ? TXC_EOVERLOAD : TXC_ERMFAIL,
                  "cannot connect: %s", mysql_error (my));
 
+    /* Any other limit is that of the account.  Each database usually has its own accounts. */
+    error->is_database_full =
+        error->code == TXC_EOVERLOAD && mysql_errno (my) != 1040 /* ER_CON_COUNT_ERROR */;
     error->native = (int) mysql_errno (my);
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }

@@ -99,6 +99,7 @@ struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
     char *host, *socket, *user, *password_file, *database; /* NULL: the client library's own */
+    char *address;                                         /* of the server; see txc_rm_server_t */
     char *recovery_user, *recovery_password_file;
     bool has_work_account;        /* false: the configuration names only the recovery account */
     const txc_rm_login_t *logins; /* the accounts of keys; borrowed */
@@ -474,6 +475,7 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
 /* Tags the session, and tests that the agent's lock is held: OK, ERROR, LOST. */
 txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 
+txc_rm_status_t my_test_scope (txc_rm_conn_t *conn, bool *is_taken, txc_rm_error_t *error);
 txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- kill.c ---------------------------------------------------------------- */

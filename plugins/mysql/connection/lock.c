@@ -129,6 +129,19 @@ int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n
     return rc;
 }
 
+txc_rm_status_t my_test_scope (txc_rm_conn_t *conn, bool *is_taken, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    char sql[128], is_free[8];
+    snprintf (sql, sizeof sql, "SELECT IS_FREE_LOCK('%s')", conn->scope);
+    int rc = my_value (conn, sql, is_free, sizeof is_free, error);
+    if (rc != 0)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
+    *is_taken = strcmp (is_free, "0") == 0;
+    return TXC_RM_OK;
+}
+
 txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);

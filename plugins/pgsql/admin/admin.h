@@ -56,6 +56,8 @@ enum {
 
 /* --- check.c -------------------------------------------------------- */
 
+txc_rm_status_t pg_budget (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *connections,
+                           txc_rm_error_t *error);
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
 
@@ -84,8 +86,9 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
  * agent, but only an administrator can label a role. */
 #define PG_CONNECTIONS                                                                                       \
     "current_setting('max_connections')::int, (SELECT count(DISTINCT datid) FROM "                           \
-    "pg_stat_get_activity(NULL) WHERE CASE WHEN starts_with(application_name, 'txagent/') THEN "             \
-    "starts_with(shobj_description(usesysid, 'pg_authid'), '" PG_LABEL_PREFIX "recovery') END)"
+    "pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'txagent/') AND usesysid = ANY (ARRAY("  \
+    "SELECT objoid FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass AND "                        \
+    "starts_with(description, '" PG_LABEL_PREFIX "recovery'))))"
 
 /* --- jobs.c --------------------------------------------------------- */
 

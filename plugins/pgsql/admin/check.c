@@ -457,8 +457,9 @@ static txc_rm_status_t s_examine_reserve (txc_rm_conn_t *conn, const findings_t 
                             .text = "no connection is reserved for the agent",
                             .consequence = "sessions that wait for a prepared branch can fill the server, "
                                            "and keep a restarted agent from ending it",
-                            .remedy = "set reserved_connections to 6 for each served database, restart "
-                                      "PostgreSQL, and GRANT " PG_RESERVE_ROLE " TO the recovery role"});
+                            .remedy =
+                                "set reserved_connections to 5 more than there are served databases, restart "
+                                "PostgreSQL, and GRANT " PG_RESERVE_ROLE " TO the recovery role"});
     PQclear (result);
     return status;
 }
@@ -495,22 +496,19 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
 /* --- identity ------------------------------------------------------------------------- */
 
 static const char s_identify[] =
-    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS
-    ", txcoord.version()";
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, txcoord.version()";
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "1IbiiI", s_identify, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1IbI", s_identify, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
 
     /* The right to end a session depends on its role, so the library checks it for each connection. */
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
-    identity->connections =
-        findings_connection_share (pg_get_int8 (result, 0, 2), pg_get_int8 (result, 0, 3));
 
-    if (!schema_is_served (pg_get_int8 (result, 0, 4), error))
+    if (!schema_is_served (pg_get_int8 (result, 0, 2), error))
         status = TXC_RM_RETRY;
     else if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
@@ -526,4 +524,18 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
 
     shared_secret_tell (&conn->rm->secret, identity);
     return status;
+}
+
+txc_rm_status_t pg_budget (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *connections,
+                           txc_rm_error_t *error)
+{
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1ii", "SELECT " PG_CONNECTIONS, 0, NULL, &result, error);
+    if (status != TXC_RM_OK)
+        return status;
+
+    *connections =
+        findings_connection_budget (pg_get_int8 (result, 0, 0), n_databases, pg_get_int8 (result, 0, 1));
+    PQclear (result);
+    return TXC_RM_OK;
 }

@@ -47,22 +47,19 @@ static const char s_settings[] =
     " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"
     " AS is_standby FROM pg_stat_replication) senders";
 
-/* Returns how many connections this agent may use for branches. */
-static uint64_t s_connections (const txc_rm_t *rm, uint64_t max_connections, uint64_t n_served)
-{
-    if (rm->connections)
-        return rm->connections;
-    uint64_t share = findings_connection_share (max_connections, n_served);
-    return share < PG_DEFAULT_CONNECTIONS ? share : PG_DEFAULT_CONNECTIONS;
-}
-
 /* Each connection of an agent can hold one prepared branch, and the setting counts for the whole server.  The
- * agents of the other databases are assumed to have as many connections as this agent. */
+ * other databases are assumed to have the same configuration as this one. */
 static uint64_t s_prepared_needed (const txc_rm_t *rm, const PGresult *settings)
 {
     uint64_t n_served = pg_get_int8 (settings, 0, S_SERVED);
-    uint64_t each = s_connections (rm, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS), n_served);
-    return n_served > 1 ? n_served * each : each;
+    if (n_served == 0)
+        n_served = 1;
+    if (rm->connections)
+        return n_served * rm->connections;
+
+    uint64_t budget =
+        findings_connection_budget (pg_get_int8 (settings, 0, S_MAX_CONNECTIONS), n_served, n_served);
+    return budget < n_served * PG_DEFAULT_CONNECTIONS ? budget : n_served * PG_DEFAULT_CONNECTIONS;
 }
 
 static void s_examine_max_prepared (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)

@@ -35,6 +35,19 @@ static void s_tell_jobs (administrator_t *self)
     PQclear (jobs);
 }
 
+static void s_tell_connections (administrator_t *self)
+{
+    if (self->request->n_databases < 2)
+        return;
+
+    PGresult *result =
+        administrator_query (self, "1i", "SELECT current_setting('max_connections')::int", 0, NULL);
+    if (result)
+        findings_connections (&(findings_t){findings_tell_administrator, &self->request},
+                              pg_get_int8 (result, 0, 0), self->request->n_databases);
+    PQclear (result);
+}
+
 static void s_tell_restart (administrator_t *self)
 {
     PGresult *result = administrator_query (
@@ -312,6 +325,7 @@ static void s_set_up (administrator_t *self)
     administrator_grant (self, &earlier);
 
     s_tell_jobs (self);
+    s_tell_connections (self);
     if (!request->is_development)
         s_tell_restart (self);
 }

@@ -67,7 +67,8 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     const txc_rm_login_t *login = s_login (rm, account);
     if (login)
         user = login->user;
-    const char *file = login ? login->password_file : rm->password_files[account];
+    const char *file =
+        login ? login->password_file : rm->password_files[recovers ? TXC_RM_RECOVERY : TXC_RM_WORK];
 
     const char *why = file ? secret_read_line (file, password) : NULL;
     if (why) {
@@ -98,6 +99,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         {"password", password[0] ? password : NULL},
         {"application_name", rm->application},
         {"client_encoding", "UTF8"},
+        {"target_session_attrs", NULL}, /* This one is the last, because it may be replaced below. */
     };
 
     enum { N = sizeof options / sizeof *options };
@@ -108,6 +110,15 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     }
 
     PGconn *pg = dial (keys, values, 1);
+
+    /* For target_session_attrs=read-write, libpq refuses a frozen database.  If no server is writable, the
+     * agent takes the primary, because the prepared branches there must still end. */
+    if (PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "session is read-only")) {
+        PQfinish (pg);
+        values[N - 1] = "primary";
+        pg = dial (keys, values, 1);
+    }
+
     for (unsigned n_refused = 1; file && s_may_be_wrong_password (pg); n_refused++) {
         if (!secret_next_password (file, n_refused, password))
             break;
@@ -177,7 +188,7 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     else if (pg_is_true (result, S_STANDBY))
         status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
                           "the server is a standby: write the primary into conninfo, or all hosts and "
-                          "target_session_attrs=primary");
+                          "target_session_attrs=read-write");
     else {
         copy_text (conn->pid, sizeof conn->pid, PQgetvalue (result, 0, S_PID));
         copy_text (conn->started_us, sizeof conn->started_us, PQgetvalue (result, 0, S_STARTED));
@@ -210,9 +221,13 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     const char *text = PQerrorMessage (conn->pg);
     const char *refusal =
         PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
-    if (!refusal)
-        return pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL,
-                        "cannot connect: %.*s", (int) strcspn (text, "\n"), text);
+    if (!refusal) {
+        pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL, "cannot connect: %.*s",
+                 (int) strcspn (text, "\n"), text);
+        /* The limit is that of the database or of the role.  Each database usually has its own roles. */
+        error->is_database_full = strstr (text, "too many connections for ") != NULL;
+        return TXC_RM_LOST;
+    }
 
     const txc_rm_login_t *login = s_login (conn->rm, conn->account);
     if (login)

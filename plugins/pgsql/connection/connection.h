@@ -71,6 +71,7 @@ struct txc_rm {
     char application[PG_AGENT_NAME + 1];
     char *conninfo;
     char *database; /* NULL: libpq finds its name */
+    char *address;  /* of the server; see txc_rm_server_t */
     char *recovery_user;
     bool has_work_account;                  /* false: the configuration names only the recovery role */
     char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
@@ -233,6 +234,7 @@ PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink);
 /* The bytes that have come for one row. */
 typedef struct pg_arrival {
     size_t size;
+    bool has_begun;  /* libpq has read once */
     bool has_memory; /* the agent expects a large row */
 } pg_arrival_t;
 
@@ -404,6 +406,7 @@ void pg_read_clean (txc_rm_conn_t *conn);
  * them. */
 txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                          void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_test_lock (txc_rm_conn_t *conn, bool *is_taken, txc_rm_error_t *error);
 txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
 txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 

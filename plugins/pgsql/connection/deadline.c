@@ -34,6 +34,12 @@ static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *
     if (!sink || !sink->expect_large || ioctl (PQsocket (pg), FIONREAD, &unread) != 0)
         return true;
 
+    /* The first read only fills the buffer that libpq has, and that completes a small row. */
+    if (!arrival->has_begun) {
+        arrival->has_begun = true;
+        return true;
+    }
+
     if (rc != TXC_OK && arrival->size + (size_t) unread >= SERVER_BUFFER) {
         rc = sink->expect_large (sink->arg, ARRIVAL_MS);
         ioctl (PQsocket (pg), FIONREAD, &unread);

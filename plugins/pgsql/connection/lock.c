@@ -85,6 +85,18 @@ txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return pg_end_sessions (conn, "pid IN (SELECT pid" PG_SQL_HOLDER (S_NUMBER) ")", 1, params, error);
 }
 
+txc_rm_status_t pg_test_lock (txc_rm_conn_t *conn, bool *is_taken, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    const char *name = conn->rm->name;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1b", "SELECT EXISTS (SELECT" PG_SQL_HOLDER (S_NUMBER) ")",
+                                            1, &name, &result, error);
+    *is_taken = pg_is_true (result, 0);
+    PQclear (result);
+    return status;
+}
+
 /* --- taking the locks ------------------------------------------------------------------ */
 
 /* OK, HELD, RETRY, LOST.  The locks of an agent that has just died go with its session, so this tries for a

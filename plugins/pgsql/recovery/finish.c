@@ -50,11 +50,11 @@ bool pg_gid_parse (const char *gid, txc_rm_found_t *found)
     return true;
 }
 
-txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
-                                  txc_rm_error_t *error)
+static txc_rm_status_t s_list (txc_rm_conn_t *conn, const char *sql, txc_rm_found_fn *found, void *arg,
+                               txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "*tit", s_prepared, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "*tit", sql, 0, NULL, &result, error);
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_found_t branch;
         if (!pg_gid_parse (PQgetvalue (result, row, 0), &branch))
@@ -66,6 +66,19 @@ txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, v
     }
     PQclear (result);
     return status;
+}
+
+txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error)
+{
+    return s_list (conn, s_prepared, found, arg, error);
+}
+
+txc_rm_status_t pg_list_prepared_in_server (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                            txc_rm_error_t *error)
+{
+    return s_list (conn, "SELECT gid, 0::bigint, ''::text FROM pg_catalog.pg_prepared_xacts", found, arg,
+                   error);
 }
 
 /* --- commit and rollback ----------------------------------------------------------- */

@@ -16,6 +16,8 @@
 
 txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
                                   txc_rm_error_t *error);
+txc_rm_status_t pg_list_prepared_in_server (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                            txc_rm_error_t *error);
 txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
 
 /* Writes the branch's name in PostgreSQL: gtrid ":" bqual.  False: a part is too long, or has a character

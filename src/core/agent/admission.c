@@ -6,13 +6,19 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum { SHARE_FACTOR = 3 }; /* A group of newcomers may have so many times the free permits. */
+enum {
+    SHARE_FACTOR = 3,                /* A group of newcomers may have so many times the free permits, */
+    DATABASE_FACTOR = 7,             /* and one of several databases so many times, */
+    DATABASE_FACTOR_OF_NEWCOMERS = 5 /* or so many times for its newcomers. */
+};
 
-/* The holders of one key, or its newcomers with the same databases. */
+/* The holders of one key at one resource manager, or its newcomers there with the same databases. */
 typedef struct group {
     list_t link;
     uint64_t sender;
+    uint8_t rm;
     bool is_of_holders;
+    uint8_t depth;
     uint8_t databases;
     list_t waiting; /* oldest first */
     size_t bytes;   /* of the waiting permits */
@@ -21,13 +27,16 @@ typedef struct group {
 
 struct admission {
     uint32_t capacity;
-    list_t groups;  /* those that have a waiting or a granted permit */
-    list_t granted; /* in the order of their grants */
+    bool is_shared;           /* by several databases */
+    uint32_t limits[RMS_MAX]; /* of single databases; UINT32_MAX: none */
+    list_t groups;            /* those that have a waiting or a granted permit */
+    list_t granted;           /* in the order of their grants */
 };
 
 /* The use of all permits, or of those that one key may have. */
 typedef struct usage {
     uint32_t capacity;
+    uint32_t extra; /* for each level of nesting */
     uint32_t n_granted;
     uint32_t n_newcomers; /* of the granted permits */
     bool has_waiting_holder;
@@ -37,8 +46,16 @@ admission_t *admission_new (uint32_t capacity)
 {
     admission_t *self = mem_calloc (1, sizeof *self);
     self->capacity = capacity;
+    for (int rm = 0; rm < RMS_MAX; rm++)
+        self->limits[rm] = UINT32_MAX;
     list_init (&self->groups);
     list_init (&self->granted);
+    return self;
+}
+
+admission_t *admission_share (admission_t *self)
+{
+    self->is_shared = true;
     return self;
 }
 
@@ -53,7 +70,8 @@ void admission_destroy (admission_t **self_p)
 
 static bool s_is_kind_of (const group_t *group, const permit_t *permit)
 {
-    return group->sender == permit->sender && group->is_of_holders == permit->is_holder;
+    return group->sender == permit->sender && group->rm == permit->id.rm &&
+           group->is_of_holders == permit->is_holder;
 }
 
 /* Finds or adds the group of a permit. */
@@ -62,12 +80,16 @@ static group_t *s_group (admission_t *self, const permit_t *permit)
     uint8_t databases = permit->is_holder ? 0 : permit->databases;
     LIST_EACH (&self->groups, link) {
         group_t *group = CONTAINER (link, group_t, link);
-        if (s_is_kind_of (group, permit) && group->databases == databases)
+        if (s_is_kind_of (group, permit) && group->databases == databases && group->depth == permit->depth)
             return group;
     }
 
     group_t *group = mem_alloc (sizeof *group);
-    *group = (group_t){.sender = permit->sender, .is_of_holders = permit->is_holder, .databases = databases};
+    *group = (group_t){.sender = permit->sender,
+                       .rm = permit->id.rm,
+                       .is_of_holders = permit->is_holder,
+                       .depth = permit->depth,
+                       .databases = databases};
     list_init (&group->waiting);
     list_append (&self->groups, &group->link);
     return group;
@@ -140,13 +162,16 @@ void admission_leave (permit_t **permit_p)
 
 /* --- the rule ------------------------------------------------------------------------------------ */
 
-/* Counts all permits if of_key is NULL, and otherwise those with the same key. */
+/* Counts all permits if of_key is NULL, and otherwise those with the same key and resource manager. */
 static usage_t s_usage (const admission_t *self, const permit_t *of_key)
 {
-    usage_t usage = {.capacity = of_key ? of_key->key_limit : self->capacity};
+    usage_t usage = {.capacity = self->capacity, .extra = self->is_shared ? ADMISSION_SHARED_EXTRA : 1};
+    if (of_key)
+        usage = (usage_t){.capacity = of_key->key_limit, .extra = 1};
+
     LIST_EACH (&self->groups, link) {
         const group_t *group = CONTAINER (link, group_t, link);
-        if (of_key && group->sender != of_key->sender)
+        if (of_key && (group->sender != of_key->sender || group->rm != of_key->id.rm))
             continue;
         usage.n_granted += group->n_granted;
         if (!group->is_of_holders)
@@ -160,6 +185,8 @@ static usage_t s_usage (const admission_t *self, const permit_t *of_key)
 /* True if the group may have another permit, by the rules in admission.h. */
 static bool s_allows (const usage_t *usage, const group_t *group)
 {
+    if (group->depth > 0 && usage->capacity > 0)
+        return usage->n_granted <= usage->capacity + (group->depth - 1u) * usage->extra;
     if (usage->n_granted >= usage->capacity)
         return false;
     if (group->is_of_holders || usage->n_newcomers == 0)
@@ -181,6 +208,61 @@ static bool s_key_allows (const admission_t *self, const permit_t *permit)
     return s_allows (&usage, permit->group);
 }
 
+static uint32_t s_count_granted (const admission_t *self, uint8_t rm)
+{
+    uint32_t count = 0;
+    LIST_EACH (&self->groups, link) {
+        const group_t *group = CONTAINER (link, group_t, link);
+        if (group->rm == rm)
+            count += group->n_granted;
+    }
+    return count;
+}
+
+static bool s_database_allows (const admission_t *self, const usage_t *usage, const permit_t *permit)
+{
+    uint8_t rm = permit->id.rm;
+    if (!self->is_shared && self->limits[rm] == UINT32_MAX)
+        return true;
+
+    uint32_t n_granted = s_count_granted (self, rm);
+    if (n_granted >= self->limits[rm])
+        return false;
+
+    bool has_free_permit = usage->n_granted < usage->capacity;
+    if (!self->is_shared || permit->depth > 0 || !has_free_permit)
+        return true; /* The capacity decides. */
+
+    uint64_t factor = permit->is_holder ? DATABASE_FACTOR : DATABASE_FACTOR_OF_NEWCOMERS;
+    return n_granted < factor * (usage->capacity - usage->n_granted);
+}
+
+static bool s_has_permit (const admission_t *self, const gtrid_t *gtrid)
+{
+    LIST_EACH (&self->granted, link) {
+        if (gtrid_equal (&CONTAINER (link, permit_t, link)->id.gtrid, gtrid))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the permit of a group that is next, or NULL if the capacity allows none. */
+static permit_t *s_candidate (const admission_t *self, const usage_t *usage, const group_t *group)
+{
+    if (s_allows (usage, group))
+        return CONTAINER (group->waiting.next, permit_t, link);
+    if (usage->capacity == 0 || usage->n_granted >= usage->capacity + group->depth * usage->extra ||
+        group->depth == 0)
+        return NULL;
+
+    LIST_EACH (&group->waiting, link) {
+        permit_t *permit = CONTAINER (link, permit_t, link);
+        if (s_has_permit (self, &permit->id.gtrid))
+            return permit;
+    }
+    return NULL;
+}
+
 static bool s_is_paused (const permit_t *permit, uint64_t paused_ms)
 {
     if (permit->is_holder)
@@ -188,18 +270,19 @@ static bool s_is_paused (const permit_t *permit, uint64_t paused_ms)
     return paused_ms != NEVER_MS;
 }
 
-const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t now_ms)
+const permit_t *admission_grant (admission_t *self, const bool *serves, uint64_t paused_ms, uint64_t now_ms)
 {
     usage_t usage = s_usage (self, NULL);
     permit_t *oldest = NULL;
     LIST_EACH (&self->groups, link) {
         const group_t *group = CONTAINER (link, group_t, link);
-        if (list_is_empty (&group->waiting) || !s_allows (&usage, group))
+        if (list_is_empty (&group->waiting) || !serves[group->rm])
             continue;
-        permit_t *first = CONTAINER (group->waiting.next, permit_t, link);
-        if (oldest && oldest->since_ms <= first->since_ms)
+        permit_t *first = s_candidate (self, &usage, group);
+        if (!first || (oldest && oldest->since_ms <= first->since_ms))
             continue;
-        if (!s_is_paused (first, paused_ms) && s_key_allows (self, first))
+        if (!s_is_paused (first, paused_ms) && s_key_allows (self, first) &&
+            s_database_allows (self, &usage, first))
             oldest = first;
     }
     if (!oldest)
@@ -213,20 +296,37 @@ const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t
     return oldest;
 }
 
-void admission_requeue (admission_t *self, permit_t *permit)
+void admission_requeue (admission_t *self, permit_t *permit, bool is_database_full)
 {
     ASSERT (permit->granted_ms != NEVER_MS);
     s_remove (permit);
     s_enqueue (self, permit);
+    if (is_database_full) {
+        self->limits[permit->id.rm] = s_count_granted (self, permit->id.rm);
+        return;
+    }
 
-    uint32_t n_granted = s_usage (self, NULL).n_granted;
-    if (n_granted < self->capacity)
-        self->capacity = n_granted;
+    /* A nested transaction must not get an extra permit again at once, so the capacity shrinks further. */
+    usage_t usage = s_usage (self, NULL);
+    uint32_t extra = permit->depth * usage.extra,
+             room = usage.n_granted > extra ? usage.n_granted - extra : 0;
+    if (room < self->capacity)
+        self->capacity = room;
+}
+
+static uint32_t s_grow (uint32_t limit)
+{
+    return limit + limit / 4 + 1;
+}
+
+void admission_raise_limit (admission_t *self, uint8_t rm)
+{
+    self->limits[rm] = self->limits[rm] > self->capacity ? UINT32_MAX : s_grow (self->limits[rm]);
 }
 
 void admission_resize (admission_t *self, uint32_t most)
 {
-    uint32_t grown = self->capacity + self->capacity / 4 + 1;
+    uint32_t grown = s_grow (self->capacity);
     self->capacity = grown < most ? grown : most;
 }
 
@@ -238,28 +338,47 @@ const permit_t *admission_blocker (const admission_t *self, const permit_t *wait
 {
     ASSERT (waiter->is_holder && waiter->granted_ms == NEVER_MS);
     bool waits_for_own_key = !s_key_allows (self, waiter);
-    const permit_t *newcomer = NULL;
+    usage_t usage = s_usage (self, NULL);
+    bool waits_for_own_database = waits_for_own_key || !s_database_allows (self, &usage, waiter);
+    const permit_t *newcomer = NULL, *own = NULL;
     for (list_t *link = self->granted.prev; link != &self->granted; link = link->prev) {
         const permit_t *permit = CONTAINER (link, permit_t, link);
         if (waits_for_own_key && permit->sender != waiter->sender)
             continue;
+        if (waits_for_own_database && permit->id.rm != waiter->id.rm)
+            continue;
+
+        /* The waiter's own branch in a neighbour is the obstacle only if there is no other one. */
+        if (gtrid_equal (&permit->id.gtrid, &waiter->id.gtrid)) {
+            own = permit;
+            continue;
+        }
         if (permit->is_holder)
             return permit;
         if (!newcomer)
             newcomer = permit;
     }
-    return newcomer;
+    return newcomer ? newcomer : own;
 }
 
-uint64_t admission_oldest_ms (const admission_t *self)
+uint64_t admission_oldest_ms (const admission_t *self, uint8_t rm)
 {
-    return list_is_empty (&self->granted) ? NEVER_MS
-                                          : CONTAINER (self->granted.next, permit_t, link)->granted_ms;
+    LIST_EACH (&self->granted, link) {
+        const permit_t *permit = CONTAINER (link, permit_t, link);
+        if (permit->id.rm == rm)
+            return permit->granted_ms;
+    }
+    return NEVER_MS;
 }
 
-bool admission_has_waiting_holder (const admission_t *self)
+bool admission_has_waiting_holder (const admission_t *self, uint8_t rm)
 {
-    return s_usage (self, NULL).has_waiting_holder;
+    LIST_EACH (&self->groups, link) {
+        const group_t *group = CONTAINER (link, group_t, link);
+        if (group->rm == rm && group->is_of_holders && !list_is_empty (&group->waiting))
+            return true;
+    }
+    return false;
 }
 
 uint32_t admission_capacity (const admission_t *self)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * admission.h - decides which branch gets the next connection of a resource manager.
+ * admission.h - decides which branch gets the next connection of a resource manager, or of several
+ * that share the budget of their server.
  *
  * A branch holds a permit from its first statement until it ends, also while it is prepared.  There are as
  * many permits as connections.  A permit_t has two states:
@@ -14,11 +15,18 @@
  * and may take any permit.  A newcomer must leave permits free for the holders.
  * Among those that may take a permit, the oldest goes first.
  *
- * Newcomers with the same key form a group.  One-shot transactions announce their databases, and form a group
- * for each set of them.  A group gets another permit only while it has fewer than three times the number of
- * free permits.  So one group can take three quarters, and if it hangs, the other groups share the rest. This
- * is the rule of Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches",
- * 1998.
+ * Newcomers with the same key and resource manager form a group.  One-shot transactions announce their
+ * databases, and form a group for each set of them.  A group gets another permit only while it has fewer than
+ * three times the number of free permits.  So one group can take three quarters, and if it hangs, the other
+ * groups share the rest. This is the rule of Choudhury and Hahne, "Dynamic queue length thresholds for
+ * shared-memory packet switches", 1998.
+ *
+ * A nested transaction is a holder, too, because its parent waits for it.  The parents can have all permits,
+ * and no detector sees that they wait.  So each level of nesting has permits beyond the capacity: one, or
+ * four in a shared budget.  There, only the first of the four can begin a transaction, and the others let it
+ * reach further databases.
+ *
+ * In a shared budget, the holders of one database leave an eighth to the other databases.
  *
  * Holders can still wait for each other.  admission_blocker gives the deadlock
  * detector the means to find that.
@@ -33,6 +41,11 @@
 /* The waiting holders of one key may have this many bytes, and so may its waiting newcomers. */
 enum { ADMISSION_QUEUE_BYTES = 16 << 20 };
 
+enum {
+    ADMISSION_DEPTH_MAX = 3,   /* Deeper levels of nesting count as this one. */
+    ADMISSION_SHARED_EXTRA = 4 /* permits beyond a shared capacity, for each level of nesting */
+};
+
 typedef struct admission admission_t;
 
 /* The caller fills in the first part for admission_request.  Afterwards it only reads the fields. */
@@ -42,6 +55,7 @@ typedef struct permit {
     uint32_t key_limit; /* how many permits this key may have; 0: any number */
     uint8_t databases;  /* a digest of the databases that the transaction has announced */
     bool is_holder;
+    uint8_t depth; /* of its nesting, up to ADMISSION_DEPTH_MAX; only a holder has one */
     /* For a holder, the time of the transaction's first branch.  For a newcomer, the time of arrival. */
     uint64_t since_ms;
     size_t size; /* the bytes that the request occupies while it waits */
@@ -52,6 +66,9 @@ typedef struct permit {
 } permit_t;
 
 admission_t *admission_new (uint32_t capacity);
+
+/* Returns self, for one more database. */
+admission_t *admission_share (admission_t *self);
 
 /* All permits must have left. */
 void admission_destroy (admission_t **self_p);
@@ -66,12 +83,17 @@ permit_t *admission_request (admission_t *self, const permit_t *request);
 void admission_promote (admission_t *self, permit_t *permit, uint64_t since_ms);
 
 /* Grants one waiting permit, and returns it.  NULL: all must go on waiting.  Unless paused_ms is NEVER_MS,
- * only the holders that are at least as old as this time are served. */
-const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t now_ms);
+ * only the holders that are at least as old as this time are served.  `serves` tells for each resource
+ * manager whether its branches can begin. */
+const permit_t *admission_grant (admission_t *self, const bool *serves, uint64_t paused_ms, uint64_t now_ms);
 
 /* Puts a granted permit back into the queue, because the server has refused its connection.  The capacity
- * shrinks to the permits that are still granted. */
-void admission_requeue (admission_t *self, permit_t *permit);
+ * shrinks to the permits that are still granted.  If only its database is full, only that gets such a limit.
+ */
+void admission_requeue (admission_t *self, permit_t *permit, bool is_database_full);
+
+/* Raises such a limit of one database by a step. */
+void admission_raise_limit (admission_t *self, uint8_t rm);
 
 /* Moves the capacity towards `most`: down at once, and up in steps, because the server may still be full. */
 void admission_resize (admission_t *self, uint32_t most);
@@ -83,10 +105,10 @@ void admission_leave (permit_t **permit_p);
  * them.  In a deadlock all of them are stuck, so any choice leads to a cycle. */
 const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter);
 
-/* Returns when the oldest granted permit was granted.  NEVER_MS: there is none. */
-uint64_t admission_oldest_ms (const admission_t *self);
+/* Returns when the oldest granted permit of this resource manager was granted.  NEVER_MS: there is none. */
+uint64_t admission_oldest_ms (const admission_t *self, uint8_t rm);
 
-bool admission_has_waiting_holder (const admission_t *self);
+bool admission_has_waiting_holder (const admission_t *self, uint8_t rm);
 uint32_t admission_capacity (const admission_t *self);
 
 #endif

@@ -18,6 +18,7 @@
 #include "core/agent/principals.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
+#include "core/agent/servers.h"
 #include "core/agent/stop.h"
 #include "core/agent/three_phase/three_phase.h"
 #include "core/protocol/hlc.h"
@@ -52,8 +53,12 @@ static void s_apply_defaults (agent_config_t *settings)
     s_default (&settings->retry_ms, 50);
     s_default (&settings->enlisted_ms, ENLISTED_GRACE_MS);
     s_default (&settings->max_queued, 64);
-    for (uint32_t i = 0; i < settings->n_rms; i++)
+    for (uint32_t i = 0; i < settings->n_rms; i++) {
         s_default (&settings->rms[i].connections, 100);
+        if (settings->rms[i].server == 0)
+            settings->rms[i].server = (uint8_t) (i + 1);
+        ASSERT (settings->rms[i].server <= i + 1);
+    }
 }
 
 agent_t *agent_new (const agent_config_t *config)
@@ -75,7 +80,9 @@ agent_t *agent_new (const agent_config_t *config)
     self->three_phase = three_phase_new (context);
     for (uint8_t rm = 0; rm < config->n_rms; rm++) {
         ASSERT (config->rms[rm].markers || !config->rms[rm].last_resource);
-        context->admission[rm] = admission_new (context->config.rms[rm].connections);
+        uint8_t owner = servers_budget_owner (&context->config, rm);
+        context->admission[rm] = owner == rm ? admission_new (context->config.rms[rm].connections)
+                                             : admission_share (context->admission[owner]);
         self->databases[rm] = database_new (context, rm);
         self->sessions[rm] = db_sessions_new (context, rm);
     }
@@ -97,8 +104,9 @@ void agent_destroy (agent_t **self_p)
     three_phase_destroy (&self->three_phase);
     resolve_destroy (&self->resolve);
     open_destroy (&self->open);
-    for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++)
-        admission_destroy (&self->context.admission[rm]);
+    for (uint8_t rm = 0; rm < self->context.config.n_rms; rm++)
+        if (servers_budget_owner (&self->context.config, rm) == rm)
+            admission_destroy (&self->context.admission[rm]);
     stop_destroy (&self->stop);
     principals_destroy (&self->principals);
     registration_destroy (&self->registration);
@@ -635,6 +643,9 @@ static void s_tick (agent_t *self)
     /* The heartbeat comes first, because the leader takes a SWEEP_REQUEST only for a lock that it knows. */
     if (registration_next_ms (self->registration) <= context->now_ms)
         s_hello (self);
+    for (uint8_t rm; servers_next_attach_ms (context, &rm) <= context->now_ms;)
+        database_attach (self->databases[rm]);
+
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         database_tick (self->databases[rm]);
         db_sessions_t *sessions = self->sessions[rm];
@@ -658,6 +669,8 @@ uint64_t agent_next_ms (const agent_t *self)
         next_ms = earlier_ms (next_ms, db_sessions_next_ms (self->sessions[rm]));
         next_ms = earlier_ms (next_ms, db_sessions_stalls_due_ms (self->sessions[rm]));
     }
+    uint8_t attaching;
+    next_ms = earlier_ms (next_ms, servers_next_attach_ms (&self->context, &attaching));
     return earlier_ms (next_ms, stop_next_ms (self->stop));
 }
 
@@ -783,6 +796,7 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
         s_advance_stop (self);
     open_admit (self->open);
     three_phase_advance (self->three_phase);
+    registration_mark_messages (self->registration);
     context->update = NULL;
     return rc;
 }

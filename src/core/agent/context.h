@@ -43,6 +43,23 @@ static inline bool basis_equal (const basis_t *a, const basis_t *b)
     return epoch_compare (a->epoch, b->epoch) == 0 && a->era == b->era && a->lock == b->lock;
 }
 
+/* Why a database wants to attach. */
+typedef enum attach_reason {
+    ATTACH_NONE,   /* it is attached */
+    ATTACH_TRY,    /* the lock may be free */
+    ATTACH_RETRY,  /* the server has not answered, or was full */
+    ATTACH_POLL,   /* another agent has the lock */
+    ATTACH_VACANCY /* the leader has said that no agent has the lock */
+} attach_reason_t;
+
+typedef struct attach_plan {
+    uint8_t reason;    /* attach_reason_t */
+    uint64_t since_ms; /* of this reason */
+    uint64_t due_ms;
+    bool is_running;
+    uint64_t vacant_until_ms; /* until then, the leader's notice counts that no agent has the lock */
+} attach_plan_t;
+
 /* The facts about one resource manager. */
 typedef struct rm_facts {
     /* Written by database.c: */
@@ -59,6 +76,9 @@ typedef struct rm_facts {
     uint64_t era;         /* the highest one that the present leader has named */
     basis_t listed;       /* of the scan that has listed the leftovers (database.h) */
     gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
+                          /* Written by servers.c: */
+    attach_plan_t attach;
+
     /* Written by three_phase/: */
     bool has_rows; /* the agent has read the participants' rows under its present lock, and acts for them */
     /* Written by open.c: */
@@ -131,7 +151,9 @@ typedef struct context {
     uint64_t paused_ms; /* since when new transactions get no permits; NEVER_MS: they do */
 
     rm_facts_t rms[RMS_MAX];
-    admission_t *admission[RMS_MAX]; /* A branch takes its permit along from open.c to resolve.c. */
+    /* A branch takes its permit along from open.c to resolve.c.  Databases with one budget have the same
+     * object. */
+    admission_t *admission[RMS_MAX];
 
     /* Any machine advances these: */
     uint64_t random;

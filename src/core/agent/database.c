@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/mem.h"
+#include "core/agent/servers.h"
 
 enum {
     ATTACH_LEAST_MS = 50, /* the pause after a failure, which doubles */
@@ -20,9 +21,14 @@ enum {
     /* An agent that holds a lock and is not chosen may be connected to a former primary.  After this time it
      * gives the lock up and connects again, so that it follows the database's address. */
     STANDBY_RELEASE_MS = 10000,
+    LOAN_MS = 1000, /* for this time, a database that has lent its connection does not compete for one */
+    LOAN_AGAIN_MS =
+        60000, /* A loan does not help if the neighbour has a limit of its own, so loans are rare. */
     UNSETTLED_LEAST_MS = 10, /* between two requests while the rm_state is STANDBY or CHECKING */
     UNSETTLED_MOST_MS = 250,
-    HURRIED_SCAN_MS = 50 /* between two scans while a snapshot waits for leftovers */
+    IDLE_SCAN_MOST_MS = 2000, /* the largest agent/sweep, with which the server still sees the agent alive */
+    IDLE_CURSOR_MS = 10000, /* Backups wait for the cursor, so an idle database moves it at least so often. */
+    HURRIED_SCAN_MS = 50    /* between two scans while a snapshot waits for leftovers */
 };
 
 typedef enum state { DETACHED, ATTACHING, IDLE, SCANNING, SWEEPING, RELEASING } state_t;
@@ -53,7 +59,8 @@ struct database {
     /* The result of the last scan: */
     uint64_t cluster; /* for which the cursor was read */
     cursor_t cursor;
-    uint64_t gap_ms; /* since when the cursor has had its gap, under the present lock */
+    uint64_t sweep_began_ms; /* when the last sweep began */
+    uint64_t gap_ms;         /* since when the cursor has had its gap, under the present lock */
     bool ends_sessions;
     proof_key_t secret;          /* see rm_entry_t */
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
@@ -79,7 +86,9 @@ struct database {
 
     uint64_t take_over; /* the leader's order for the next attempt to attach; see work_t */
 
-    uint64_t scan_due_ms;    /* in the state DETACHED: when to attach */
+    bool is_lending;  /* in the state RELEASING: a neighbour needs the connection */
+    uint64_t loan_ms; /* when the connection may be lent again */
+    uint64_t scan_due_ms;
     uint64_t request_due_ms; /* of the next SWEEP_REQUEST */
     uint64_t markers_due_ms; /* from then on, the next complete sweep is followed by a scan of the markers */
     uint64_t requested_ms;   /* when the last request without markers was sent */
@@ -124,6 +133,7 @@ database_t *database_new (context_t *context, uint8_t rm)
     self->state = DETACHED;
     self->scanned_ms = NEVER_MS;
     s_lose_rm_state (self);
+    servers_plan_attach (context, rm, ATTACH_TRY, 0);
     return self;
 }
 
@@ -215,15 +225,21 @@ static void s_submit_scan (database_t *self)
     self->scan_basis = context_basis (context, self->rm);
     self->scan_basis.lock = self->work.lock;
     self->facts->scanning = true;
+    servers_complete_work (context, &self->work);
     s_submit (self, NULL);
 }
 
 /* Each attempt draws a new lock, because a session of an earlier attempt may live on, on a former primary. */
-static void s_attach (database_t *self)
+void database_attach (database_t *self)
 {
+    servers_attach_began (self->context, self->rm);
     work_t *work = s_plan (self, ATTACHING, WORK_RECOVER);
     work->lock = context_draw (self->context);
-    work->take_over = self->take_over;
+
+    /* The order is void if the leader has heard a holder of the lock since, and so has stopped its notices.
+     */
+    if (self->context->now_ms < self->facts->attach.vacant_until_ms)
+        work->take_over = self->take_over;
     self->take_over = 0;
     s_submit_scan (self);
 }
@@ -239,9 +255,17 @@ static void s_scan (database_t *self, bool read_markers)
 static void s_sweep (database_t *self, const cursor_t *to, blob_t *markers)
 {
     work_t *work = s_plan (self, SWEEPING, WORK_SWEEP);
+    self->sweep_began_ms = self->context->now_ms;
     work->from = self->cursor;
     work->to = *to;
     s_submit (self, markers);
+}
+
+static void s_release (database_t *self, bool is_lending)
+{
+    self->is_lending = is_lending;
+    s_plan (self, RELEASING, WORK_RELEASE);
+    s_submit (self, NULL);
 }
 
 /* Deletes the next part of the markers of a repair, and clears the gap. */
@@ -338,6 +362,19 @@ static void s_order_done (database_t *self)
         s_scan (self, true);
 }
 
+/* The cursor follows the log, also for the commits in other databases.  Each move is a durable write, so a
+ * database with neighbours and without commits of its own waits until it reads its markers anyway. */
+static bool s_may_keep_cursor (const database_t *self, const msg_sweep_t *order)
+{
+    uint64_t due_ms = earlier_ms (self->markers_due_ms, self->sweep_began_ms + IDLE_CURSOR_MS);
+    if (!servers_has_neighbour (&self->context->config, self->rm) || due_ms <= self->context->now_ms)
+        return false;
+
+    cursor_t moved = self->cursor;
+    moved.slot = order->to.slot;
+    return order->rm_state == RM_STATE_ACCEPTED && !order->more && s_cursor_equal (&moved, &order->to);
+}
+
 static void s_carry_out_order (database_t *self)
 {
     const msg_t *order = self->order;
@@ -359,7 +396,9 @@ static void s_carry_out_order (database_t *self)
     unsigned kinds =
         KIND (MARKER_COMMITTED) | KIND (MARKER_ONE_PHASE) | KIND (MARKER_UNSURE) | KIND (MARKER_HEURISTIC);
     blob_t *markers = s_select_packed (order->body, kinds);
-    if (markers || !s_cursor_equal (&order->sweep.to, &self->cursor))
+    bool moves_cursor =
+        !s_cursor_equal (&order->sweep.to, &self->cursor) && !s_may_keep_cursor (self, &order->sweep);
+    if (markers || moves_cursor)
         s_sweep (self, &order->sweep.to, markers);
     else
         s_order_done (self);
@@ -369,8 +408,7 @@ static void s_carry_out_order (database_t *self)
 static void s_advance (database_t *self)
 {
     const context_t *context = self->context;
-    if (self->state == DETACHED && self->scan_due_ms <= context->now_ms)
-        s_attach (self);
+
     if (self->state == IDLE && self->repair.pending)
         s_repair (self);
     if (self->state == IDLE && self->order)
@@ -416,12 +454,15 @@ bool database_sweep (database_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SWEEP);
     context_t *context = self->context;
-    if (message->sweep.take_over) {
+    if (message->sweep.take_over)
         self->take_over = self->facts->attached ? 0 : message->sweep.take_over;
+    if (message->sweep.take_over || message->sweep.is_vacant) {
+        servers_note_vacancy (context, self->rm);
         return false;
     }
 
-    if (!self->facts->attached || message->sweep.lock != self->facts->lock || !s_can_request (self)) {
+    bool holds_lock = self->facts->attached && self->state != RELEASING;
+    if (!holds_lock || message->sweep.lock != self->facts->lock || !s_can_request (self)) {
         context_drop (context, message, "the agent no longer holds the lock of this request");
         return false;
     }
@@ -436,10 +477,8 @@ bool database_sweep (database_t *self, const msg_t *message)
     if (message->sweep.era > self->facts->era)
         self->facts->era = message->sweep.era;
     if (message->sweep.rm_state == RM_STATE_STANDBY) {
-        if (self->state == IDLE && context->now_ms >= self->rm_state_ms + STANDBY_RELEASE_MS) {
-            s_plan (self, RELEASING, WORK_RELEASE);
-            s_submit (self, NULL);
-        }
+        if (self->state == IDLE && context->now_ms >= self->rm_state_ms + STANDBY_RELEASE_MS)
+            s_release (self, false);
         return true;
     }
 
@@ -459,13 +498,21 @@ bool database_sweep (database_t *self, const msg_t *message)
     return true;
 }
 
+/* Scans or attaches as soon as possible. */
+static void s_scan_soon (database_t *self)
+{
+    self->scan_due_ms = self->context->now_ms;
+    if (self->state == DETACHED)
+        servers_plan_attach (self->context, self->rm, self->facts->attach.reason, self->context->now_ms);
+}
+
 void database_new_leader (database_t *self, bool new_cluster)
 {
     uint64_t now_ms = self->context->now_ms;
     if (new_cluster) {
         s_lose_rm_state (self);
         s_set_cursor (self, &(cursor_t){.slot = 0});
-        self->scan_due_ms = now_ms;
+        s_scan_soon (self);
         self->facts->listed = (basis_t){.lock = 0};
     }
 
@@ -480,7 +527,7 @@ void database_new_leader (database_t *self, bool new_cluster)
 
 static database_news_t s_detach (database_t *self, const errinfo_t *error, bool has_answered)
 {
-    const context_t *context = self->context;
+    context_t *context = self->context;
     self->state = DETACHED;
     self->facts->attached = false;
     self->is_blocked = false;
@@ -488,19 +535,21 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error, bool 
     s_set_last_error (self, error);
 
     if (error->code == TXC_ELOCKED) {
-        self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
+        servers_plan_attach (context, self->rm, ATTACH_POLL, context->now_ms + STANDBY_POLL_MS);
         return DATABASE_TAKEN;
     }
     if (error->code == TXC_EOVERLOAD) {
-        self->scan_due_ms = context->now_ms + FULL_PAUSE_MS;
+        servers_plan_attach (context, self->rm, ATTACH_RETRY, context->now_ms + FULL_PAUSE_MS);
         return DATABASE_DETACHED;
     }
-    uint64_t most_ms = !has_answered && error->code != TXC_ECONFIG ? CONNECT_MOST_MS : ATTACH_MOST_MS;
+    bool is_unreachable = !has_answered && error->code != TXC_ECONFIG;
+    uint64_t most_ms = is_unreachable ? CONNECT_MOST_MS : ATTACH_MOST_MS;
 
     /* The attempt itself counts as a part of the pause, because it may have waited for a vanished host. */
     uint64_t again_ms = context_again_ms (context, self->last_error_ms, ATTACH_LEAST_MS, most_ms);
-    self->scan_due_ms =
+    uint64_t due_ms =
         later_ms (again_ms - (context->now_ms - self->scan_began_ms), context->now_ms + ATTACH_LEAST_MS);
+    servers_plan_attach (context, self->rm, is_unreachable ? ATTACH_RETRY : ATTACH_TRY, due_ms);
     return DATABASE_DETACHED;
 }
 
@@ -608,14 +657,61 @@ static void s_update_leftovers (database_t *self, const scan_t *scan)
     self->leftovers = kept;
 }
 
-static database_news_t s_scanned (database_t *self, const work_done_t *done)
+static bool s_has_branches (const database_t *self, const scan_t *scan)
+{
+    return scan->n_prepared > 0 || scan->n_open > 0 ||
+           admission_oldest_ms (self->context->admission[self->rm], self->rm) != NEVER_MS;
+}
+
+/* The scans of many idle databases would add up, so each of them waits longer, unless its next scan is
+ * urgent. */
+static void s_consider_rest (database_t *self, const scan_t *scan)
+{
+    const agent_config_t *config = &self->context->config;
+    bool is_ordinary = self->scan_due_ms == self->scan_began_ms + config->sweep_ms;
+    if (is_ordinary && !self->work.speaks_for_server && !s_has_branches (self, scan))
+        self->scan_due_ms =
+            self->scan_began_ms + earlier_ms (2 * (uint64_t) config->sweep_ms, IDLE_SCAN_MOST_MS);
+}
+
+/* Gives the connection up if a neighbour needs it, and this database has nothing to end. */
+static void s_consider_loan (database_t *self, const scan_t *scan)
 {
     const context_t *context = self->context;
+    if (s_has_branches (self, scan) || context->now_ms < self->loan_ms ||
+        !servers_has_borrower (context, self->rm, scan))
+        return;
+
+    self->loan_ms = context->now_ms + LOAN_AGAIN_MS;
+    s_lose_rm_state (self); /* No new branch may begin. */
+    s_release (self, true);
+}
+
+static database_news_t s_released (database_t *self)
+{
+    errinfo_t error;
+    if (!self->is_lending) {
+        error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
+        return s_detach (self, &error, true);
+    }
+
+    error_set (&error, TXC_EOVERLOAD,
+               "the server is full, so the agent has given this connection to another database, which has "
+               "prepared branches");
+    database_news_t news = s_detach (self, &error, true);
+    servers_plan_attach (self->context, self->rm, ATTACH_TRY, self->context->now_ms + LOAN_MS);
+    return news;
+}
+
+static database_news_t s_scanned (database_t *self, const work_done_t *done)
+{
+    context_t *context = self->context;
     const scan_t *scan = &done->scan;
     uint64_t cluster = self->work.id.gtrid.cluster;
     bool is_first = self->state == ATTACHING || cluster != self->cluster;
 
     if (self->state == ATTACHING) {
+        servers_plan_attach (context, self->rm, ATTACH_NONE, NEVER_MS);
         self->facts->attached = true;
         self->facts->lock = self->work.lock;
         self->gap_ms = context->now_ms;
@@ -627,10 +723,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->cluster = cluster;
     self->outlived = self->scan_rival;
     self->facts->database = scan->database;
-    uint32_t share = scan->connections ? scan->connections : UINT32_MAX;
-    admission_resize (context->admission[self->rm],
-                      share < self->config->connections ? share : self->config->connections);
-
+    servers_resize (context, &self->work, scan);
     self->facts->logs_prepares = scan->logs_prepares;
     self->facts->needs_prepare = scan->needs_prepare;
     self->secret = scan->secret;
@@ -658,6 +751,9 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         s_set_blocked (self, done);
     if (self->work.read_markers && !done->is_blocked)
         s_report_markers (self, scan);
+
+    s_consider_rest (self, scan);
+    s_consider_loan (self, scan);
     return is_first ? DATABASE_FIRST_SCAN : DATABASE_SCANNED;
 }
 
@@ -692,11 +788,12 @@ database_news_t database_work_done (database_t *self, const work_done_t *done)
     self->facts->scanning = false;
     if (self->state == SWEEPING)
         return s_swept (self, done);
-    if (self->state == RELEASING) {
-        errinfo_t error;
-        error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
-        return s_detach (self, &error, true);
-    }
+    if (self->state == RELEASING)
+        return s_released (self);
+
+    if (self->state == ATTACHING)
+        servers_attach_ended (self->context, self->rm,
+                              done->status != WORK_OK && done->error.code == TXC_ELOCKED);
     if (done->status != WORK_OK)
         return s_detach (self, &done->error, done->status != WORK_LOST);
     return s_scanned (self, done);
@@ -712,8 +809,7 @@ uint64_t database_scan_began_ms (const database_t *self)
 
 uint64_t database_next_ms (const database_t *self)
 {
-    if (self->state == DETACHED)
-        return self->scan_due_ms;
+
     if (self->state != IDLE)
         return NEVER_MS;
     if (self->order || self->repair.pending)
@@ -739,7 +835,8 @@ void database_hurry (database_t *self)
 
 void database_look (database_t *self)
 {
-    self->scan_due_ms = self->request_due_ms = self->markers_due_ms = self->context->now_ms;
+    self->request_due_ms = self->markers_due_ms = self->context->now_ms;
+    s_scan_soon (self);
 }
 
 static void s_release_marker (repair_t *repair, marker_t marker)
@@ -791,7 +888,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->up = facts->attached && context->stop_state < STOP_LEAVING;
     entry->lock = facts->attached && context->stop_state < STOP_STOPPED ? facts->lock : 0;
     bool has_left = context->stop_state >= STOP_LEAVING && context_serves (context, self->rm);
-    if (has_left && admission_oldest_ms (context->admission[self->rm]) == NEVER_MS)
+    if (has_left && admission_oldest_ms (context->admission[self->rm], self->rm) == NEVER_MS)
         entry->left = context->config.incarnation;
 
     entry->cursor = self->cursor;

@@ -6,14 +6,16 @@
  * All this work runs on the one connection that holds the agent's lock, so the
  * machine does one thing at a time:
  *
- *   detached    The agent has no lock, and tries again after a pause.  A
- *               standby agent spends its time here and in `attaching`.
+ *   detached    The agent has no lock, and tries again after a pause
+ *               (servers.h).  A standby agent spends its time here and in
+ *               `attaching`.
  *   attaching   The plugin checks the database, takes a new lock, ends the
  *               sessions of earlier agents, and scans.
  *   idle        The agent holds the lock.
  *   scanning    The plugin reads the cursor and the prepared branches.
  *   sweeping    The plugin deletes markers, and moves the cursor.
- *   releasing   The leader has chosen another agent, so the lock is given up.
+ *   releasing   The lock is given up, because the leader has chosen another
+ *               agent, or because a neighbour needs the connection.
  *
  * Every second, the machine sends the cursor to the leader.  The leader answers
  * with the agent's rm_state, and with the commits that have ended since.  The
@@ -53,6 +55,9 @@ void database_destroy (database_t **self_p);
 
 uint64_t database_next_ms (const database_t *self);
 void database_tick (database_t *self);
+
+/* Call this when servers_next_attach_ms names this database. */
+void database_attach (database_t *self);
 
 /* Takes the result of RECOVER, SCAN, SWEEP or RELEASE. */
 database_news_t database_work_done (database_t *self, const work_done_t *done);

@@ -156,7 +156,7 @@ void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lo
 uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self)
 {
     bool may_stall =
-        self->paused.size > 0 || admission_has_waiting_holder (self->context->admission[self->rm]);
+        self->paused.size > 0 || admission_has_waiting_holder (self->context->admission[self->rm], self->rm);
     return may_stall || self->anybody_stalls ? self->stalls_due_ms : NEVER_MS;
 }
 
@@ -225,7 +225,7 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
 static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)
 {
     return scan->n_open > 0 || scan->n_prepared > 0 ||
-           admission_oldest_ms (self->context->admission[self->rm]) != NEVER_MS;
+           admission_oldest_ms (self->context->admission[self->rm], self->rm) != NEVER_MS;
 }
 
 void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)

@@ -651,11 +651,13 @@ static uint64_t s_holder_since_ms (const open_t *self, const msg_t *exec)
 static permit_t s_permit_request (const open_t *self, const branch_id_t *id, const msg_t *exec)
 {
     uint64_t since_ms = s_holder_since_ms (self, exec);
+    uint8_t depth = exec->exec.depth < ADMISSION_DEPTH_MAX ? (uint8_t) exec->exec.depth : ADMISSION_DEPTH_MAX;
     return (permit_t){.id = *id,
                       .sender = exec->sender,
                       .key_limit = exec->grant.branches,
                       .databases = (uint8_t) exec->exec.databases,
                       .is_holder = since_ms != NEVER_MS,
+                      .depth = since_ms != NEVER_MS ? depth : 0,
                       .since_ms = earlier_ms (since_ms, self->context->now_ms),
                       .size = WAITING_BYTES + blob_size (exec->body)};
 }
@@ -740,11 +742,15 @@ void open_admit (open_t *self)
     if (context->stop_state > STOP_DRAINING)
         return;
 
+    bool serves[RMS_MAX];
+    for (uint8_t rm = 0; rm < context->config.n_rms; rm++)
+        serves[rm] = context_serves (context, rm);
+
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
-        if (!context_serves (context, rm))
-            continue;
-        for (const permit_t *permit;
-             (permit = admission_grant (context->admission[rm], context->paused_ms, context->now_ms));) {
+        if (rm > 0 && context->admission[rm] == context->admission[rm - 1])
+            continue; /* The permits of this budget have just been granted. */
+        for (const permit_t *permit; (permit = admission_grant (context->admission[rm], serves,
+                                                                context->paused_ms, context->now_ms));) {
             branch_t *branch = s_find (self, &permit->id);
             s_count_wait (self, branch);
             branch->review_ms = context->now_ms + OPEN_INQUIRY_MS;
@@ -923,11 +929,11 @@ static void s_last_statement_done (open_t *self, branch_t *branch, branch_statem
     s_reply (self, branch, statement);
 }
 
-static void s_requeue (open_t *self, branch_t *branch, branch_statement_t *statement)
+static void s_requeue (open_t *self, branch_t *branch, branch_statement_t *statement, bool is_database_full)
 {
     ASSERT (branch->count == 0 && !branch->pinned);
     statement->state = STATEMENT_QUEUED;
-    admission_requeue (self->context->admission[branch->id.rm], branch->permit);
+    admission_requeue (self->context->admission[branch->id.rm], branch->permit, is_database_full);
     s_move (self, branch, WAITING);
     s_limit_wait (self, branch);
     if (branch->error)
@@ -940,7 +946,7 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
     ASSERT (statement != NULL && branch->state == (statement->last ? PREPARING : EXECUTING));
 
     if (done->is_server_full) {
-        s_requeue (self, branch, statement);
+        s_requeue (self, branch, statement, done->is_database_full);
         return;
     }
     if (done->status != WORK_OK) {
@@ -1452,8 +1458,7 @@ void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buf
         if (!branch->permit->is_holder || branch->since_ms > stalled_ms)
             continue;
         if (branch->permit->since_ms > self->context->paused_ms)
-            continue; /* It waits for the pause of a planned stop, which ends by itself if a branch is stuck.
-                       */
+            continue; /* The branch waits for a planned stop, whose pause ends by itself if it is stuck. */
         const permit_t *blocker = admission_blocker (self->context->admission[rm], branch->permit);
         if (blocker && blocker->granted_ms <= stalled_ms)
             buffer_add (pairs, &(wait_pair_t){branch->id, blocker->id}, sizeof (wait_pair_t));

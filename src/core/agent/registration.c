@@ -22,7 +22,7 @@ struct registration {
         trusted_ms; /* until then, the members that a follower has named outrank those of other replicas */
     uint64_t last_named; /* the highest session of the last heartbeat, if that had no room for all */
     errinfo_t refusal;   /* why the agent refuses the leader that answers; TXC_OK: it does not */
-    uint64_t reaches_until_ms[ANSWERER_BITS]; /* for each replica: until when its last answer counts */
+    uint64_t relay_ms;   /* when a follower was last chosen as the relay */
 };
 
 static void s_learn_replicas (registration_t *self, const member_t *members, uint32_t n)
@@ -109,22 +109,20 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     hello->agent_hello.incarnation = config->incarnation;
     hello->agent_hello.cluster = context->cluster;
 
-    /* The heartbeat has one bit for each replica that has answered lately.  From its own bit, a replica
-     * learns that its messages reach this agent. */
-    for (unsigned bit = 0; bit < ANSWERER_BITS; bit++)
-        if (context->now_ms < self->reaches_until_ms[bit])
-            hello->agent_hello.answerers |= UINT64_C (1) << bit;
     hello->agent_hello.entries = entries;
     hello->agent_hello.n_entries = config->n_rms;
     hello->body = s_pack_sessions (self, sessions);
+
+    /* The leader answers on the way by which it has last heard the agent.  So only the relayed copy may
+     * count. */
+    if (self->leader.asks_for_relay) {
+        hello->relay.step = RELAY_PROBE;
+        msg_t probe = *hello;
+        update_pass_on (context->update, &probe, ROUTE_LEADER);
+    }
 }
 
 /* --- answers ------------------------------------------------------------------------------------- */
-
-static void s_note_answer (registration_t *self, uint32_t replica)
-{
-    self->reaches_until_ms[replica % ANSWERER_BITS] = self->context->now_ms + REACH_MS;
-}
 
 /* Returns why the agent does not follow the sender of this welcome, or NULL if it does. */
 static const char *s_objection (const registration_t *self, const msg_t *message)
@@ -157,7 +155,6 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
     ASSERT (message->type == MSG_AGENT_WELCOME);
     context_t *context = self->context;
     self->answered_ms = context->now_ms;
-    s_note_answer (self, message->epoch.replica);
 
     const char *objection = s_objection (self, message);
     if (objection) {
@@ -184,20 +181,49 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
     context->welcomed_ms = context->now_ms;
 
     s_learn_replicas (self, message->agent_welcome.members, message->agent_welcome.n_members);
-    if (self->leader.n_members > 0)
+    if (self->leader.n_members > 0 && !self->leader.asks_for_relay)
         leader_switch_to (&self->leader, message->epoch.replica);
-    else if (from)
+    else if (self->leader.n_members == 0 && from)
         leader_is_at (&self->leader, from);
     if (welcome != WELCOME_AGAIN)
         registration_hurry (self);
     return welcome;
 }
 
+/* Begins or ends the use of a relay.  Returns true if this message has done so, or if the relay stays. */
+static bool s_review_relay (registration_t *self, const msg_t *message)
+{
+    const context_t *context = self->context;
+    const msg_not_leader_t *answer = &message->not_leader;
+    if (message->relay.step == RELAY_PROBE) {
+        if (self->leader.asks_for_relay && leader_switch_to (&self->leader, answer->replica))
+            registration_hurry (self);
+        return true;
+    }
+
+    /* The leader has not answered the heartbeat before this one, although a follower hears that leader. */
+    uint64_t since_ms = later_ms (later_ms (self->answered_ms, context->started_ms), self->relay_ms);
+    bool is_cut_off = context->now_ms >= since_ms + context->config.hello_ms * 3 / 2;
+    if (is_cut_off && answer->relays) {
+        self->relay_ms = context->now_ms;
+        leader_relay_through (&self->leader, answer->answerer);
+        registration_hurry (self);
+        return true;
+    }
+
+    if (!self->leader.asks_for_relay)
+        return false;
+    bool is_from_relay =
+        leader_endpoint_of (&self->leader, answer->answerer) == leader_endpoint (&self->leader);
+    if (is_from_relay && !answer->relays)
+        self->leader.asks_for_relay = false;
+    return self->leader.asks_for_relay;
+}
+
 void registration_not_leader (registration_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NOT_LEADER);
     const context_t *context = self->context;
-    s_note_answer (self, message->not_leader.answerer);
 
     /* A replica that names a leader is a member, so its list of members is believed.  One that knows no
      * leader may have been removed, and then names former members.  Its list is taken only if no follower has
@@ -209,6 +235,9 @@ void registration_not_leader (registration_t *self, const msg_t *message)
         leader_knows_newer (&self->leader, message->not_leader.members, message->not_leader.n_members);
     if (is_follower || (context->now_ms >= self->trusted_ms && !is_old))
         s_learn_replicas (self, message->not_leader.members, message->not_leader.n_members);
+
+    if (s_review_relay (self, message))
+        return;
 
     if (context->registered) { /* A registered agent already knows the leader, and ignores this hint. */
         leader_switch_to (&self->leader, context->epoch.replica);
@@ -236,6 +265,11 @@ bool registration_obeys (registration_t *self, const msg_t *message)
 }
 
 /* --- views --------------------------------------------------------------------------------------- */
+
+void registration_mark_messages (const registration_t *self)
+{
+    leader_mark_messages (&self->leader, self->context->update);
+}
 
 const char *registration_leader (const registration_t *self)
 {

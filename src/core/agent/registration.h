@@ -51,6 +51,9 @@ void registration_not_leader (registration_t *self, const msg_t *message);
 /* True if the message comes from the leader that the agent obeys.  Otherwise it is dropped. */
 bool registration_obeys (registration_t *self, const msg_t *message);
 
+/* Call this at the end of each step.  It marks the messages for the leader if they need a relay. */
+void registration_mark_messages (const registration_t *self);
+
 /* See agent_leader, agent_coordinator_nth, agent_silent_ms and agent_refusal. */
 const char *registration_leader (const registration_t *self);
 const char *registration_coordinator_nth (const registration_t *self, uint32_t i);

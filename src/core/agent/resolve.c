@@ -20,9 +20,6 @@ enum {
     ASKED_BY_KEY_MAX = 1024  /* the same for the requests of one key name */
 };
 
-/* A database has a backlog if BACKLOG_QUERIES queries have each waited BACKLOG_MS for its answer. */
-enum { BACKLOG_QUERIES = 16, BACKLOG_MS = 250 };
-
 typedef enum state {
     UNKNOWN,
     SETTLING,
@@ -74,8 +71,6 @@ typedef struct branch {
     hash_node_t node;
     list_t link;
     heap_node_t timer;
-    list_t query;      /* in resolve.queries */
-    uint64_t asked_ms; /* when the branch has entered that list */
     uint64_t lock;     /* the agent's lock under which it was prepared or settled; 0: neither */
     uint64_t seen_ms;  /* when the branch was last known to be prepared */
     uint64_t since_ms; /* since when it has been in doubt, or decided */
@@ -98,7 +93,6 @@ struct resolve {
     context_t *context;
     hash_t branches; /* by gtrid */
     list_t all;
-    list_t queries; /* the branches in SETTLING or SUPERSEDED, the oldest query first */
     heap_t timers;
 };
 
@@ -141,7 +135,7 @@ resolve_t *resolve_new (context_t *context)
     self->context = context;
     hash_init (&self->branches);
     list_init (&self->all);
-    list_init (&self->queries);
+
     heap_init (&self->timers);
     return self;
 }
@@ -421,8 +415,6 @@ static void s_settle (resolve_t *self, branch_t *branch)
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
 
     work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
-    branch->asked_ms = self->context->now_ms;
-    list_append (&self->queries, &branch->query);
 
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
@@ -643,7 +635,10 @@ static void s_settled (resolve_t *self, branch_t *branch, const work_done_t *don
         s_is_over (self, branch, ANSWER_UNLISTED, done->lock);
         break;
     default:
-        s_retry (self, branch, UNKNOWN, RETRY_MOST_MS);
+        if (done->error.code == TXC_ECANCELED && !branch->request)
+            s_forget (self, branch); /* s_withdraw has canceled the query. */
+        else
+            s_retry (self, branch, UNKNOWN, RETRY_MOST_MS);
     }
 }
 
@@ -709,8 +704,6 @@ void resolve_work_done (resolve_t *self, const work_done_t *done)
     ASSERT (branch != NULL && branch->number == done->branch);
 
     s_note_obstacle (branch, done);
-    if (branch->state == SETTLING || branch->state == SUPERSEDED)
-        list_remove (&branch->query);
 
     bool lost_own_connection =
         branch->state == FINISHING && (done->connection_lost || done->status == WORK_LOST);
@@ -962,19 +955,6 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
         msg_destroy (&branch->request);
 }
 
-static bool s_has_backlog (const resolve_t *self, uint8_t rm)
-{
-    uint32_t count = 0;
-    LIST_EACH (&self->queries, link) {
-        const branch_t *branch = CONTAINER (link, branch_t, query);
-        if (self->context->now_ms < branch->asked_ms + BACKLOG_MS)
-            return false;
-        if (branch->id.rm == rm && ++count == BACKLOG_QUERIES)
-            return true;
-    }
-    return false;
-}
-
 void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order, uint64_t client_route)
 {
     context_t *context = self->context;
@@ -982,16 +962,6 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
 
     if (order->phase2.read_only && !s_find (self, id)) { /* The branch has left nothing in its database. */
         context_acknowledge (context, id, commit, context->rms[id->rm].lock);
-        return;
-    }
-
-    /* On a slow machine, most orders for unknown branches come after the branch has ended.  Their
-     * applications have gone on, so these orders would pile up without limit.  The leader repeats a commit
-     * until it is acknowledged, and the next scan finds a prepared branch.  Neither holds for the rollback of
-     * an open one. */
-    bool can_wait = commit && !order->phase2.hurry && !s_find (self, id);
-    if (can_wait && s_has_backlog (self, id->rm)) {
-        context_drop (context, order, "the database has not answered the earlier queries yet");
         return;
     }
 
@@ -1083,10 +1053,23 @@ void resolve_pending (resolve_t *self, const branch_id_t *id, const msg_t *messa
     s_inquire_later (self, branch);
 }
 
+/* The leader no longer waits for its order to commit, because the branch has ended meanwhile.  On a slow
+ * machine that is true of most orders for unknown branches, and their queries would pile up without limit.  A
+ * query that has begun goes on.  If the branch is prepared after all, the next scan finds it. */
+static void s_withdraw (resolve_t *self, const branch_t *branch)
+{
+    bool is_only_ordered = branch->connection == CONNECTION_FOREIGN && !branch->request &&
+                           branch->verdict.outcome == VOTE_YES && !branch->verdict.by_operator;
+    if (is_only_ordered && branch->state == SETTLING)
+        context_work (self->context, WORK_CANCEL, &branch->id, branch->number);
+}
+
 void resolve_ended (resolve_t *self, const branch_id_t *id, const msg_t *message)
 {
     ASSERT (message->type == MSG_ENDED);
     branch_t *branch = s_find (self, id);
+    if (branch && message->ended.code == TXC_OK)
+        s_withdraw (self, branch);
     if (!branch || branch->state != HEURISTIC || message->ended.heur != branch->heur)
         return;
 

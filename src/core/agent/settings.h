@@ -28,6 +28,10 @@ typedef struct agent_rm {
     bool snapshots;       /* the plugin can take snapshots */
     uint32_t waits_ms;    /* for how long the server caches its list of waits for locks */
     uint32_t connections; /* for branches [100] */
+    /* Identifies its server (servers.h): 1 plus the index of the first resource manager there.  0: it is
+     * alone. */
+    uint8_t server;
+    bool shares_connections; /* its branches use the server's budget, which can be less than `connections` */
 } agent_rm_t;
 
 /* The numbers that txagent.cfg can set.  base/setting.h explains the columns. */

@@ -55,7 +55,7 @@ static uint64_t s_oldest_ms (const context_t *context)
     uint64_t oldest_ms = NEVER_MS;
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++)
         if (context_serves (context, rm))
-            oldest_ms = earlier_ms (oldest_ms, admission_oldest_ms (context->admission[rm]));
+            oldest_ms = earlier_ms (oldest_ms, admission_oldest_ms (context->admission[rm], rm));
     return oldest_ms;
 }
 

@@ -389,6 +389,7 @@ int client_step (client_t *self, const client_event_t *event, uint64_t *tx, upda
     self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
 
     int rc = s_event (&self->parts, event, &handle);
+    leader_mark_messages (&self->context.leader, update);
     if (tx)
         *tx = handle;
     self->context.update = NULL;
@@ -428,6 +429,12 @@ gtrid_t client_gtrid (const client_t *self, uint64_t handle)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx ? tx->gtrid : (gtrid_t){0};
+}
+
+bool client_is_active (const client_t *self, const gtrid_t *gtrid)
+{
+    const client_tx_t *tx = tx_table_by_gtrid (self->parts.table, gtrid);
+    return tx && tx->state == CLIENT_TX_ACTIVE;
 }
 
 bool client_is_overdue (const client_t *self, uint64_t handle, uint64_t now_ms)
@@ -506,6 +513,8 @@ uint32_t client_work (const client_t *self, uint64_t handle, client_work_t *work
 
 const char *client_endpoint (const client_t *self, uint64_t route)
 {
+    if (route_is_replica (route))
+        return leader_endpoint_of (&self->context.leader, (uint32_t) route);
     return client_directory_endpoint (self->parts.directory, route);
 }
 

@@ -63,6 +63,9 @@ uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t tx, const char 
 /* Returns the encoded position of rm in a whole snapshot, or NULL.  The blob is borrowed. */
 blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const char *rm);
 
+/* True if this client has the transaction, and has not begun to end it. */
+bool client_is_active (const client_t *self, const gtrid_t *gtrid);
+
 /* True if the rollback has been due for so long that the agents may be ending the database sessions of the
  * enlisted branches. */
 bool client_is_overdue (const client_t *self, uint64_t tx, uint64_t now_ms);

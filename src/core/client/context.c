@@ -45,6 +45,23 @@ void context_leader_heard (client_context_t *self)
     self->refusal = TXC_OK;
 }
 
+/* The replica that is being asked passes the requests on, so the client stays with it.  A probe finds out
+ * when the leader can be reached again.  It asks for a directory, which is harmless if it meets an older
+ * replica. */
+static void s_stay_with_relay (client_context_t *self, uint32_t leader)
+{
+    /* A relay through which the leader has long been silent may be cut off itself, so the client moves on. */
+    self->redirected_ms = self->now_ms;
+    if (self->now_ms < self->leader_heard_ms + self->config.retry_max_ms)
+        self->suspected_ms = self->now_ms;
+
+    if (self->now_ms < self->probed_ms + self->config.retry_ms || !leader_endpoint_of (&self->leader, leader))
+        return;
+
+    self->probed_ms = self->now_ms;
+    update_message (self->update, MSG_DIRECTORY, ROUTE_REPLICA (leader))->relay.step = RELAY_PROBE;
+}
+
 uint64_t context_redirect (client_context_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NOT_LEADER);
@@ -54,6 +71,15 @@ uint64_t context_redirect (client_context_t *self, const msg_t *message)
     if (names_leader || !leader_knows_newer (&self->leader, members, n_members))
         leader_learn (&self->leader, members, n_members);
     self->refusal = names_leader ? TXC_OK : TXC_ENOTLEADER;
+
+    if (message->relay.step == RELAY_PROBE) {
+        leader_switch_to (&self->leader, message->not_leader.replica);
+        return NEVER_MS;
+    }
+    if (message->not_leader.relays && self->leader.asks_for_relay) {
+        s_stay_with_relay (self, message->not_leader.replica);
+        return NEVER_MS;
+    }
 
     /* The sender knows no leader, so an election is running. */
     uint64_t pause_ms = self->config.retry_ms / 4 + 1;

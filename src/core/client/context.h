@@ -20,6 +20,7 @@ typedef struct client_context {
     leader_t leader;
     uint64_t leader_heard_ms; /* when a leader was last heard */
     uint64_t suspected_ms;    /* when another replica was last tried */
+    uint64_t probed_ms;       /* when the leader was last sent a probe */
     uint64_t redirected_ms;   /* when a replica last named another one as the leader */
     /* Why there is no session yet.  TXC_OK: nobody has answered.  TXC_ENOTLEADER: the replicas have no
      * leader.  Any other code is the leader's refusal. */

@@ -49,8 +49,9 @@ typedef enum op {
     /* Rolls the open transactions back, and closes the sessions. */
     OP_CLOSE,
 
-    /* Begins a transaction, with timeout_ms, isolation, read_only, mode, label and FLAG_DECISION_LOGGED.
-     * Sends no message, and completes at once.  The step returns the handle. */
+    /* Begins a transaction that is nested in gtrid, if that is set, with timeout_ms, isolation, read_only,
+     * mode, label and FLAG_DECISION_LOGGED. Sends no message, and completes at once.  The step returns the
+     * handle. */
     OP_BEGIN,
 
     /* Follows a BEGIN that has failed with TXC_ENOTREADY or TXC_ESESSION.  Completes when BEGIN can succeed,

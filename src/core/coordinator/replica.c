@@ -10,6 +10,7 @@
 #include "core/protocol/hlc.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/dispatch.h"
+#include "core/coordinator/relay.h"
 #include "core/coordinator/handlers/operator.h"
 #include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
@@ -257,10 +258,19 @@ static void s_on_deposed (void *arg)
     leadership_destroy (&self->leadership);
 }
 
-static uint32_t s_count_databases (void *arg)
+/* True if a three-phase commit has a vote for this leader, or may get one, and is not decided yet. */
+static bool s_has_running_votes (void *arg)
 {
     const replica_t *self = arg;
-    return agents_count_reaching (self->agents);
+    if (!self->leadership)
+        return false;
+
+    hash_cursor_t cursor;
+    const gtx_table_t *table = self->leadership->table;
+    for (const gtx_t *gtx = gtx_table_begin (table, &cursor); gtx; gtx = gtx_table_step (table, &cursor))
+        if (gtx->gtrid.mode == MODE_3PC && (gtx->state == GTX_PREPARING || gtx->state == GTX_PRECOMMITTING))
+            return true;
+    return false;
 }
 
 static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
@@ -317,7 +327,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .elected = s_on_elected,
         .deposed = s_on_deposed,
         .members = s_on_members,
-        .count_databases = s_count_databases,
+        .has_fragile_work = s_has_running_votes,
         .save = s_on_save,
         .load = s_on_load,
     };
@@ -327,16 +337,28 @@ static paxos_t *s_paxos_new (replica_t *self)
 /* --- events ------------------------------------------------------------------- */
 
 /* Tells the sender which replica leads, if this is known. */
-static void s_redirect (replica_t *self, const msg_t *message)
+static msg_t *s_name_leader (replica_t *self, const msg_t *message)
 {
-    uint32_t leader = paxos_leader (self->context.paxos);
-    if (leader == self->context.config.id)
-        return; /* this replica will lead in a moment */
-
     msg_t *reply = update_message (self->context.update, MSG_NOT_LEADER, message->route);
     reply->not_leader.n_members = context_members (&self->context, &reply->not_leader.members);
-    reply->not_leader.replica = leader;
+    reply->not_leader.replica = paxos_leader (self->context.paxos);
     reply->not_leader.answerer = self->context.config.id;
+    reply->not_leader.relays = relay_is_possible (&self->context);
+    return reply;
+}
+
+/* Takes a message of a client or an agent while another replica leads, or none. */
+static int s_request_to_follower (replica_t *self, const msg_t *message)
+{
+    if (message->type == MSG_AGENT_HELLO)
+        agents_note (self->agents, message);
+    if (message->relay.step == RELAY_REQUESTED)
+        relay_forward (&self->context, message);
+
+    bool will_lead = paxos_leader (self->context.paxos) == self->context.config.id;
+    if (!will_lead)
+        s_name_leader (self, message);
+    return TXC_ENOTLEADER;
 }
 
 /* Rounds begin at 1 and grow slowly.  A message with a very high round is refused: no higher round would be
@@ -371,6 +393,16 @@ static int s_message (replica_t *self, const msg_t *message)
         return TXC_EPROTO;
     }
 
+    if (message->relay.step == RELAY_RETURNING)
+        return relay_return (&self->context, message);
+
+    msg_t unwrapped;
+    if (message->relay.step == RELAY_FORWARDED) {
+        if (!self->leadership || !relay_unwrap (message, &unwrapped))
+            return TXC_ENOTLEADER; /* The sender asks again, and its follower then knows more. */
+        message = &unwrapped;
+    }
+
     if (paxos_is_message (message->type)) {
         int rc = paxos_message (self->context.paxos, message);
         if (self->leadership && message->type == MSG_PAXOS_GRANT)
@@ -378,13 +410,12 @@ static int s_message (replica_t *self, const msg_t *message)
         return rc;
     }
 
-    if (!self->leadership && !paxos_leads (self->context.paxos)) {
-        if (message->type == MSG_AGENT_HELLO)
-            agents_note (self->agents, message);
-        s_redirect (self, message);
-        return TXC_ENOTLEADER;
+    if (!self->leadership && !paxos_leads (self->context.paxos))
+        return s_request_to_follower (self, message);
+    if (message->relay.step == RELAY_PROBE) {
+        s_name_leader (self, message)->relay.step = RELAY_PROBE;
+        return TXC_OK;
     }
-
     if (!self->leadership)
         return TXC_ENOTREADY; /* The barrier is not applied yet.  The sender will ask again. */
     if (s_needs_answer (message->type) && !paxos_has_lease (self->context.paxos))
@@ -554,6 +585,7 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         snapshot_advance (self->leadership);
 
     paxos_end (self->context.paxos, event->type == EVENT_MESSAGE);
+    relay_wrap_answers (update);
     s_check (self);
     self->clock = update->clock;
     self->context.update = NULL;

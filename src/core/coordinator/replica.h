@@ -152,9 +152,10 @@ replica_parts_t replica_parts (const replica_t *self);
 typedef struct replica_status {
     uint32_t id;
     bool leading, draining, space_low;
-    bool voter;      /* this replica belongs to the group, so it may promise and accept */
-    bool has_lease;  /* as the leader */
-    uint32_t leader; /* that this replica knows; 0: none */
+    bool is_handing_over; /* a requested transfer of the leadership has not ended yet */
+    bool voter;           /* this replica belongs to the group, so it may promise and accept */
+    bool has_lease;       /* as the leader */
+    uint32_t leader;      /* that this replica knows; 0: none */
     uint32_t n_members;
     member_t members[REPLICAS_MAX];
     uint64_t cluster, disk;

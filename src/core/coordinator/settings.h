@@ -34,7 +34,7 @@ enum { SNAPSHOT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a snapsh
     /* The limit for entries and acquisitions of locks together. */                                            \
     X (uint32_t, max_kv, "names/max", INT, "20000", 1, 200000)                                            \
     /* The longest pause of commits for a snapshot.  0: no pause, unless an operator asks for one. */             \
-    X (uint32_t, snapshot_pause_ms, "snapshot/pause", DURATION, "50ms", 0, SNAPSHOT_PAUSE_MAX_MS)
+    X (uint32_t, snapshot_pause_ms, "snapshot/pause", DURATION, "500ms", 0, SNAPSHOT_PAUSE_MAX_MS)
 /* clang-format on */
 
 typedef struct replica_config {

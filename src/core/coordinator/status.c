@@ -76,6 +76,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .id = context->config.id,
         .leading = leadership != NULL,
         .draining = context->draining,
+        .is_handing_over = paxos_is_handing_over (context->paxos),
         .space_low = context->space_low,
         .cluster = state->cluster ? state->cluster : paxos_cluster (context->paxos),
         .voter = paxos_is_voter (context->paxos),

@@ -19,7 +19,7 @@
 enum {
     FETCHABLE_SLOTS = 1024, /* number of slots that a new leader can easily fetch in phase 1 */
     STALL_MS = 1000,        /* a disk has stalled if an entry has waited for this time */
-    BETTER_MS = 3000, /* an advantage must last this long: replicas notice an agent at different times */
+    BETTER_MS = 3000,       /* an advantage must last this long */
     REST_MS = 60000
 };
 
@@ -33,14 +33,12 @@ void paxos_space (paxos_t *self, bool low)
 static paxos_condition_t s_own_condition (const paxos_t *self)
 {
     return (paxos_condition_t){.is_low = self->low,
-                               .is_stalled = paxos_disk_wait_ms (self, self->now_ms) >= STALL_MS,
-                               .n_databases = self->hooks.count_databases (self->hooks.arg)};
+                               .is_stalled = paxos_disk_wait_ms (self, self->now_ms) >= STALL_MS};
 }
 
 static bool s_is_as_good (paxos_condition_t one, paxos_condition_t other)
 {
-    return one.is_low <= other.is_low && one.is_stalled <= other.is_stalled &&
-           one.n_databases >= other.n_databases;
+    return one.is_low <= other.is_low && one.is_stalled <= other.is_stalled;
 }
 
 static bool s_is_better (paxos_condition_t one, paxos_condition_t other)
@@ -52,13 +50,13 @@ void paxos_tell_condition (const paxos_t *self, msg_t *message)
 {
     msg_paxos_heartbeat_t *fields = &message->paxos.heartbeat;
     fields->handover_round = self->now_ms < self->rest_until_ms ? self->handover_round : 0;
+    fields->takes_relayed = message->type == MSG_PAXOS_HEARTBEAT;
     if (message->type != MSG_PAXOS_GRANT)
         return;
 
     paxos_condition_t own = s_own_condition (self);
     fields->space_low = own.is_low;
     fields->is_stalled = own.is_stalled;
-    fields->n_databases = own.n_databases;
 }
 
 void paxos_note_handover (paxos_t *self, uint64_t round)
@@ -98,8 +96,6 @@ static bool s_is_preferred (const paxos_t *self, const paxos_peer_t *one, const 
         return other->condition.is_stalled;
     if (one->condition.is_low != other->condition.is_low)
         return other->condition.is_low;
-    if (one->condition.n_databases != other->condition.n_databases)
-        return one->condition.n_databases > other->condition.n_databases;
     return one->chosen > other->chosen;
 }
 
@@ -140,9 +136,18 @@ static void s_hand_over (paxos_t *self, const paxos_peer_t *peer, handover_reaso
 
 static void s_continue_transfer (paxos_t *self)
 {
+    bool may_wait = self->now_ms < self->transfer_wait_ms;
+    if (may_wait && self->hooks.has_fragile_work (self->hooks.arg))
+        return;
+
     const paxos_peer_t *peer = paxos_peer (self, self->transfer_to);
     if (peer && s_can_take_over (self, peer))
         s_hand_over (self, peer, HANDOVER_REQUESTED);
+}
+
+bool paxos_is_handing_over (const paxos_t *self)
+{
+    return self->transfer_to != 0;
 }
 
 paxos_refusal_t paxos_check_transfer (paxos_t *self, uint32_t to)
@@ -166,8 +171,15 @@ int paxos_transfer (paxos_t *self, uint32_t to)
         return paxos_refusal_code (refusal);
 
     const paxos_peer_t *peer = to ? paxos_peer (self, to) : s_best (self);
+
+    /* A repeated request does not prolong the wait, or one stuck transaction could prevent the handover. */
+    if (!self->transfer_to)
+        self->transfer_wait_ms =
+            self->now_ms + (self->hooks.has_fragile_work (self->hooks.arg) ? HANDOVER_WAIT_MS : 0);
     self->transfer_to = peer->id;
-    self->transfer_due_ms = self->now_ms + 2 * (uint64_t) self->config.election_ms;
+    uint64_t begins_ms = self->transfer_wait_ms > self->now_ms ? self->transfer_wait_ms : self->now_ms;
+    self->transfer_due_ms = begins_ms + 2 * (uint64_t) self->config.election_ms;
+
     s_continue_transfer (self);
     return TXC_OK;
 }
@@ -188,7 +200,7 @@ static void s_consider_handover (paxos_t *self, const paxos_peer_t *peer, paxos_
 
     paxos_note_handover (self, self->ballot.round);
     paxos_send_heartbeats (self);
-    s_hand_over (self, peer, own.is_stalled ? HANDOVER_DISK : HANDOVER_AGENTS);
+    s_hand_over (self, peer, HANDOVER_DISK);
     self->election_due_ms += BETTER_MS; /* If the successor is slow, this replica must not win again. */
 }
 
@@ -196,9 +208,8 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
 {
     const msg_paxos_heartbeat_t *fields = &grant->paxos.heartbeat;
     paxos_condition_t own = s_own_condition (self);
-    from->condition = (paxos_condition_t){fields->space_low, fields->is_stalled, fields->n_databases};
+    from->condition = (paxos_condition_t){fields->space_low, fields->is_stalled};
 
-    /* A new leader answers no agent before its barrier is chosen, so its own condition says nothing yet. */
     bool serves = self->role == PAXOS_LEADING && self->chosen >= self->barrier_slot;
     if (!serves || !s_is_alive (self, from) || !s_is_better (from->condition, own))
         from->no_better_ms = self->now_ms;

@@ -461,6 +461,14 @@ uint32_t paxos_leader (const paxos_t *self)
     return self->leader;
 }
 
+uint32_t paxos_relay_target (const paxos_t *self)
+{
+    for (const paxos_peer_t *peer = &self->peers[1]; peer < self->peers + self->n_peers; peer++)
+        if (peer->id == self->leader && peer->takes_relayed)
+            return peer->id;
+    return 0;
+}
+
 uint32_t paxos_elections (const paxos_t *self)
 {
     return self->elections;

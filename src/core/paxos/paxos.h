@@ -31,12 +31,9 @@ typedef struct witnesses {
 } witnesses_t;
 
 /* Why a leader hands over.  The values are those of Transfer.reason. */
-typedef enum handover_reason {
-    HANDOVER_REQUESTED,
-    HANDOVER_SPACE,
-    HANDOVER_DISK,
-    HANDOVER_AGENTS
-} handover_reason_t;
+typedef enum handover_reason { HANDOVER_REQUESTED, HANDOVER_SPACE, HANDOVER_DISK } handover_reason_t;
+
+enum { HANDOVER_WAIT_MS = 2000 }; /* how long a requested handover waits for the hook has_fragile_work */
 
 typedef struct paxos_config {
     uint32_t id;
@@ -65,8 +62,8 @@ typedef struct paxos_hooks {
     void (*deposed) (void *arg);
     /* The members have changed. */
     void (*members) (void *arg);
-    /* Returns the number of databases whose agents reach this replica. */
-    uint32_t (*count_databases) (void *arg);
+    /* True while work is running that a change of leader would undo.  A requested handover waits for it. */
+    bool (*has_fragile_work) (void *arg);
     /* Converts the applied state to bytes, which the caller frees, and back. */
     void (*save) (void *arg, buffer_t *to, parts_t *parts);
     int (*load) (void *arg, uint64_t slot, const void *bytes, size_t size); /* slot: of the state */
@@ -144,6 +141,12 @@ paxos_refusal_t paxos_check_remove (paxos_t *self, uint32_t id);
 /* Begins to hand leadership over to the replica `to`, or for 0 to the one in the best condition.  Returns
  * TXC_OK, or the code of a refusal. */
 int paxos_transfer (paxos_t *self, uint32_t to);
+
+/* True from paxos_transfer until this replica has handed over, or has given up. */
+bool paxos_is_handing_over (const paxos_t *self);
+
+/* Returns the other replica that leads, if it has said that it takes relayed requests, or else 0. */
+uint32_t paxos_relay_target (const paxos_t *self);
 
 /* Each proposes a change of the members, and returns TXC_OK, or the code of a refusal. */
 int paxos_add (paxos_t *self, const member_t *member);

@@ -65,9 +65,9 @@ typedef struct paxos_run {
 
 /* How well a replica could lead. */
 typedef struct paxos_condition {
-    bool is_low;          /* its log is almost full */
-    bool is_stalled;      /* its disk does not finish a write */
-    uint32_t n_databases; /* whose agents reach it */
+    bool is_low;     /* its log is almost full */
+    bool is_stalled; /* its disk does not finish a write */
+
 } paxos_condition_t;
 
 /* The age of outstanding work: the last entry or slot that was outstanding at since_ms, and still is. */
@@ -101,6 +101,7 @@ typedef struct paxos_peer {
     uint64_t disk;        /* the last disk that it has named */
     uint64_t answered_ms; /* when its last grant arrived; 0: none has */
     paxos_condition_t condition;
+    bool takes_relayed;    /* as its last heartbeat has said; the replicas of 0.5 do not */
     uint64_t no_better_ms; /* when it was last not better off than the leader */
 } paxos_peer_t;
 
@@ -201,17 +202,18 @@ struct paxos {
     uint64_t election_due_ms, heartbeat_due_ms;
     uint64_t granted_until_ms; /* until then, only granted_to can get a promise */
     epoch_t granted_to;
-    uint64_t campaign_ms;     /* when this replica last became a candidate */
-    uint64_t majority_ms;     /* when it last won, or saw a value chosen */
-    uint32_t attempts;        /* the number of ballots promised since a value was last applied */
-    uint32_t elections;       /* that it has won */
-    uint64_t beats;           /* the number of the last heartbeat that was sent */
-    uint64_t wanted;          /* the number of the heartbeat for which somebody waits, at most one ahead */
-    bool low;                 /* this replica's log is almost full */
-    uint32_t transfer_to;     /* leadership is handed over to this replica when it has all values */
-    uint64_t transfer_due_ms; /* after this time, this replica keeps leading */
-    uint64_t handover_round;  /* of the last leader that has given way to a better replica */
-    uint64_t rest_until_ms;   /* until then, no leader does so again */
+    uint64_t campaign_ms;      /* when this replica last became a candidate */
+    uint64_t majority_ms;      /* when it last won, or saw a value chosen */
+    uint32_t attempts;         /* the number of ballots promised since a value was last applied */
+    uint32_t elections;        /* that it has won */
+    uint64_t beats;            /* the number of the last heartbeat that was sent */
+    uint64_t wanted;           /* the number of the heartbeat for which somebody waits, at most one ahead */
+    bool low;                  /* this replica's log is almost full */
+    uint32_t transfer_to;      /* leadership is handed over to this replica when it has all values */
+    uint64_t transfer_wait_ms; /* until this time, the handover waits for the hook has_fragile_work */
+    uint64_t transfer_due_ms;  /* after this time, this replica keeps leading */
+    uint64_t handover_round;   /* of the last leader that has given way to a better replica */
+    uint64_t rest_until_ms;    /* until then, no leader does so again */
 
     /* catching up */
     uint64_t fetch_due_ms;

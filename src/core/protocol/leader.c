@@ -97,6 +97,7 @@ bool leader_switch_to (leader_t *self, uint32_t id)
         if (self->candidates[i].id == id) {
             bool is_news = self->current != i;
             self->current = i;
+            self->asks_for_relay = false;
             return is_news;
         }
     return false;
@@ -113,5 +114,27 @@ void leader_next (leader_t *self)
 {
     if (self->n)
         self->current = (self->current + 1) % self->n;
+    self->asks_for_relay = self->n > 1;
     s_check (self);
+}
+
+void leader_relay_through (leader_t *self, uint32_t id)
+{
+    leader_switch_to (self, id);
+    self->asks_for_relay = true;
+}
+
+const char *leader_endpoint_of (const leader_t *self, uint32_t id)
+{
+    for (uint32_t i = 0; i < self->n_members; i++)
+        if (self->candidates[i].id == id)
+            return self->candidates[i].endpoint;
+    return NULL;
+}
+
+void leader_mark_messages (const leader_t *self, update_t *update)
+{
+    for (uint32_t i = 0; self->asks_for_relay && i < update->n_messages; i++)
+        if (update->messages[i].route == ROUTE_LEADER)
+            update->messages[i].relay.step = RELAY_REQUESTED;
 }

@@ -6,15 +6,22 @@
  * At first, only the configured endpoints are known.  Any replica that answers names the members of the
  * group. Configured endpoints that belong to no member are tried last.  They are never forgotten, because the
  * members may have moved in the meantime.
+ *
+ * If the leader is silent, the process turns to another replica, and asks it to relay its messages
+ * (core/coordinator/relay.h).  Meanwhile it sends probes to the leader, and returns there at the first
+ * answer.
  */
 #ifndef CORE_PROTOCOL_LEADER_H
 #define CORE_PROTOCOL_LEADER_H
+
+#include "core/protocol/update.h"
 
 #include "core/protocol/message.h"
 
 typedef struct leader {
     uint32_t n, n_members; /* of the candidates */
     uint32_t current;      /* the index of the candidate that is being asked */
+    bool asks_for_relay;   /* the current candidate was chosen because the leader was silent */
     member_t
         candidates[2 * REPLICAS_MAX]; /* first the members, then the other configured endpoints, with id 0 */
     uint32_t n_configured;
@@ -44,7 +51,16 @@ bool leader_switch_to (leader_t *self, uint32_t id);
  * endpoint. */
 void leader_is_at (leader_t *self, const char *endpoint);
 
-/* Moves on to the next candidate, because the current one is silent. */
+/* Moves on to the next candidate, because the current one is silent.  That one is asked to relay. */
 void leader_next (leader_t *self);
+
+/* Chooses this member as the relay. */
+void leader_relay_through (leader_t *self, uint32_t id);
+
+/* Returns the endpoint of the member with this id, or NULL. */
+const char *leader_endpoint_of (const leader_t *self, uint32_t id);
+
+/* Adds the wish for a relay, if there is one, to the update's messages for the leader. */
+void leader_mark_messages (const leader_t *self, update_t *update);
 
 #endif

@@ -90,6 +90,13 @@ static s_list_t s_list (msg_t *self)
     }
 }
 
+size_t msg_list (msg_t *self, const void ***items_p)
+{
+    s_list_t list = s_list (self);
+    *items_p = list.items;
+    return list.items ? *list.count * list.item_size : 0;
+}
+
 msg_t *msg_copy (const msg_t *self)
 {
     msg_t *copy = mem_alloc (sizeof *copy);

@@ -68,11 +68,6 @@ enum { WRITE_EVIDENCE_MS = 15000 };
 /* A living application has this time to end a decided branch.  Then the agent ends its database session. */
 enum { ENLISTED_GRACE_MS = 3000 };
 
-enum {
-    REACH_MS = 3000,   /* an agent and a replica reach each other while their messages are at most this old */
-    ANSWERER_BITS = 64 /* of AgentHello.answerers */
-};
-
 /* The status that the leader gives to one agent at one database. */
 typedef enum rm_state {
     RM_STATE_STANDBY,  /* the leader has not chosen this agent, or not with this lock */
@@ -122,7 +117,28 @@ typedef enum snapshot_step {
 #define ROUTE_LEADER      UINT64_C (0) /* clients and agents: the replica believed to lead */
 #define ROUTE_ALL         UINT64_MAX   /* clients and agents: every replica that is known */
 #define ROUTE_PEER(i)     (UINT64_C (1) << 62 | (uint64_t) (i))  /* an agent: agent_peer (i) */
-#define ROUTE_REPLICA(id) (UINT64_C (1) << 63 | (uint64_t) (id)) /* replicas among themselves */
+#define ROUTE_REPLICA(id) (UINT64_C (1) << 63 | (uint64_t) (id)) /* replicas and clients: one replica */
+
+static inline bool route_is_replica (uint64_t route)
+{
+    return route >> 63 != 0 && route != ROUTE_ALL;
+}
+
+/* How a message travels through a follower.  txcoord.proto explains the steps and the fields. */
+typedef enum relay_step {
+    RELAY_NONE,
+    RELAY_REQUESTED,
+    RELAY_FORWARDED,
+    RELAY_RETURNING,
+    RELAY_RETURNED,
+    RELAY_PROBE
+} relay_step_t;
+
+typedef struct relay {
+    uint8_t step; /* relay_step_t */
+    uint32_t replica;
+    uint64_t route, key, peer;
+} relay_t;
 
 /* The limits that the keyring sets for the key of a message's sender.  All 0: the sender needed no key. */
 typedef struct key_grant {
@@ -143,8 +159,9 @@ typedef struct msg {
     bool denied;       /* the keyring forbids this key a database or an entry that the message names */
     key_grant_t grant; /* the limits of the sender's key */
     bool may_wait;     /* in an update: the message may wait up to 20 ms for others to the same peer */
-    epoch_t epoch;     /* the epoch in which the sender leads, campaigns or follows */
-    gtrid_t gtrid;     /* with rm and token: the branch that it is about */
+    relay_t relay;
+    epoch_t epoch; /* the epoch in which the sender leads, campaigns or follows */
+    gtrid_t gtrid; /* with rm and token: the branch that it is about */
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
     const errinfo_t *error; /* borrowed; NULL: none */
@@ -163,6 +180,10 @@ uint64_t msg_kv_cluster (const msg_t *self);
  * marker.  In a three-phase commit this fact travels with PreCommit, so that every pre-committed participant
  * knows it. */
 void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known);
+
+/* Returns the size in bytes of the list that the message borrows, or 0.  *items_p gets the address of the
+ * message's pointer to it. */
+size_t msg_list (msg_t *self, const void ***items_p);
 
 /* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */
 msg_t *msg_copy (const msg_t *self);

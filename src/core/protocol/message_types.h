@@ -267,14 +267,14 @@ typedef struct msg_paxos_heartbeat {
     uint64_t sent_ms;
     /* of a leader that has given way to a better replica in the last minute; 0: none has */
     uint64_t handover_round;
+    /* the leader understands RELAY_FORWARDED */
+    bool takes_relayed;
     /* the disk of this replica's log is nearly full */
     bool space_low;
     /* as in Promise */
     uint64_t run;
     /* an entry has waited for this replica's disk for a second */
     bool is_stalled;
-    /* whose agents reach this replica, and get its answers */
-    uint32_t n_databases;
 } msg_paxos_heartbeat_t;
 
 /* PAXOS_FETCH */
@@ -295,7 +295,7 @@ typedef struct msg_paxos_checkpoint {
 
 /* PAXOS_TRANSFER */
 typedef struct msg_paxos_transfer {
-    /* 0: a request; 1: lack of space; 2: a stalled disk; 3: agents do not reach the sender */
+    /* 0: a request; 1: lack of space; 2: a stalled disk */
     uint32_t reason;
 } msg_paxos_transfer_t;
 
@@ -440,6 +440,8 @@ typedef struct msg_exec {
     bool pauses_results;
     /* with the first statement of a branch: the database refuses writes */
     bool read_only;
+    /* how many transactions with branches wait for this one; they count for held_ms, too */
+    uint32_t depth;
 } msg_exec_t;
 
 /* EXEC_REPLY */
@@ -484,8 +486,6 @@ typedef struct msg_agent_hello {
     const rm_entry_t *entries;
     uint64_t incarnation;
     char agent[AGENT_NAME_MAX + 1];
-    /* a bit for each replica that has answered a recent hello: its number modulo 64 */
-    uint64_t answerers;
 } msg_agent_hello_t;
 
 /* AGENT_WELCOME */
@@ -598,6 +598,8 @@ typedef struct msg_not_leader {
     const member_t *members;
     /* the replica that sends this message */
     uint32_t answerer;
+    /* it passes the messages that have RELAY_REQUESTED on to the leader */
+    bool relays;
 } msg_not_leader_t;
 
 /* PAXOS_PREVOTE, PAXOS_PREVOTED, PAXOS_PREPARE, PAXOS_PROMISE, PAXOS_ACCEPT, PAXOS_ACCEPTED, PAXOS_REJECT,
@@ -762,6 +764,8 @@ typedef struct msg_sweep {
     /* not 0: this is no answer, but the order to end the session that holds the lock, if the database has
      * this identity */
     uint64_t take_over;
+    /* this is no answer, but a notice that no agent holds the lock of this database */
+    bool is_vacant;
 } msg_sweep_t;
 
 /* ROLLBACK_NOTICE */

@@ -133,6 +133,25 @@ msg_t *update_message (update_t *self, msg_type_t type, uint64_t route)
     return message;
 }
 
+msg_t *update_pass_on (update_t *self, const msg_t *received, uint64_t route)
+{
+    msg_t *message = update_message (self, (msg_type_t) received->type, route);
+    *message = *received;
+    message->route = route;
+    message->clock = self->clock;
+    message->body = blob_ref (received->body);
+
+    if (received->error)
+        message->error =
+            memcpy (update_alloc (self, sizeof *received->error), received->error, sizeof *received->error);
+
+    const void **items;
+    size_t size = msg_list (message, &items);
+    if (size > 0)
+        *items = memcpy (update_alloc (self, size), *items, size);
+    return message;
+}
+
 work_t *update_work (update_t *self, work_op_t op)
 {
     self->work = s_room (self->work, self->n_work, &self->max_work, sizeof *self->work);

@@ -88,6 +88,9 @@ void update_fini (update_t *self);
 
 /* Adds a message of this type.  All other fields are 0.  Valid until the next message is added. */
 msg_t *update_message (update_t *self, msg_type_t type, uint64_t route);
+
+/* Does the same with a deep copy of a received message. */
+msg_t *update_pass_on (update_t *self, const msg_t *received, uint64_t route);
 work_t *update_work (update_t *self, work_op_t op);
 completion_t *update_complete (update_t *self, uint64_t operation, int code);
 /* Adds an entry with a copy of the bytes.  Valid until the next entry is added. */

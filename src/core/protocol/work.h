@@ -125,6 +125,10 @@ typedef struct found {
     bool is_unverified; /* the marker cannot be read, so a stranger may have prepared the branch */
 } found_t;
 
+typedef struct rm_name {
+    char text[RM_NAME_MAX + 1];
+} rm_name_t;
+
 /* The result of RECOVER and SCAN.  Its lists are borrowed. */
 typedef struct scan {
     uint64_t database;           /* see rm_entry_t */
@@ -132,15 +136,20 @@ typedef struct scan {
     bool ends_sessions;          /* see rm_entry_t */
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
-    uint32_t connections;        /* this database's share of its server's connections; 0: no limit */
-    bool needs_prepare;          /* see txc_rm_identity_t */
-    bool logs_prepares;          /* see txc_rm_identity_t */
-    cursor_t cursor; /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    uint32_t
+        connections; /* with work_t.n_sharing: the agent's budget for branches in this server; 0: no limit */
+    bool needs_prepare; /* see txc_rm_identity_t */
+    bool logs_prepares; /* see txc_rm_identity_t */
+    cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
     const found_t *prepared; /* without those whose marker is known not to be locked */
     uint32_t n_prepared;
     uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */
     const marker_t *open; /* enlisted branches that are open and not prepared, of the kind MARKER_OPEN */
     uint32_t n_open;
+    /* With lists_neighbours: the resource manager of each branch that is prepared in another database of the
+     * server. */
+    const rm_name_t *elsewhere;
+    uint32_t n_elsewhere;
     /* With read_markers: the markers of the kinds COMMITTED, LOST and UNSURE, and one ONE_PHASE for each
      * session that has such markers.  At most MARKERS_MAX; if there are more, `truncated` is set */
     const marker_t *markers;
@@ -174,9 +183,13 @@ typedef struct work {
     bool for_vote;       /* SETTLE: the leader waits for the answer, to decide the transaction */
     bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
     bool prepared; /* END_SESSION */
-    bool read_markers; /* SCAN */
-    cursor_t from, to; /* SWEEP */
-    blob_t *body;      /* EXEC: statements; SWEEP: markers; WRITE_ROWS.  The caller releases this reference */
+    bool read_markers;      /* SCAN */
+    bool skips_taken_lock;  /* RECOVER: do not wait for a lock that is taken */
+    bool speaks_for_server; /* RECOVER, SCAN: no other database of this server reports on it */
+    bool lists_neighbours;  /* RECOVER, SCAN: see scan_t.elsewhere */
+    uint8_t n_sharing;      /* RECOVER, SCAN: read the server's budget for so many databases; 0: do not */
+    cursor_t from, to;      /* SWEEP */
+    blob_t *body; /* EXEC: statements; SWEEP: markers; WRITE_ROWS.  The caller releases this reference */
     char traceparent[TRACEPARENT_SIZE + 1]; /* EXEC, COMMIT, ROLLBACK: of the transaction; "": not known */
 } work_t;
 
@@ -191,10 +204,11 @@ typedef struct work_done {
     /* Maintenance locks the table of the markers, as `error` says.  A sweep has then failed.  A scan has
      * succeeded, but lists no markers, and may lack open branches. */
     bool is_blocked;
-    bool connection_lost; /* the branch no longer has a connection, whatever the status is */
-    bool is_server_full;  /* the server has refused another connection, so the item has not run */
-    errinfo_t error;      /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
-    blob_t *body;         /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
+    bool connection_lost;  /* the branch no longer has a connection, whatever the status is */
+    bool is_server_full;   /* the server has refused another connection, so the item has not run */
+    bool is_database_full; /* with is_server_full: the limit is that of this database alone */
+    errinfo_t error;       /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
+    blob_t *body;          /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
     /* An enlisted branch is prepared, but a failover could lose it.  So its transaction must roll back. */
     bool is_unconfirmed;

@@ -4,8 +4,8 @@
  * manager.
  *
  * A plugin is a shared object that exports `txc_rm_switch`.  Its functions are
- * in five groups.  The first three resemble the XA switch of X/Open, and every
- * plugin has them.  The other two are optional:
+ * in six groups.  The first three resemble the XA switch of X/Open, and every
+ * plugin has them.  The other three are optional:
  *
  *   connection   connect, and check the server
  *   branch       run statements, and prepare or end an open branch
@@ -13,6 +13,7 @@
  *   markers      tell how a branch has ended, from a row that it has inserted;
  *                keep the state of three-phase commits
  *   sessions     find and end the sessions of applications
+ *   server       let the databases of one server share its connections
  *
  * Threads: every function may block, if its comment does not say otherwise.
  * Only one thread at a time uses a connection, but any thread may call `cancel`
@@ -36,7 +37,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 26
+#define TXC_RM_ABI 27
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -68,6 +69,9 @@ typedef struct txc_rm_error {
     /* Only from `execute`: a rollback to a savepoint can undo the failure.  Until such a statement has
      * succeeded, the plugin must fail all others, and must neither prepare nor commit the branch. */
     bool is_recoverable;
+    /* Only from `connect`, with TXC_EOVERLOAD: the other databases of the server can still get connections.
+     */
+    bool is_database_full;
 } txc_rm_error_t;
 
 /* The key of a branch's marker.  A database stores the numbers as signed integers with the same bits. */
@@ -114,8 +118,8 @@ typedef struct txc_rm_identity {
     /* A crash can undo a commit in one phase, so each branch must be prepared.  This must not change while
      * the lock of `check` is held. */
     bool needs_prepare;
-    bool lists_server;    /* `list_prepared` also lists the branches of the server's other databases */
-    uint32_t connections; /* this database's share of the server's connections, for branches; 0: unknown */
+    bool lists_server; /* `list_prepared` also lists the branches of the server's other databases */
+
     uint64_t
         secret[2]; /* the routine that inserts markers checks proofs with it; 0: unknown, or there is none */
     /* Only for connections that are enlisted with TXC_DIALECT_MARIADB: */
@@ -374,6 +378,28 @@ typedef struct txc_rm_recovery {
     txc_rm_status_t (*forget) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 } txc_rm_recovery_t;
 
+/* --- server ------------------------------------------------------------------------------------ */
+
+/* Each connection in this group has the recovery account. */
+typedef struct txc_rm_server {
+    /* Returns a text that is the same for resource managers whose configurations lead to the same server.  It
+     * is valid until `close`.  Must not block. */
+    const char *(*address) (const txc_rm_t *rm);
+
+    /* Sets *is_taken if a session holds the first lock of `check`, and does not wait for it: OK, RETRY, LOST.
+     */
+    txc_rm_status_t (*test_lock) (txc_rm_conn_t *conn, bool *is_taken, txc_rm_error_t *error);
+
+    /* Tells how many connections the branches of an agent may use together, if it serves n_databases of this
+     * server: OK, RETRY, LOST. */
+    txc_rm_status_t (*budget) (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *connections,
+                               txc_rm_error_t *error);
+
+    /* Calls found for each prepared branch in any database of the server: OK, RETRY, LOST. */
+    txc_rm_status_t (*list_prepared) (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+} txc_rm_server_t;
+
 /* --- markers ----------------------------------------------------------------------------------- */
 
 /* The state of a marker in the database, or the action of a sweep for this marker. */
@@ -565,6 +591,7 @@ typedef struct txc_rm_setup {
      * that are created later, and the administrator may enlist its own connections. */
     bool is_development;
     bool sets_passwords;   /* Existing accounts also get the passwords that `login` returns. */
+    uint32_t n_databases;  /* how many databases of this server the cluster will have; 0: not known */
     bool must_be_new;      /* fail if the database is already set up */
     const char *extra_sql; /* a repeatable statement for the administrator to run before the grants */
 
@@ -619,6 +646,7 @@ typedef struct txc_rm_switch {
     /* NULL: there are no markers, so a branch that is missing at its commit counts as committed. */
     const txc_rm_markers_t *markers;
     const txc_rm_sessions_t *sessions; /* NULL: the agent sees no sessions */
+    const txc_rm_server_t *server;     /* NULL: each resource manager stands alone */
     txc_rm_setup_fn *setup;            /* NULL: `txctl setup` cannot prepare this kind of resource manager */
 
     /* Gives the plugin the agent's loop, before the first connection.  A plugin with this function promises

@@ -122,6 +122,9 @@ typedef struct txc_tx_options {
     int read_only;     /* 1: PostgreSQL, MariaDB and MySQL refuse writes, also on enlisted connections */
     int reserved;      /* must be 0 */
     txc_after_try_fn *after_try; /* for txc_run [none] */
+    /* The gtrid of an open transaction of this client that waits for this one, or "" for none.  A nested
+     * transaction does not wait behind new ones [the latest open one that this thread has begun]. */
+    const char *parent;
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and

@@ -48,6 +48,7 @@ static const config_key_t s_keys[] = {
     VERSION_OF ("kubernetes/replica_key"),
     VERSION_OF ("kubernetes/agent_key"),
     VERSION_OF ("kubernetes/monitor_key"),
+    TEXT ("databases/?", NULL), /* the short form of a section that has only a url */
     TEXT ("databases/?/url", NULL),
     TEXT ("databases/?/agents", NULL),
     TEXT ("databases/?/work", "txagent"),
@@ -348,11 +349,17 @@ static bool s_grants_tables (description_t *self, const char *database)
     return config_int (self->config, config_line (self->config, own) > 0 ? own : "grant_tables") != 0;
 }
 
+static const char *s_url (description_t *self, const char *database)
+{
+    const char *path = region_printf (&self->region, "databases/%s", database);
+    return *s_text (self, path) ? s_text (self, path) : description_text (self, "databases", database, "url");
+}
+
 static bool s_read_database (description_t *self, const char *name)
 {
     described_database_t database = {
         .name = name,
-        .url = description_text (self, "databases", name, "url"),
+        .url = s_url (self, name),
         .work = description_text (self, "databases", name, "work"),
         .grants_tables = s_grants_tables (self, name),
         .agents = description_text (self, "databases", name, "agents"),

@@ -3,6 +3,8 @@
 
 #include "txctl/apply/store.h"
 
+#include "plugin/url.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -126,6 +128,7 @@ void store_close (store_t *self)
 {
     description_fini (&self->description);
     json_decref (self->state);
+    free (self->said.bytes);
     if (self->lock >= 0)
         close (self->lock);
 }
@@ -173,6 +176,17 @@ static field_pairs_t s_read_passwords (store_t *self, const char *below)
     return (field_pairs_t){files, (size_t) n};
 }
 
+/* Returns how many databases of the description are in the server of this URL. */
+static uint32_t s_count_in_server (store_t *self, const char *url)
+{
+    uint32_t count = 0;
+    size_t size = url_server_size (url);
+    DATABASES_EACH (&self->description.wanted, other)
+        if (url_server_size (other->url) == size && strncmp (other->url, url, size) == 0)
+            count++;
+    return count;
+}
+
 /* Runs txctl setup, and stores its section and its passwords in *database.  The setup writes a password's
  * file before it creates the account, so a failure loses no password. */
 static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, described_database_t *database,
@@ -195,11 +209,13 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                      .work = database->work,
                      .needs_own_accounts = true,
                      .grants_tables = database->grants_tables,
-                     .sets_passwords = sets_passwords},
+                     .sets_passwords = sets_passwords,
+                     .n_databases = s_count_in_server (self, database->url)},
         .plugins = options->setup.plugins,
         .rm = database->name,
         .is_served = *database->verified_agents && *old->url && strcmp (old->work, database->work) == 0,
         .is_prepared = is_prepared,
+        .said = &self->said,
         .passwords = files_path (&self->files, ".", below),
         .passwords_as =
             region_printf (region, "${CONFIG_DIR}%s",

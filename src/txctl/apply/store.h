@@ -23,6 +23,7 @@ typedef struct store {
     bool has_edited_password; /* the operator has written a new password into a file */
     bool is_checked; /* this run has checked the settings and the logins, apart from databases without a setup
                       */
+    buffer_t said;   /* see setup_options_t */
     bool has_tasks;  /* a setup has left something to do for the administrator */
     bool has_refused_login; /* the check has warned of one, and the operator has not given --force */
 } store_t;

@@ -85,9 +85,9 @@ static void test_only_equal_kinds_meet (void **state)
     (void) state;
     /* A new option belongs into s_options_are_equal, and into this list.  after_try does not, because it
      * concerns only its own caller. */
-    _Static_assert(offsetof (txc_tx_options_t, after_try) + sizeof (void *) == sizeof (txc_tx_options_t), "");
+    _Static_assert(offsetof (txc_tx_options_t, parent) + sizeof (void *) == sizeof (txc_tx_options_t), "");
     txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch, s_batch,
-                                  s_batch, s_batch, s_batch, s_batch, s_batch};
+                                  s_batch, s_batch, s_batch, s_batch, s_batch, s_batch};
     options[1].timeout_ms++;
     options[2].isolation = TXC_ISOLATION_SERIALIZABLE;
     options[3].commit_return = TXC_DECISION_LOGGED;
@@ -98,6 +98,7 @@ static void test_only_equal_kinds_meet (void **state)
     options[8].nonblocking = 1;
     options[9].grace_ms++;
     options[10].read_only = 1;
+    options[11].parent = "txc-0000000000000001.1.1p";
     batch_call_t other = s_member();
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
         other.options = &options[i];

@@ -32,6 +32,7 @@ static module_t module;
 typedef struct fixture {
     txc_rm_t *rm;
     target_t target;
+    server_t server;
     scheduler_t *scheduler;
     budget_t *budget;
     pool_t *pool;
@@ -77,13 +78,15 @@ static void s_open (fixture_t *f, uint32_t connections)
                            .rm = f->rm,
                            .name = "mem1",
                            .instance = "agent1",
-                           .connections = connections,
+                           .branch_workers = connections,
                            .service_connections = 1,
                            .lock_timeout_ms = 60000,
                            .result_size = 1 << 16,
                            .statement_size = 1 << 20};
     f->budget = budget_new (f->target.result_size);
-    f->pool = pool_new (&f->target, f->scheduler, f->budget);
+    f->server = (server_t){0};
+    list_init (&f->server.groups);
+    f->pool = pool_new (&f->target, &f->server, f->scheduler, f->budget);
     assert_int_equal (s_run (f, WORK_RECOVER, 0), WORK_OK);
 }
 

@@ -15,7 +15,7 @@ static uint64_t s_now_ms;
 static int s_setup (void **state)
 {
     (void) state;
-    s_progress = progress_new (true);
+    s_progress = progress_new (true, 0);
     list_init (&s_running);
     s_now_ms = 100000;
     return 0;
@@ -118,7 +118,7 @@ static void a_service_may_be_slow (void **state)
 {
     (void) state;
     progress_destroy (&s_progress);
-    s_progress = progress_new (false);
+    s_progress = progress_new (false, 0);
     s_succeed (WORK_COMMIT, DATABASE_SLOW_MS);
     assert_int_equal (s_verdict(), PROGRESS_OK);
 }

@@ -212,7 +212,7 @@ static void s_reset_frame_gives_its_memory_back (void **state)
 static void s_frame_of_the_whole_directory_can_be_read (void **state)
 {
     (void) state;
-    enum { ENTRIES = AGENTS_MAX * RMS_MAX };
+    enum { ENTRIES = DIRECTORY_MAX };
     rm_entry_t *entries = calloc (ENTRIES, sizeof *entries);
     for (size_t i = 0; i < ENTRIES; i++) {
         memcpy (entries[i].rm, "r", 2);
@@ -267,7 +267,7 @@ typedef struct wire {
     Txcoord__Commit commit;
     Txcoord__DirectoryReply directory;
     Txcoord__BranchRef branch, *branch_p[BRANCHES_MAX + 1];
-    Txcoord__RmEntry entry, *entry_p[AGENTS_MAX * RMS_MAX + 1];
+    Txcoord__RmEntry entry, *entry_p[DIRECTORY_MAX + 1];
 } wire_t;
 
 static ProtobufCBinaryData s_bytes (const char *text)
@@ -443,8 +443,8 @@ static void s_counts_are_checked (void **state)
     (void) state;
     SPOILT (s_wire->commit.n_branches = BRANCHES_MAX, TXC_OK);
     SPOILT (s_wire->commit.n_branches = BRANCHES_MAX + 1, TXC_ECORRUPT);
-    SPOILT (s_wire->directory.n_entries = AGENTS_MAX * RMS_MAX, TXC_OK);
-    SPOILT (s_wire->directory.n_entries = AGENTS_MAX * RMS_MAX + 1, TXC_ECORRUPT);
+    SPOILT (s_wire->directory.n_entries = DIRECTORY_MAX, TXC_OK);
+    SPOILT (s_wire->directory.n_entries = DIRECTORY_MAX + 1, TXC_ECORRUPT);
 
     uint8_t *body = malloc (STATEMENT_MAX + 1);
     memset (body, 'x', STATEMENT_MAX + 1);

@@ -268,7 +268,7 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
         m->paxos.heartbeat.space_low = type == MSG_PAXOS_GRANT && s_bool();
         m->paxos.heartbeat.handover_round = s_u64();
         m->paxos.heartbeat.is_stalled = type == MSG_PAXOS_GRANT && s_bool();
-        m->paxos.heartbeat.n_databases = type == MSG_PAXOS_GRANT ? s_u32() : 0;
+        m->paxos.heartbeat.takes_relayed = type == MSG_PAXOS_HEARTBEAT && s_bool();
         break;
     case MSG_PAXOS_TRANSFER:
         m->paxos.transfer.reason = s_u32();
@@ -396,6 +396,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.timeout_ms = s_u32();
         m->exec.isolation = s_below (4);
         m->exec.read_only = s_bool();
+        m->exec.depth = s_u32();
         m->exec.last = s_bool();
         m->exec.snapshot = s_below (SNAPSHOT_TAKE_POSITION + 1);
         m->exec.incarnation = s_u64();
@@ -438,7 +439,7 @@ static void s_fill_hello (wire_sample_t *self)
     wire_sample_name (m->agent_hello.agent);
     m->agent_hello.incarnation = s_u64();
     m->agent_hello.cluster = s_u64();
-    m->agent_hello.answerers = s_u64();
+
     m->agent_hello.entries = s_entries (self, &m->agent_hello.n_entries);
     m->body = s_body();
 }
@@ -478,6 +479,7 @@ static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
     m->sweep.era = s_u64();
     m->sweep.rival = s_u64();
     m->sweep.take_over = s_u64();
+    m->sweep.is_vacant = s_bool();
     m->sweep.has_markers = s_bool();
     m->error = s_error (self);
 }
@@ -720,6 +722,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_NOT_LEADER:
         m->not_leader.replica = s_u32();
         m->not_leader.answerer = s_u32();
+        m->not_leader.relays = s_bool();
         m->not_leader.members = s_members (self, &m->not_leader.n_members);
         break;
     case MSG_PREPARE:
@@ -768,6 +771,8 @@ void wire_sample_fill (wire_sample_t *self, msg_type_t type)
         type--;
     message->type = (uint8_t) type;
     message->clock = s_u64();
+    if (s_bool())
+        message->relay = (relay_t){s_below (RELAY_PROBE + 1), s_u32(), s_u64(), s_u64(), s_u64()};
     if (type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN)
         s_fill_paxos (self, type);
     else if (type >= MSG_KV_CHANGE && type <= MSG_KV_RENEWED)

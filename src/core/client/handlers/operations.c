@@ -72,6 +72,10 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
     client_tx_move (tx, CLIENT_TX_ACTIVE);
     session_add (session, tx);
 
+    /* Only an older transaction can be the parent, so the chain of parents has no cycle. */
+    if (!gtrid_equal (&event->gtrid, &gtrid) && tx_table_by_gtrid (self->table, &event->gtrid))
+        tx->parent = event->gtrid;
+
     tx->isolation = event->isolation;
     tx->read_only = event->read_only;
     copy_text (tx->label, sizeof tx->label, event->label);

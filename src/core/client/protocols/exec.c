@@ -220,6 +220,39 @@ static uint32_t s_held_ms (const client_tx_t *tx, uint64_t now_ms)
     return (uint32_t) (now_ms - tx->holder_ms) + TRANSIT_MS;
 }
 
+static bool s_has_branch_at (const client_tx_t *tx, uint64_t route)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].route == route && tx->branches[i].ref.token &&
+            tx->branches[i].enlisted.state == ENLISTED_NONE)
+            return true;
+    return false;
+}
+
+/* Adds the transactions in which this one is nested to the first statement of a branch.  Transactions that a
+ * program merely keeps open side by side also form a chain, so its length is limited. */
+static void s_add_ancestors (const client_parts_t *self, const client_tx_t *tx, msg_t *message)
+{
+    enum { CHAIN_MAX = 8 };
+    for (int i = 0; i < CHAIN_MAX && !gtrid_is_none (&tx->parent); i++) {
+        tx = tx_table_by_gtrid (self->table, &tx->parent);
+        if (!tx)
+            return;
+
+        uint32_t held_ms = tx->state == CLIENT_TX_ACTIVE ? s_held_ms (tx, self->context->now_ms) : 0;
+        if (held_ms == 0)
+            continue;
+
+        /* A stopping agent waits for its own branches, whose age the client can only estimate.  So it must
+         * let this one pass in any case. */
+        if (s_has_branch_at (tx, message->route))
+            held_ms = UINT32_MAX;
+        if (held_ms > message->exec.held_ms)
+            message->exec.held_ms = held_ms;
+        message->exec.depth++;
+    }
+}
+
 static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
     const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
@@ -245,6 +278,7 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
 
     if (!branch->ref.token) {
         message->exec.held_ms = s_held_ms (tx, self->context->now_ms);
+        s_add_ancestors (self, tx, message);
         message->exec.databases = tx->databases;
     }
 

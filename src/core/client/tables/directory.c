@@ -166,7 +166,7 @@ static bool s_take_entries (client_directory_t *self, const msg_t *message)
     if (n)
         memcpy (entries, message->directory_reply.entries, n * sizeof *entries);
 
-    for (uint32_t i = 0; i < self->n_entries && n < AGENTS_MAX * RMS_MAX; i++) {
+    for (uint32_t i = 0; i < self->n_entries && n < DIRECTORY_MAX; i++) {
         bool named = false;
         for (uint32_t k = 0; k < message->directory_reply.n_entries && !named; k++)
             named = strcmp (entries[k].rm, self->entries[i].rm) == 0;

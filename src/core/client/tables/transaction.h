@@ -129,6 +129,7 @@ typedef struct client_tx {
     bool read_only;
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
+    gtrid_t parent;     /* the transaction that waits for this one, as long as it is active; or none */
     uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */
     /* From then on, the agents may end the database sessions of its enlisted branches; or NEVER_MS. */
     uint64_t overdue_ms;

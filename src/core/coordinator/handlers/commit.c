@@ -35,6 +35,14 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
     gtx->decision_logged = message->commit.decision_logged;
     if (message->body && !message->denied) /* The reason could name entries that the client may not read. */
         kv_records_set_reason (self, gtx, message->body, false);
+
+    /* The Abort record has no reason.  Without one, the program could not know that another try is safe. */
+    errinfo_t error;
+    error_set (&error, TXC_EBRANCH,
+               "the transaction was rolled back before this request: by a former leader, by an operator, or "
+               "because a called service's branch was prepared for longer than agent/branch_timeout");
+    gtx_set_reason (gtx, &error);
+
     phase2_rolled_back (self, gtx);
     return true;
 }
@@ -313,6 +321,14 @@ void commit_request (leadership_t *self, const msg_t *message)
     }
     if (s_answer_repeated (self, message))
         return;
+
+    /* A branch of a three-phase commit votes for one leader only, so a change of leader would roll it back.
+     */
+    if (s_has_participants (self, message) && paxos_is_handing_over (self->context->paxos)) {
+        context_reject (self->context, message,
+                        "the leadership is moving: the application asks the next leader");
+        return;
+    }
 
     const state_session_t *session = s_admit (self, message);
     if (!session)

@@ -55,21 +55,36 @@ static void s_tell_closed (leadership_t *self, const blob_t *sessions)
     welcome->body = numbers_pack (closed, n);
 }
 
-static void s_order_takeovers (leadership_t *self, const known_agent_t *agent)
+/* Tells an agent which of the databases that it does not hold have no other agent either.  A standby of many
+ * databases would need long to find that out by itself. */
+static void s_tell_vacancies (leadership_t *self, const known_agent_t *agent)
 {
     for (uint32_t i = 0; i < agent->n_rms; i++) {
         const rm_entry_t *offer = &agent->rms[i];
-        if (!databases_grant_takeover (self->databases, offer))
+        bool has_tried = offer->code != TXC_OK || offer->last_error[0];
+        if (offer->lock != 0 || !has_tried || !databases_is_vacant (self->databases, offer->rm))
             continue;
 
-        msg_t *order = update_message (self->context->update, MSG_SWEEP, agent->route);
-        order->epoch = self->context->epoch;
-        memcpy (order->rm, offer->rm, sizeof order->rm);
+        msg_t *notice = update_message (self->context->update, MSG_SWEEP, agent->route);
+        notice->epoch = self->context->epoch;
+        memcpy (notice->rm, offer->rm, sizeof notice->rm);
+        notice->sweep.is_vacant = true;
 
-        /* With take_over, SWEEP is no sweep.  It orders a standby to end the session that holds the agent's
-         * lock, in the database that has this identity. */
-        order->sweep.take_over = state_rm (self->state, offer->rm)->database;
+        /* With take_over, the standby also ends the session that holds the agent's lock, in the database that
+         * has this identity. */
+        if (databases_grant_takeover (self->databases, offer))
+            notice->sweep.take_over = state_rm (self->state, offer->rm)->database;
     }
+}
+
+/* True if the agent has held a lock that its hello no longer names.  An agent keeps the order of its entries.
+ */
+static bool s_has_released (const known_agent_t *agent, const msg_agent_hello_t *hello)
+{
+    for (uint32_t i = 0; i < agent->n_rms && i < hello->n_entries; i++)
+        if (agent->rms[i].lock != 0 && hello->entries[i].lock == 0)
+            return true;
+    return false;
 }
 
 void hello_welcome_all (leadership_t *self)
@@ -102,6 +117,7 @@ void hello_receive (leadership_t *self, const msg_t *message)
 
     bool is_news = agents_is_news (self->agents, agent, message);
     bool has_moved = agent && agent->route != message->route;
+    bool has_released = agent && s_has_released (agent, &message->agent_hello);
     agent = agents_register (self->agents, message);
     s_welcome (self, agent->name, agent->route, NULL);
     s_tell_closed (self, message->body);
@@ -109,7 +125,9 @@ void hello_receive (leadership_t *self, const msg_t *message)
     if (is_news)
         sessions_announce_directory (self->sessions);
     databases_consider (self->databases, agent);
-    s_order_takeovers (self, agent);
+    AGENTS_EACH (self->agents, other)
+        if (other == agent || (has_released && !agents_silent_ms (self->agents, other)))
+            s_tell_vacancies (self, other);
 
     for (uint32_t i = 0; has_moved && i < agent->n_rms; i++)
         if (databases_server_of (self->databases, agent->rms[i].rm) == agent)

@@ -322,6 +322,13 @@ void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
     branch->done = true;
     snapshots_ended (&branch->running);
 
+    /* An order that is still on its way, or waits at the agent, has become needless.  That is the case if the
+     * order was repeated, or if the library has ended the branch.  For a three-phase commit, the End record
+     * tells the agents the same. */
+    uint32_t n_needed = gtx_branch_is_enlisted (branch) ? 0 : 1;
+    if (gtx->state == GTX_COMMITTING && gtx->gtrid.mode == MODE_2PC && branch->retry.tries > n_needed)
+        orders_tell_ended (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, HEUR_NONE);
+
     if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {

@@ -79,9 +79,11 @@ static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
     gtx->elect_ms = NEVER_MS;
 
     if (kind == VOTE_NO) {
+        /* A time-out or a vote has set its own reason by now, which stays. */
         errinfo_t error;
-        error_set (&error, TXC_ETIMEDOUT,
-                   "the transaction's participants ended it before it was pre-committed");
+        error_set (
+            &error, TXC_ENOTLEADER,
+            "the leader has changed or was silent, so the participants have rolled the transaction back");
         gtx_set_reason (gtx, &error);
         phase2_propose_abort (self, gtx);
         return;

@@ -40,7 +40,7 @@ enum {
     AGES = 60, /* an outcome is kept for at least this number of Age records */
     HORIZON =
         10, /* this many Age records after a session's close, the log accepts none of its 3pc outcomes */
-    STATE_RMS_MAX = AGENTS_MAX * RMS_MAX /* names of resource managers, including removed ones */
+    STATE_RMS_MAX = DIRECTORY_MAX /* names of resource managers, including removed ones */
 };
 
 typedef struct outcome {

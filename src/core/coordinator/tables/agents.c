@@ -57,17 +57,6 @@ uint32_t agents_count (const agents_t *self)
     return count;
 }
 
-uint32_t agents_count_reaching (const agents_t *self)
-{
-    uint32_t count = 0;
-    AGENTS_EACH (self, agent) {
-        bool reaches = agent->gets_answers && self->context->now_ms < agent->heard_ms + REACH_MS;
-        for (uint32_t i = 0; reaches && i < agent->n_rms; i++)
-            count += agent->rms[i].up;
-    }
-    return count;
-}
-
 static known_agent_t *s_find (const agents_t *self, const char *name)
 {
     LIST_EACH ((list_t *) &self->registrations, link) {
@@ -249,9 +238,6 @@ static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
-
-    /* The hello has one bit for each replica whose answer has reached the agent lately. */
-    agent->gets_answers = message->agent_hello.answerers >> self->context->config.id % ANSWERER_BITS & 1;
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)

@@ -20,8 +20,7 @@ typedef struct known_agent {
     list_t link;
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
-    uint64_t cluster;  /* that the agent follows; 0: none yet */
-    bool gets_answers; /* the agent has recently heard this replica */
+    uint64_t cluster; /* that the agent follows; 0: none yet */
     uint32_t n_rms;
     rm_entry_t rms[];
 } known_agent_t;
@@ -36,9 +35,6 @@ void agents_destroy (agents_t **self_p);
 const known_agent_t *agents_next (const agents_t *self, const known_agent_t *agent);
 
 uint32_t agents_count (const agents_t *self);
-
-/* Returns the number of databases that are up, and whose agents reach this replica and get its answers. */
-uint32_t agents_count_reaching (const agents_t *self);
 
 /* Returns the registered agent with this name, or NULL. */
 const known_agent_t *agents_find (const agents_t *self, const char *name);

@@ -169,15 +169,20 @@ uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent,
     return database->rival_lock;
 }
 
+bool databases_is_vacant (const databases_t *self, const char *rm)
+{
+    AGENTS_EACH (self->agents, agent)
+        if (!agents_silent_ms (self->agents, agent) && s_holds (self, agent, rm))
+            return false;
+    return true;
+}
+
 bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
 {
     const state_rm_t *rm = state_rm (self->state, offer->rm);
     bool has_waited = offer->code == TXC_ELOCKED && offer->last_error_ms >= AGENT_SILENT_MS;
-    if (!rm || !rm->agent[0] || !has_waited)
+    if (!rm || !rm->agent[0] || !has_waited || !databases_is_vacant (self, rm->rm))
         return false;
-    AGENTS_EACH (self->agents, agent)
-        if (!agents_silent_ms (self->agents, agent) && s_holds (self, agent, rm->rm))
-            return false;
 
     /* The holder needs some time to find a new leader.  After a handover or a takeover, the next holder needs
      * some time to tell this one. */

@@ -78,6 +78,9 @@ uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent,
  * hear the holder.  Only one standby at a time gets this answer. */
 bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer);
 
+/* True if no living agent says that it holds the lock of this resource manager. */
+bool databases_is_vacant (const databases_t *self, const char *rm);
+
 /* See EVENT_ACCEPT_DATABASE. */
 int databases_consent (databases_t *self, const char *rm, const char *agent);
 

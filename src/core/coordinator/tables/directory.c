@@ -160,8 +160,8 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
     uint32_t max = self->state->n_rms;
     AGENTS_EACH (self->agents, agent)
         max += agent->n_rms;
-    if (max > AGENTS_MAX * RMS_MAX)
-        max = AGENTS_MAX * RMS_MAX;
+    if (max > DIRECTORY_MAX)
+        max = DIRECTORY_MAX;
 
     rm_entry_t *entries = update_alloc (self->context->update, (max + 1) * sizeof *entries);
     *count = directory_list (self->state, self->agents, self->databases, entries, max);

@@ -22,7 +22,8 @@ from shop import Answer, Gateway, Proxy, Shop, read, send
 
 pytestmark = pytest.mark.damages
 
-PLACES, MAX_TRANSACTIONS = 11, 8  # of the txgate, and of one key
+CALLERS = 8
+
 BANKS = ["bank_pg", "bank_my"]
 OPENAPI = json.loads(read(TOP, "src/txgate/openapi.json"))
 threads = concurrent.futures.ThreadPoolExecutor(32)
@@ -125,7 +126,7 @@ def waiting(shop):
 @pytest.fixture(scope="module")
 def shop():
     with Shop() as shop:
-        shop.start("--max-transactions", str(PLACES), "--host", "gate.example", "--local-console")
+        shop.start("--host", "gate.example", "--local-console")
         yield shop
 
 
@@ -196,8 +197,8 @@ def test_a_snapshot_refuses_writes_and_own_connections(shop):
             state="rolled_back")
 
 
-def test_a_wrong_snapshot_is_refused_and_takes_no_place(shop):
-    for snapshot in (True, False, [], "bank_pg", [7], ["bank_pg"] * 257, ["payment"], None, *[{}] * MAX_TRANSACTIONS):
+def test_a_wrong_snapshot_is_refused(shop):
+    for snapshot in (True, False, [], "bank_pg", [7], ["bank_pg"] * 257, ["payment"], None, {}):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": snapshot}), 400)
     for option in ({"mode": "3pc"}, {"isolation": "serializable"}, {"batch": True}):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": BANKS} | option), 400)
@@ -405,22 +406,22 @@ def test_any_txgate_knows_how_it_ended(shop):
         refused(open_.commit(), 409, "transaction", state="rolled_back")
 
 
-def test_overload_refuses_only_begin(shop):
-    """Seven transactions wait for the first one's row, and 600 connections are idle."""
-    with moves(shop, 1, 5 * MAX_TRANSACTIONS), contextlib.ExitStack() as idle:
-        holder = Tx(shop.gate).transfer(1)
-        others = [threads.submit(lambda: ok(Tx(shop.gate).transfer(1).commit())) for _ in range(MAX_TRANSACTIONS - 1)]
+def test_waiting_requests_leave_connections_for_the_ends_of_others(shop):
+    """With 64 descriptors, txgate has 32 connections.  Eight requests may wait for one database."""
+    touch = {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal WHERE id = 1"}
+    gate = Gateway(shop, name="narrow", keys=shop.gate).start(prefix=["prlimit", "--nofile=64"])
+    with moves(shop, 1, 5):
+        holder = Tx(gate).transfer(1)
+        others = [threads.submit(oneshot, gate, touch) for _ in range(8)]
         poll(lambda: waiting(shop) == len(others), 30, "all wait")
-        for _ in range(600):
-            idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
-        answer = request(shop.gate, "POST", "/v1/transactions", {"timeout": 1})
-        refused(answer, 503, "no", code="TXC_EOVERLOAD")
-        assert answer.headers["Connection"] == "close"
-        ok(holder.sql("bank_my", "SELECT 1"))
+        refused(oneshot(gate, touch), 503, "request")
+        ok(oneshot(gate, {"rm": "bank_my", "sql": "SELECT 1"}))
+        ok(oneshot(gate, {"rm": "bank_pg", "sql": "SELECT 1"}, parent=holder.id))
         ok(holder.commit())
-        for one in others:
-            one.result()
-    assert b'txgate_requests_total{status="503"} 1\n' in send(shop.gate.port, "GET", "/metrics").body, "counted"
+        assert [one.result().status for one in others] == [200] * len(others)
+
+    assert b'txgate_requests_total{status="503"} 1\n' in send(gate.port, "GET", "/metrics").body, "counted"
+    assert shop.processes["narrow"].stop() == 0
 
 
 def test_asking_does_not_prolong_the_time_out(shop):
@@ -444,17 +445,40 @@ def test_a_slow_rollback_does_not_delay_that_of_others(shop):
     assert shop.processes["sweeps"].stop(60) == 0, "it stops"
 
 
-def test_slow_programs_do_not_get_past_the_limit(shop):
-    """A transaction without work gives its place up, since the answer to begin may be lost."""
-    late, *others = [Tx(shop.gate) for _ in range(MAX_TRANSACTIONS + 1)]
-    for tx in others:
-        ok(tx.sql("bank_pg", "SELECT 1"))
-    answer = threads.submit(late.sql, "bank_pg", "SELECT 1")
-    poll(lambda: b"\ntxgate_waiting_transactions 1\n" in send(shop.gate.port, "GET", "/metrics").body, 30, "it waits")
-    for tx in others:
-        ok(tx.commit())
-    ok(answer.result())
-    ok(late.commit())
+@pytest.mark.slow
+def test_a_request_that_arrives_slowly_is_no_silence(shop):
+    """The second transaction is the clock: txgate rolls it back for its silence."""
+    slow, silent = Tx(shop.gate), Tx(shop.gate).transfer(1)
+    body = json.dumps({"rm": "bank_pg", "sql": "SELECT 1"}).encode()
+    connection = http.client.HTTPConnection("127.0.0.1", shop.gate.port, timeout=60)
+
+    def trickle():
+        yield body
+        while shop.postgres.rows("SELECT 1 FROM pg_stat_activity WHERE state = 'idle in transaction'"):
+            yield b" "
+
+    with contextlib.closing(connection):
+        connection.request("PUT", f"{slow.path}/statements/1", trickle(),
+                           {"Authorization": f"Bearer {shop.gate.key}", "Content-Type": "application/json"})
+        assert connection.getresponse().status == 200
+    assert (silent.state(), ok(slow.commit())["state"]) == ("rolled_back", "committed")
+
+
+@pytest.mark.slow
+def test_a_parent_is_not_silent_while_its_child_runs(shop):
+    parent = Tx(shop.gate).transfer(1)
+    ok(oneshot(shop.gate, {"rm": "bank_pg", "sql": "SELECT pg_sleep(12)"}, parent=parent.id))
+    assert parent.state() == "active"
+    parent.rollback()
+
+
+@pytest.mark.slow
+def test_a_transaction_that_names_itself_as_its_parent_is_still_silent(shop):
+    gate = Gateway(shop, name="orphans", keys=shop.gate).start()
+    stem = Tx(gate).id.rpartition(".")[0]
+    assert Tx(gate, parent=f"{stem}.2s", timeout=600).id == f"{stem}.2s"
+    poll(lambda: b"\ntxgate_open_transactions 0\n" in send(gate.port, "GET", "/metrics").body, 30, "both have ended")
+    assert shop.processes["orphans"].stop() == 0
 
 
 def test_peers_without_a_key_stop_nobody(shop):
@@ -598,12 +622,12 @@ def test_a_committed_one_shot_is_no_error_because_of_its_results(shop):
 
 
 def test_one_shots_count_as_open_and_end_when_txgate_stops(shop):
-    gate = Gateway(shop, "--max-transactions", "1", name="txgate_stops", keys=shop.gate).start()
+    gate = Gateway(shop, name="txgate_stops", keys=shop.gate).start()
     with moves(shop, 1, 0):
         sleeper = threads.submit(oneshot, gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT pg_sleep(600)"},
                                  timeout=600)
         poll(lambda: waiting(shop), 30, "the statement runs")
-        refused(oneshot(gate, *transfer(1), timeout=1), 503, "no")
+        assert b"\ntxgate_open_transactions 1\n" in send(gate.port, "GET", "/metrics").body
         assert shop.processes["txgate_stops"].stop_at_once() == 0
         with contextlib.suppress(OSError, http.client.HTTPException):
             refused(sleeper.result(), 409, state="rolled_back")
@@ -627,7 +651,7 @@ def test_only_requests_with_one_key_share_a_batch(shop):
         return number % 2, answer["id"], xid
 
     def both_keys_have_shared():
-        answers = list(threads.map(send_one, range(MAX_TRANSACTIONS)))
+        answers = list(threads.map(send_one, range(CALLERS)))
         assert len(set(answers)) == len({gtrid for _, gtrid, _ in answers}) == len({xid for _, _, xid in answers}), \
             answers
         sharers.update(answer[0] for answer in answers if answers.count(answer) > 1)
@@ -768,15 +792,21 @@ def test_it_stops_while_a_statement_runs(shop):
         sleeping.exception()
 
 
-def test_one_key_leaves_places_to_the_others(shop):
-    def begin(key, timeout):
-        return request(gate, "POST", "/v1/transactions", {"snapshot": ["bank_pg"], "timeout": timeout},
-                       Authorization=f"Bearer {key}")
+def test_one_key_leaves_connections_to_the_others(shop):
+    """With 64 descriptors, 16 requests may wait, and 12 of them may have the same key."""
+    def touch(rm):
+        return oneshot(gate, {"rm": rm, "sql": "UPDATE acct SET bal = bal WHERE id = 1"})
 
-    gate = Gateway(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
-    for key, share in zip([gate.new_key("client", name, "--rm", "bank_pg") for name in ("greedy", "late")], (3, 1)):
-        assert [begin(key, 60).status for _ in range(share)] == [201] * share
-        refused(begin(key, 1), 503, "no", code="TXC_EOVERLOAD")
-    refused(request(gate, "POST", "/v1/transactions", {},
-                    Authorization=f"Bearer {gate.new_key('operator', 'ungranted')}"), 403)
+    other_key = shop.gate.new_key("client", "late", "--rm", "bank_pg")
+    ungranted_key = shop.gate.new_key("operator", "ungranted")
+    gate = Gateway(shop, name="shared", keys=shop.gate).start(prefix=["prlimit", "--nofile=64"])
+    holder = Tx(gate).transfer(1)
+    calls = [threads.submit(touch, rm) for rm in BANKS * 6]
+    poll(lambda: b"\ntxgate_open_transactions 13\n" in send(gate.port, "GET", "/metrics").body, 30, "all wait")
+    refused(touch("bank_pg"), 503, "request")
+    ok(oneshot(gate, {"rm": "bank_pg", "sql": "SELECT 1"}, headers={"Authorization": f"Bearer {other_key}"}))
+
+    holder.rollback()
+    assert {call.result().status for call in calls} == {200}
+    refused(request(gate, "POST", "/v1/transactions", {}, Authorization=f"Bearer {ungranted_key}"), 403)
     shop.processes.pop("shared").stop_at_once()

@@ -367,14 +367,6 @@ def test_a_prepare_after_the_end_is_rolled_back(shop):
         refused(own.commit(), 409, "no", state="rolled_back")
 
 
-def test_a_program_that_ends_after_its_last_steps_keeps_no_place(shop):
-    gate = Gateway(shop, "--max-transactions", "1", name="small", keys=shop.gate).start()
-    with Own(shop, gate).transfer(9, role="txagent") as own:
-        own.run(own.decide())
-        ok(Tx(gate).commit())
-    assert shop.processes["small"].stop() == 0
-
-
 def test_the_agents_end_the_branches_of_a_program_that_dies_or_stops(shop):
     with contextlib.ExitStack() as programs, moves(shop, 1, 5), moves(shop, 2, 5), moves(shop, 3, 0):
         dead, stopped, undecided = (programs.enter_context(Own(shop).transfer(account)) for account in (1, 2, 3))
@@ -532,7 +524,7 @@ def send_random_requests(gate, seed):
 @pytest.mark.hunt(minutes=2, rounds=1500)
 def test_no_order_of_requests_and_no_false_reply_ends_a_daemon(shop, rounds, seed):
     """This test comes last, because it leaves mixed transactions."""
-    gate = Gateway(shop, "--max-transactions", "500", name="misled", keys=shop.gate).start()
+    gate = Gateway(shop,  name="misled", keys=shop.gate).start()
     try:
         list(threads.map(lambda n: send_random_requests(gate, seed + n), range(rounds or 150)))
     finally:

@@ -38,6 +38,7 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, read_only);
     MEMBER (txc_tx_options_t, reserved);
     MEMBER (txc_tx_options_t, after_try);
+    MEMBER (txc_tx_options_t, parent);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);

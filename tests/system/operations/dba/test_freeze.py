@@ -77,3 +77,24 @@ def test_setup_keeps_the_freeze_of_a_role(cluster):
     settings = cluster.postgres.psql("-c", "SELECT rolconfig FROM pg_roles WHERE rolname = 'txagent'",
                                      "-c", "ALTER ROLE txagent RESET default_transaction_read_only")
     assert "default_transaction_read_only=on" in settings
+
+
+def test_a_conninfo_that_asks_for_a_writable_server_survives_a_freeze():
+    with Cluster() as cluster:
+        cluster.start_databases(rows=10)
+        conninfo = cluster.postgres.conninfo("txagent", "bank")
+        cluster.sections["pg"] = f"""    bank_pg
+        plugin = pgsql
+        conninfo = "{conninfo} target_session_attrs=read-write"
+"""
+        cluster.start_daemons()
+        before = balances(cluster)
+
+        with txcoord.Client(cluster.endpoint) as client:
+            transaction = client.begin()
+            for name in "bank_pg", "bank_my":
+                transaction.execute(name, WRITE(1), last=True)
+            set_read_only(cluster, "bank_pg", True)
+            transaction.commit()
+
+        assert balances(cluster) == (before[0] + 1, before[1] + 1)

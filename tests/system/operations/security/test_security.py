@@ -14,6 +14,7 @@ from cluster import Cluster, Process, poll
 from databases import free_port
 from keys import Keyed, KeyedPeer
 from shop import Gateway, send
+from wire import VERSION
 
 AGENTS = {"mem_a": "mem_a", "mem_b": "mem_b"}
 EPERM = -30
@@ -281,6 +282,37 @@ def test_a_replica_cannot_speak_for_another(cluster, proto):
     other = next(number for number in (1, 2) if number != world.leader)
     paxos = {kind: fields for kind, fields in world.attacks().items() if kind.startswith("paxos")}
     refuses(world, str(other), paxos)
+
+
+def relay(peer, kind, fields, **envelope):
+    peer.socket.send(peer.proto.Frame(version=VERSION, messages=[{kind: fields, **envelope}]).SerializeToString())
+
+
+def test_a_relayed_request_has_the_rights_of_its_sender(cluster, proto):
+    world = World(cluster, proto)
+    before, follower = directory(cluster), cluster.group.followers()[0]
+    owner = world.peer("shop", follower)
+    relay(owner, "session_keepalive", {"session": world.session.session, "cluster": world.session.cluster, "low": 1},
+          relay_step=proto.RELAY_REQUESTED)
+    assert owner.receive("session_alive").code == 0
+
+    for kind in "session_close", "session_keepalive", "commit", "rollback":
+        count, mallory = world.counter(), world.peer("mallory", follower)
+        relay(mallory, kind, world.attacks()[kind], relay_step=proto.RELAY_REQUESTED)
+        poll(lambda count=count: world.counter() > count, 30, f"the leader refuses {kind}")
+    world.check_unharmed(before)
+
+
+@pytest.mark.parametrize("who", ["mallory", "agent_mem_b", "anna"])
+def test_only_replicas_relay(cluster, proto, who):
+    """The key 0 would stand for a sender on the follower's Unix socket, which has all rights."""
+    world = World(cluster, proto)
+    before, count = directory(cluster), world.counter()
+    peer = world.peer(who)
+    relay(peer, "session_close", world.attacks()["session_close"], relay_step=proto.RELAY_FORWARDED,
+          relay_replica=cluster.group.followers()[0], relay_route=1, relay_key=0)
+    poll(lambda: world.counter() > count, 30, "the message is refused")
+    world.check_unharmed(before)
 
 
 def test_sql_needs_a_grant(cluster, proto):

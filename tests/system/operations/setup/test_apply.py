@@ -278,3 +278,12 @@ def test_a_wrong_change_writes_nothing(machines, old, new, says):
     machines.edit(old, new)
     assert says in machines.apply(status=1)
     assert machines.read("state.json") == before
+
+
+def test_a_database_can_be_one_line(tmp_path):
+    directory = Directory(tmp_path, MACHINES)
+    directory.edit("databases\n", "databases\n    tenant = postgres://admin@db.example/tenant\n")
+    assert "will set the database tenant up" in run("src/txctl/txctl", "plan", tmp_path, "--timeout=1ms")
+
+    directory.edit("db.example/tenant\n", "db.example/tenant\n        password = 2\n")
+    assert "cannot have lines below it" in directory.apply(status=1)

@@ -141,7 +141,7 @@ def test_too_few_prepared_transactions(cluster):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("max_connections, key, needed", [(100, "connections = 45", 90), (100, "", 62), (400, "", 128)],
+@pytest.mark.parametrize("max_connections, key, needed", [(100, "connections = 45", 90), (100, "", 68), (400, "", 128)],
                          ids=["configured", "shared", "default"])
 def test_two_databases_of_one_server_share_its_prepared_transactions(max_connections, key, needed):
     settings = [f"max_connections={max_connections}", f"max_prepared_transactions={needed - 1}"]

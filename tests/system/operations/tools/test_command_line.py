@@ -415,8 +415,8 @@ def test_status_says_in_ten_lines_whether_all_is_well():
         assert json.loads(status("--json", code=0, having='"healthy": true'))["problems"] == []
 
         cluster.processes["agent_many"].kill()
-        out = status(code=3, having="2 more problems")
-        assert out.startswith("not healthy: 6 problems\n") and len(out.splitlines()) <= 10
+        out = status(code=3, having="many_0, many_1, many_2, many_3 and 2 more: ")
+        assert out.startswith("not healthy: 1 problem\n") and len(out.splitlines()) <= 10
         status("--verbose", code=3, having="problem       many_5: ")
 
         follower = cluster.group.followers()[0]

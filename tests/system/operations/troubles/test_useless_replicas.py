@@ -78,7 +78,7 @@ def test_slow_disks_elect_a_leader(site):
 
 
 @pytest.mark.slow
-def test_a_leader_that_only_the_other_replicas_reach_hands_over(site):
+def test_a_leader_that_only_the_other_replicas_reach_still_serves(site):
     leader = site.group.leader()
     with Judge(site) as judge:
         for host in HUB, *AGENT_HOSTS.values():

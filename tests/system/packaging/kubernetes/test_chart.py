@@ -40,7 +40,7 @@ EVERYTHING = {
                "initContainers": [{"name": "proxy", "image": "proxy", "restartPolicy": "Always"}],
                "extraVolumes": [{"name": "ca", "configMap": {"name": "ca"}}],
                "extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}]},
-    "gate": {"tlsSecret": "tls", "options": ["--max-transactions=8"], "service": {"annotations": {"inner": "yes"}}},
+    "gate": {"tlsSecret": "tls", "options": ["--host=gate.example"], "service": {"annotations": {"inner": "yes"}}},
     "networkPolicy": {"monitors": [{"namespaceSelector": {"matchLabels": {"team": "watch"}}}]},
     "monitoring": {"podMonitor": True, "labels": {"release": "prometheus"}, "tlsConfig": {"serverName": "tx-http"},
                    "rules": pathlib.Path(TOP, "contrib/monitoring/alerts.yml").read_text(encoding="utf-8")}}

@@ -150,8 +150,8 @@ class MariaDbPair:
 class Site(Cluster):
     """Everything that a daemon keeps has a limit that it reaches early in the run.
 
-    The time-outs have their defaults.  Only snapshot/pause is longer, because commits on a busy machine take more than
-    50 ms."""
+    The time-outs have their defaults.  Only snapshot/pause is longer, because commits on a busy machine can take long.
+    """
 
     def __init__(self, directory, keep):
         """directory: for the logs.  keep: seconds for which outcomes are kept."""

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""No call fails while many callers work with default settings, and every daemon is restarted as planned."""
+"""No call fails while many callers work with default settings, and the daemons are restarted, moved and added."""
 import concurrent.futures
 import contextlib
+import functools
 import itertools
+
 import os
 import shutil
 import subprocess
@@ -22,8 +24,8 @@ from shop import Gateway
 
 HERE = Path(__file__).parent
 BUSY_ROW = 0
-SHARES = {"C, agents": 3, "C, agents, too": 3, "C, one shot": 4, "Python": 2, "C, own connections": 2, "Java": 3,
-          "Go": 3}  # twentieths of the callers
+SHARES = {"C, agents": 3, "C, one shot": 3, "Python, all features": 3, "Python, too": 3, "C, own connections": 2,
+          "Java": 3, "Go, over HTTP": 3}  # twentieths of the callers
 OWN_SHARES = 8
 
 
@@ -33,9 +35,9 @@ def commands(cluster, directory):
         "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
     classes = jvm.javac(directory, [HERE / "Callers.java"], *jvm.JDBC)
     c = f"{cluster.build}/tests/system/protocol/waiting/callers"
-    return {"C, agents": [c, "agents"], "C, agents, too": [c, "agents"], "C, one shot": [c, "oneshot"],
-            "C, own connections": [c, "own"], "Go": [directory / "go"],
-            "Python": ["env", f"PYTHONPATH={TOP}/clients/python", sys.executable, "-B", HERE / "callers.py"],
+    python = ["env", f"PYTHONPATH={TOP}/clients/python", sys.executable, "-B", HERE / "callers.py"]
+    return {"C, agents": [c, "agents"], "C, one shot": [c, "oneshot"], "C, own connections": [c, "own"],
+            "Go, over HTTP": [directory / "go"], "Python, all features": python, "Python, too": python,
             "Java": jvm.java(classes, "Callers", properties=cluster.properties)}
 
 
@@ -62,19 +64,40 @@ def restart(cluster, gate, name):
     cluster.wait_ready()
 
 
+def replace_a_replica(cluster):
+    """Adds a replica, and removes the one that an earlier call has added."""
+    newest = max(cluster.group.members)
+    cluster.group.add(newest + 1)
+    cluster.group.await_settled()
+    if newest > cluster.group.size:
+        stop_as_planned(cluster, cluster.group.name(newest))
+        del cluster.processes[cluster.group.name(newest)]
+        cluster.group.remove(newest)
+
+
+def planned_changes(cluster, gate):
+    """Returns a function for each change."""
+    def move_the_leader():
+        cluster.group.transfer(cluster.group.followers()[-1])
+
+    restarts = [functools.partial(restart, cluster, gate, name) for name in cluster.processes]
+    return [*restarts, move_the_leader, functools.partial(replace_a_replica, cluster), move_the_leader]
+
+
 def total(server):
     return int(server.rows("SELECT sum(bal) FROM acct")[0][0])
 
 
-def spend_a_day(directory, callers, seconds, report_seconds):
-    """PostgreSQL's agent has a standby, and MariaDB's has none.  Each daemon is restarted at least once."""
+def spend_a_day(directory, callers, seconds, report_seconds, seed):
+    """PostgreSQL's agent has a standby, and MariaDB's has none.  Each planned change is made at least once."""
     with default_cluster(pools=callers * OWN_SHARES // 20, standbys=["pg"], replicas=3) as cluster, \
             concurrent.futures.ThreadPoolExecutor(1) as threads:
         gate = Gateway(cluster).start()
         cluster.variables |= gate.environment()
-        daemons, before = list(cluster.processes), total(cluster.postgres)
+        changes, before = planned_changes(cluster, gate), total(cluster.postgres)
+        cluster.variables |= {"SEED": str(seed), "TOTAL": str(2 * before)}
         accounts = (BUSY_ROW if number % 10 == 0 else number for number in itertools.count())
-        stops, restarts = threading.Event(), 0
+        stops, n_changes = threading.Event(), 0
         with contextlib.ExitStack() as stack:
             programs = {name: stack.enter_context(
                 Callers(cluster, command, itertools.islice(accounts, callers * SHARES[name] // 20)))
@@ -85,11 +108,11 @@ def spend_a_day(directory, callers, seconds, report_seconds):
             while True:
                 for program in programs.values():
                     program.await_calls(callers // 4)
-                if restarts >= len(daemons) and time.monotonic() >= until:
+                if n_changes >= len(changes) and time.monotonic() >= until:
                     break
-                restart(cluster, gate, daemons[restarts % len(daemons)])
-                restarts += 1
-        print(f"\n{restarts} restarts")
+                changes[n_changes % len(changes)]()
+                n_changes += 1
+        print(f"\n{n_changes} planned changes")
         for name, program in programs.items():
             print(f"{name:20}{program.commits:8} commits{program.failures.total():8} failed calls"
                   f"{program.retries:8} retries, longest call {program.longest_ms / 1000:.1f} s")
@@ -102,7 +125,7 @@ def spend_a_day(directory, callers, seconds, report_seconds):
 @pytest.mark.slow
 @pytest.mark.timing
 @pytest.mark.hunt(minutes=6, rounds=5, weight=4)
-def test_a_whole_day(tmp_path, rounds, monkeypatch):
+def test_a_whole_day(tmp_path, rounds, seed, monkeypatch):
     """--rounds gives its length in minutes."""
     monkeypatch.setattr(Group, "election", None)
-    spend_a_day(tmp_path, callers=200, seconds=60 * (rounds or 1), report_seconds=30)
+    spend_a_day(tmp_path, callers=200, seconds=60 * (rounds or 1), report_seconds=30, seed=seed)

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """With default settings, a call waits for whatever is only busy or changing hands, and memory stays bounded."""
+import asyncio
 import concurrent.futures
 import contextlib
+import contextvars
 import json
 import re
 import socket
 import subprocess
+import threading
 from pathlib import Path
 
 import psycopg
@@ -13,6 +16,7 @@ import pymysql
 import pytest
 
 import txcoord
+import txcoord.aio
 from cluster import poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
 from shop import Gateway, send
@@ -58,7 +62,9 @@ def await_waiting(cluster, count):
 
 
 def begin_in(stack, client, *rms):
-    tx = stack.enter_context(contextlib.closing(client.begin(timeout=300)))
+    """In a context of its own, the transaction is not nested in the earlier ones."""
+    tx = stack.enter_context(contextlib.closing(contextvars.Context().run(client.begin, timeout=300)))
+
     for rm in rms:
         tx.execute(rm, "SELECT 1")
     return tx
@@ -176,6 +182,80 @@ def test_the_restart_of_an_agent_needs_no_retry(cluster, rm):
     assert (steps.failures, steps.retries, shots.failures, shots.retries) == ({}, 0, {}, 0)
 
 
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"], ids=["standby", "alone"])
+def test_the_restart_of_an_agent_fails_no_nested_transaction(cluster, client, threads, rm):
+    def work(tx):
+        tx.execute(rm, "SELECT 1")
+        for _ in range(3):
+            client.oneshot([(rm, "SELECT 1"), ("bank_pg", "SELECT pg_sleep(0.02)")])
+
+    def call_until_restarted():
+        while not restarted.is_set():
+            with client.begin(timeout=10) as tx:
+                work(tx)
+            has_called.set()
+
+    has_called, restarted = threading.Event(), threading.Event()
+    callers = [threads.submit(call_until_restarted) for _ in range(10)]
+    try:
+        assert has_called.wait(30)
+        restart_agent(cluster, rm)
+    finally:
+        restarted.set()
+    assert [caller.exception() for caller in callers] == [None] * len(callers)
+
+
+def test_tasks_of_one_thread_are_not_nested_in_each_other(cluster):
+    """Only nested transactions would get the connections that new ones must leave free."""
+    async def hold(client, ends):
+        async with client.begin() as tx:
+            await tx.execute("bank_pg", "SELECT 1")
+            await ends.wait()
+
+    async def main():
+        ends = asyncio.Event()
+        async with txcoord.aio.Client(cluster.endpoint) as client:
+            tasks = [asyncio.create_task(hold(client, ends)) for _ in range(FIRST_BRANCHES + 5)]
+            try:
+                await asyncio.to_thread(await_waiting, cluster, 5)
+            finally:
+                ends.set()
+                await asyncio.gather(*tasks)
+
+    asyncio.run(main())
+
+
+def test_a_nested_transaction_passes_those_that_wait_for_its_parent(cluster, client, threads):
+    with client.begin(timeout=20) as parent:
+        parent.execute("bank_pg", TOUCH)
+        waiters = [threads.submit(client.oneshot, [("bank_pg", TOUCH)]) for _ in range(60)]
+        poll(lambda: database(cluster)["waiting"] > 0, 30, "transactions wait for a connection")
+        client.oneshot([("bank_pg", "SELECT 1")], timeout=2)
+    assert [waiter.exception() for waiter in waiters] == [None] * len(waiters)
+
+
+@pytest.mark.slow
+def test_a_planned_change_of_leader_fails_no_three_phase_commit(threads):
+    def call_until_done(account):
+        while not done.is_set():
+            with client.begin(mode="3pc") as tx:
+                for rm in "bank_pg", "bank_my":
+                    tx.execute(rm, f"UPDATE acct SET bal = bal + 1 WHERE id = {account}")
+            commits.append(account)
+
+    done, commits = threading.Event(), []
+    with default_cluster(replicas=3) as cluster, txcoord.Client(cluster.endpoint) as client:
+        callers = [threads.submit(call_until_done, account) for account in range(12)]
+        try:
+            for _ in range(6):
+                commits.clear()
+                poll(lambda: len(commits) > 20 or any(caller.done() for caller in callers), 30, "the callers commit")
+                cluster.group.transfer(cluster.group.followers()[0])
+        finally:
+            done.set()
+        assert [caller.exception() for caller in callers] == [None] * len(callers)
+
+
 def test_a_stopping_agent_serves_others_while_it_waits_for_a_long_transaction(cluster, client):
     process = cluster.processes["agent_my"].child
     with client.begin() as tx:
@@ -266,6 +346,18 @@ def test_a_stopping_gate_finishes_its_transactions(cluster, gate):
         assert process.wait(60) == 0
     finally:
         gate.start()
+
+
+def test_a_busy_database_does_not_block_the_gate_for_another(cluster, client, gate, threads):
+    with client.begin() as owner:
+        owner.execute("bank_pg", TOUCH)
+        waiters = [threads.submit(post, gate, "/oneshot", {"statements": [{"rm": "bank_pg", "sql": TOUCH}]})
+                   for _ in range(60)]
+        poll(lambda: len(cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted")) >= FIRST_BRANCHES - 1, 30,
+             "the requests wait")
+        poll(lambda: gate_metric(gate, "txgate_open_transactions") >= FIRST_BRANCHES, 30, "the gate is busy")
+        answer = post(gate, "/oneshot", {"statements": [{"rm": "bank_my", "sql": "SELECT 1"}], "timeout": 2})
+    assert (answer.status, {waiter.result().status for waiter in waiters}) == (200, {200})
 
 
 def test_a_full_gate_lets_requests_wait(gate):
@@ -360,6 +452,23 @@ def test_a_small_value_of_a_wide_column_does_not_wait_for_the_budget(cluster, cl
         for _ in range(4):
             begin_in(stack, client).execute("bank_my", "SELECT repeat('x', 15000000)")
         assert client.oneshot([("bank_my", "SELECT note FROM notes")])[0].scalar() == "short"
+
+
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+def test_open_transactions_with_large_rows_do_not_block_small_rows(client, rm):
+    with contextlib.ExitStack() as stack:
+        for _ in range(4):
+            begin_in(stack, client).execute(rm, "SELECT repeat('x', 14000000)")
+        client.oneshot([(rm, "SELECT repeat('x', 400) FROM acct")], timeout=5)
+
+
+def test_large_rows_in_one_database_do_not_block_those_in_another():
+    with default_cluster(agents=("both",)) as cluster, txcoord.Client(cluster.endpoint) as client:
+        for busy, other in ("bank_pg", "bank_my"), ("bank_my", "bank_pg"):
+            with contextlib.ExitStack() as stack:
+                for _ in range(4):
+                    begin_in(stack, client).execute(busy, "SELECT repeat('x', 14000000)")
+                client.oneshot([(other, "SELECT repeat('x', 400000 + id) FROM acct WHERE id = 1")], timeout=5)
 
 
 def test_a_result_that_waits_for_a_lock_stops_no_others(cluster, client, threads):

@@ -74,33 +74,30 @@ static void late_orders_do_not_pile_up_before_a_slow_database (void **state)
 {
     rig_t *rig = *state;
     rig_serve (rig);
-    work_t questions[17];
-    for (size_t i = 0; i < 17; i++) { /* A burst alone is no backlog. */
-        branch_id_t ended = rig_id (rig, MODE_2PC);
-        rig_decide (rig, &ended, true);
-        questions[i] = rig_take_work (rig, WORK_SETTLE);
-    }
-    rig_pass (rig, 250);
-    branch_id_t unknown = rig_id (rig, MODE_2PC), prepared = rig_id (rig, MODE_2PC);
-    msg_t order = rig_about (rig, MSG_PHASE2_COMMIT, &unknown);
-    rig_deliver (rig, order);
-    assert_null (rig_work (rig, WORK_SETTLE));
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    rig_decide (rig, &id, true);
+    work_t query = rig_take_work (rig, WORK_SETTLE);
 
+    rig_deliver (rig, rig_about (rig, MSG_ENDED, &id));
+    assert_int_equal (rig_take_work (rig, WORK_CANCEL).branch, query.branch);
+
+    /* The canceled query is not repeated, unless the order is. */
+    work_done_t done = {.op = WORK_SETTLE,
+                        .id = id,
+                        .branch = query.branch,
+                        .status = WORK_ERROR,
+                        .error.code = TXC_ECANCELED};
+    assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done}), TXC_OK);
+    rig_pass (rig, 250);
+    assert_null (rig_work (rig, WORK_SETTLE));
+    rig_decide (rig, &id, true);
+    assert_non_null (rig_work (rig, WORK_SETTLE));
+
+    /* Nobody would repeat the rollback of an open branch, so its query stays. */
     branch_id_t open = rig_id (rig, MODE_2PC);
     rig_decide (rig, &open, false);
-    rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
-
-    rig_find (rig, &prepared);
-    rig_decide (rig, &prepared, true);
-    rig_answer (rig, WORK_COMMIT, WORK_OK);
-
-    for (size_t i = 0; i < 2; i++) {
-        work_done_t done = {
-            .op = WORK_SETTLE, .id = questions[i].id, .branch = questions[i].branch, .lock = rig->lock};
-        assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done}), TXC_OK);
-    }
-    rig_deliver (rig, order);
-    assert_non_null (rig_work (rig, WORK_SETTLE));
+    rig_deliver (rig, rig_about (rig, MSG_ENDED, &open));
+    assert_null (rig_work (rig, WORK_CANCEL));
 }
 
 static void a_lost_connection_is_no_outcome (void **state)

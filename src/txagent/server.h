@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * server.h - what the pools of the databases in one server have in common.
+ *
+ * A connection belongs to one database, but the server's limit counts all of them.  The core keeps the
+ * running branches within the server's budget (core/agent/servers.h).  The pools also keep their idle
+ * connections within it: a worker that needs a new connection first closes the one that has been idle
+ * longest.
+ *
+ * The connections that hold the agent's locks are outside the budget, so recovery always has one.
+ */
+#ifndef TXAGENT_SERVER_H
+#define TXAGENT_SERVER_H
+
+#include <stdint.h>
+
+#include "base/list.h"
+
+typedef struct server {
+    list_t groups; /* worker_group_t, by their node `neighbours` */
+    uint32_t n_databases;
+    /* These two count branch workers and service workers, except in databases with a limit of their own. */
+    uint32_t max_connections; /* the budget */
+    uint32_t n_connections;   /* that are open, or are being opened */
+    uint32_t n_examining;     /* running items of the kinds ITEM_EXAMINE and ITEM_PROBE */
+} server_t;
+
+#endif
