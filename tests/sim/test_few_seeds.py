@@ -22,6 +22,8 @@ RUNS = [
     "--seeds 1-40 --lasting --mode mixed",
     "--seeds 1-150 --crowded --mode mixed",
     "--seeds 2082150473-2082150473 --crowded --mode mixed",
+    "--seeds 546-546 --crowded",
+    "--seeds 471-471 --kv",
     "--seeds 1-20 --cut-link --mode mixed",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-100 --forger --mode mixed",

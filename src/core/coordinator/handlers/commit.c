@@ -64,10 +64,34 @@ static void s_send_reason_of_delay (leadership_t *self, const gtx_t *gtx)
         message->type = MSG_DECISION;
 }
 
+/* True if the leader has rolled the transaction back for an agent's inquiry, and the request has a prepared
+ * branch that this rollback does not know.  The answer must wait for that branch, too, because somebody may
+ * have committed it by hand. */
+static bool s_rollback_lacks_branch (const leadership_t *self, const gtx_t *gtx, const msg_t *message)
+{
+    decision_t decision;
+    if (gtx->state != GTX_ABORTING || gtx->answer != TXC_ROLLED_BACK || gtx->gtrid.mode != MODE_2PC)
+        return false;
+    if (!state_recall (self->state, &gtx->gtrid, &decision) || decision.commit)
+        return false;
+
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const branch_ref_t *ref = &message->commit.branches[i];
+        if (ref->with_library && ref->vote == VOTE_YES && gtx_find (gtx, ref->rm, ref->token) < 0)
+            return true;
+    }
+    return false;
+}
+
 /* Answers a repeated request from the recorded or kept outcome.  True if it was answered. */
 static bool s_answer_repeated (leadership_t *self, const msg_t *message)
 {
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    if (gtx && s_rollback_lacks_branch (self, gtx, message)) {
+        gtx_table_forget (self->table, gtx);
+        gtx = NULL;
+    }
+
     if (gtx) {
         if (message->commit.decision_logged)
             gtx->decision_logged = true;

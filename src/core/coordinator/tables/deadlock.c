@@ -236,7 +236,10 @@ static bool s_existed_at_once (edge_t *const *cycle, uint32_t n, const edge_t *n
 static void s_break (deadlock_t *self, const graph_t *graph, edge_t *const *cycle, uint32_t n)
 {
     const edge_t *victim = cycle[0], *newest = cycle[0];
-    bool across = false; /* A cycle within one resource manager is left to that resource manager. */
+
+    /* A cycle within one resource manager is left to that resource manager.  But none sees the waits for the
+     * connections that several databases share. */
+    bool across = n > 1 && cycle[0]->rm->in_agent;
     for (uint32_t i = 1; i < n; i++) {
         /* `rm` points to a report, and the waits inside an agent have a report of their own.  No database
          * sees a cycle through two reports. */
