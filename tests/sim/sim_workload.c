@@ -334,6 +334,8 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = event.op;
+    if (sim_cut_link)
+        event.timeout_ms = 0; /* An application that gives up would hide whether its commits get through. */
     slot->end_timeout = event.timeout_ms;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
