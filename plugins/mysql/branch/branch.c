@@ -36,6 +36,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->writes = MY_WROTE_UNKNOWN;
     conn->failed = conn->can_undo_failure = false;
     conn->awaits_report = false;
+    conn->n_cancels_before_branch = conn->n_cancels_ended;
     return TXC_RM_OK;
 }
 
@@ -222,6 +223,24 @@ static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return false;
 }
 
+/* If a KILL QUERY hits an UPDATE or a DELETE while it is planned, MariaDB 11.8 skips the statement, and
+ * answers that it has found no row.  So after the plugin's own cancel, such an answer counts as the cancel's
+ * error. */
+static bool s_check_not_skipped (const txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
+                                 txc_rm_error_t *error)
+{
+    bool was_canceled = conn->n_cancels_begun != conn->n_cancels_before_branch;
+    if (!was_canceled || kind == MY_READS)
+        return true;
+
+    /* The count of a procedure is only that of its last statement. */
+    if (kind != MY_CALLS && (outcome->changed > 0 || outcome->returned > 0))
+        return true;
+
+    my_fail (error, TXC_RM_ERROR, TXC_ECANCELED, "the statement was canceled");
+    return false;
+}
+
 /* The server gives the same error for a name that does not exist. */
 static void s_explain_denial (txc_rm_error_t *error)
 {
@@ -268,7 +287,7 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
         good = rc == 0;
     }
     if (good)
-        good = s_check_engines (conn, error);
+        good = s_check_engines (conn, error) && s_check_not_skipped (conn, kind, outcome, error);
     if (good)
         return TXC_RM_OK;
 
@@ -460,13 +479,13 @@ static int s_read_steps (txc_rm_conn_t *conn, my_chain_t *chain, const my_steps_
     return rc;
 }
 
-/* The plugin has refused statement i, but the server has gone on.  If the chain has steps, a table has lost
- * its transactions since the text last ran, and the branch may be prepared: my_vote rolls it back. */
+/* The plugin has refused statement i, but the server has gone on.  If the chain has steps, the branch may be
+ * prepared: my_vote rolls it back. */
 static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int i, const my_steps_t *steps)
 {
-    txc_rm_error_t ignored;
+    txc_rm_error_t ignored = {0};
     int rc = 0;
-    ASSERT (conn->writes == MY_WROTE_IRREVOCABLY);
+    ASSERT (conn->failed);
 
     while (rc == 0 && ++i < chain->n)
         rc = s_read_chained (conn, chain, i, &ignored);

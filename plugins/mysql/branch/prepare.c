@@ -261,6 +261,8 @@ txc_rm_status_t my_vote (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
         return TXC_RM_LOST;
     if (conn->writes == MY_WROTE_IRREVOCABLY)
         return s_vote_no_after_irrevocable_write (conn, error);
+    if (conn->failed)
+        return s_vote_no (conn, error);
     if (rc != 0) {
         s_explain_mark (conn, rc, error);
         return s_give_up (conn, error);

@@ -541,8 +541,10 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
 /* If neither account may cancel the statement, the operation ends as lost. */
 void my_cancel (txc_rm_conn_t *conn)
 {
+    conn->n_cancels_begun++;
     if (!s_kill_query (conn, conn->account) && !s_kill_query (conn, TXC_RM_RECOVERY))
         shutdown (conn->wire, SHUT_RDWR);
+    conn->n_cancels_ended++;
 }
 
 /* This query counts 0 if the session is gone or idle.  A session that has been idle for at most two seconds

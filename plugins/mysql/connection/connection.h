@@ -244,6 +244,11 @@ struct txc_rm_conn {
     uint32_t n_unchecked; /* branches since the cleaning query last ran */
     my_cache_t *cache;
 
+    /* Another thread counts the calls of my_cancel.  A branch may have been hit by every cancel that had not
+     * ended when the branch was started. */
+    atomic_uint n_cancels_begun, n_cancels_ended;
+    unsigned n_cancels_before_branch;
+
     /* the branch */
     my_phase_t phase;
     char xid[MY_XID_SIZE];

@@ -45,11 +45,14 @@ typedef struct s_reading {
     const txc_rm_t *rm;
     txc_rm_participant_fn *found;
     void *arg;
+    uint64_t n_rows;
 } s_reading_t;
 
 static void s_report_row (void *arg, char **values, const unsigned long *sizes)
 {
-    const s_reading_t *reading = arg;
+    s_reading_t *reading = arg;
+    reading->n_rows++;
+
     uint64_t numbers[S_MODE];
     for (int i = 0; i < S_MODE; i++)
         numbers[i] = (uint64_t) strtoll (values[i], NULL, 10);
@@ -79,12 +82,13 @@ txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
                                       txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    s_reading_t reading = {conn->rm, found, arg};
+    s_reading_t reading = {conn->rm, found, arg, 0};
 
     int rc = my_run (conn, error, "START TRANSACTION");
     if (rc == 0)
         rc = my_run (conn, error, "UPDATE txcoord_participant SET readings = readings + 1 WHERE rm = '%s'",
                      conn->rm->name);
+    bool has_written = rc == 0 && mysql_affected_rows (conn->my) > 0;
     if (rc == 0)
         rc =
             my_queryf (conn, "*iiiiiiiinnnt", s_report_row, &reading, error,
@@ -92,7 +96,12 @@ txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
                        " outcome, roster FROM txcoord_participant WHERE rm = '%s'",
                        conn->rm->name);
 
-    return s_end (conn, my_status (conn, rc, error), error);
+    /* MariaDB 11.8 can skip an UPDATE that is killed, and report success. */
+    txc_rm_status_t status = my_status (conn, rc, error);
+    if (status == TXC_RM_OK && reading.n_rows > 0 && !has_written)
+        status =
+            my_fail (error, TXC_RM_RETRY, TXC_ERM, "the rows of the participants were not written again");
+    return s_end (conn, status, error);
 }
 
 /* --- writing ------------------------------------------------------------------------------ */

@@ -193,9 +193,17 @@ static void *s_watch (void *arg)
     return NULL;
 }
 
+static void s_count_skipped (void *arg, int64_t affected, const char *tag)
+{
+    (void) tag;
+    int *n_skipped = arg;
+    *n_skipped += affected == 0;
+}
+
 /* A KILL QUERY between two statements of a chain can leave the plugin without an answer, until it is cut off.
- */
-static void killed_list_is_prepared_whole_or_not_at_all (void **state)
+ * MariaDB 11.8 can also skip a killed UPDATE, and answer that it has found no row.  The plugin cannot know of
+ * another session's KILL, so it must pass that count on. */
+static void killed_list_is_prepared_as_it_was_answered (void **state)
 {
     (void) state;
     const txc_rm_statement_t one = {s_give, sizeof s_give - 1, 0, NULL, NULL}, list[] = {one, one, one};
@@ -213,11 +221,13 @@ static void killed_list_is_prepared_whole_or_not_at_all (void **state)
         s_watch_t watch = {branch.conn, false};
         pthread_t watcher;
         txc_rm_status_t vote;
+        int n_skipped = 0;
+        const txc_rm_sink_t sink = {.arg = &n_skipped, .done = s_count_skipped}, sinks[] = {sink, sink, sink};
         assert_int_equal (pthread_create (&watcher, NULL, s_watch, &watch), 0);
         atomic_store (&killer.session, branch.session);
         atomic_store (&killer.at_it, 1);
         txc_rm_status_t status =
-            fx_rm->branch->execute (branch.conn, 3, list, NULL, &(int){0}, &vote, &branch.error);
+            fx_rm->branch->execute (branch.conn, 3, list, sinks, &(int){0}, &vote, &branch.error);
         s_cease (&killer);
         atomic_store (&watch.is_over, true);
         assert_int_equal (pthread_join (watcher, NULL), 0);
@@ -229,10 +239,45 @@ static void killed_list_is_prepared_whole_or_not_at_all (void **state)
             assert_int_equal (listed, vote == TXC_RM_OK);
         if (listed)
             assert_status (fx_commit_from (recovery, &branch), TXC_RM_OK);
-        assert_int_equal (s_balance(), before + (listed ? 3 : 0));
+        assert_int_equal (s_balance(), before + (listed ? 3 - n_skipped : 0));
     }
     s_killer_stop (&killer);
     fx_disconnect (&recovery);
+}
+
+/* The plugin's own cancel must never make a branch commit without one of its statements.  The server's answer
+ * to a skipped UPDATE is the same as to one that is given here, which can match no row. */
+static void write_without_rows_is_not_believed_after_a_cancel (void **state)
+{
+    (void) state;
+    static const char nothing[] = "UPDATE acct SET bal = bal + 1 WHERE 1 = 0";
+    const txc_rm_statement_t list[] = {{s_give, sizeof s_give - 1, 0, NULL, NULL},
+                                       {nothing, sizeof nothing - 1, 0, NULL, NULL},
+                                       {s_give, sizeof s_give - 1, 0, NULL, NULL}};
+    fx_branch_t branch = {0};
+    txc_rm_status_t vote;
+    int n_done;
+
+    /* In the second round the texts are known, so that one chain also prepares the branch. */
+    for (int round = 0; round < 2; round++) {
+        long before = s_balance();
+        fx_begin (&branch, branch.conn);
+        fx_rm->connection->cancel (branch.conn);
+        assert_status (fx_rm->branch->execute (branch.conn, 3, list, NULL, &n_done, &vote, &branch.error),
+                       TXC_RM_ERROR);
+        assert_int_equal (branch.error.code, TXC_ECANCELED);
+        assert_int_equal (n_done, 1);
+        assert_false (fx_listed (&branch));
+        fx_rollback_active (&branch);
+
+        /* The cancel does not concern the next branch. */
+        fx_begin (&branch, branch.conn);
+        assert_status (fx_exec (&branch, s_give), TXC_RM_OK);
+        assert_status (fx_exec (&branch, nothing), TXC_RM_OK);
+        assert_status (fx_commit_one_phase (&branch), TXC_RM_OK);
+        assert_int_equal (s_balance(), before + 1);
+    }
+    fx_end (&branch);
 }
 
 /* MariaDB lists an idle session as "Killed", and not as "Sleep", from a KILL QUERY until its next request. */
@@ -523,7 +568,8 @@ int my_odd_tests (void)
         cmocka_unit_test_setup (killed_one_phase_commit_is_never_a_false_no, fx_fresh),
         cmocka_unit_test_setup (killed_prepare_is_yes_or_nothing, fx_fresh),
         cmocka_unit_test_setup (killed_commit_is_never_absent, fx_fresh),
-        cmocka_unit_test_setup (killed_list_is_prepared_whole_or_not_at_all, fx_fresh),
+        cmocka_unit_test_setup (killed_list_is_prepared_as_it_was_answered, fx_fresh),
+        cmocka_unit_test_setup (write_without_rows_is_not_believed_after_a_cancel, fx_fresh),
         cmocka_unit_test_setup (idle_session_is_cut_off_also_after_kill_query, fx_fresh),
         cmocka_unit_test_setup (procedure_does_not_run_when_its_branch_did_not_start, fx_fresh),
         cmocka_unit_test_setup (function_that_writes_for_good_votes_no, fx_fresh),
