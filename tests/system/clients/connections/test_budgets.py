@@ -44,6 +44,9 @@ TRIPS = {
 }
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
+# The statements that PostgreSQL and MariaDB get in these round trips.
+STATEMENTS = {"libpq_libmariadb": (12, 7), "jdbc": (12, 7), "psycopg_mysqlclient": (12, 7), "psycopg_aiomysql": (12, 7),
+              "go_pq": (10, 7), "go_pgx": (10, 7), "sqlalchemy": (15, 9), "django": (15, 7)}
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
@@ -81,7 +84,7 @@ class Counter(socketserver.ThreadingTCPServer):
                 last = sender
 
     def note(self, request):
-        self.requests.append(request[:60])
+        self.requests.append(request)
         if self.barrier and self.phases.search(request):
             with contextlib.suppress(threading.BrokenBarrierError):
                 self.barrier.wait(20)
@@ -151,9 +154,26 @@ def test_round_trips_and_waits(cluster, puppet, client, load):
             counts.append((len(pg.requests), len(my.requests), len(pg.requests) + len(my.requests) - pg.meetings))
     finally:
         pg.barrier = my.barrier = None
-    print(*pg.requests, *my.requests, sep="\n")
+    print(*(request[:60] for request in pg.requests + my.requests), sep="\n")
     to_pg, to_my, waits = statistics.median_low(counts)
     assert (to_pg, to_my, waits) == (most_pg, most_my + more, most_waits + more), "a gain must lower the budget, too"
+
+
+@pytest.mark.parametrize("client", EACH_CLIENT)
+def test_statements(cluster, puppet, client):
+    """A round trip can carry many statements, and each costs the database processor time."""
+    my = cluster.counters["my"]
+    warm_up(puppet, "both")
+    counts = []
+    for _ in range(3):
+        my.requests = []
+        with new_lines(cluster) as lines:
+            commit(puppet, LOADS["both"])
+        logged = [line for line in lines if re.match(r"app LOG: +(statement|execute)", line)]
+        counts.append((sum(1 + line.rstrip("; \n").count(";") for line in logged),
+                       sum(request.count(b";") or 1 for request in my.requests)))
+    in_pg, in_my = STATEMENTS[client]
+    assert statistics.median_low(counts) == (in_pg, in_my + bool(MYSQLD)), "a gain must lower the budget, too"
 
 
 @pytest.fixture
