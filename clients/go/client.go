@@ -121,6 +121,7 @@ func (c Client) Resolve(ctx context.Context, id string) (committed bool, err err
 type answer struct {
 	ID, URL         string
 	Gtrid           string // of the caller's transaction, if ID is that of a part
+	Isolation       string // of a part that is serializable
 	Ticket, Receipt string
 	Round, Phase    string
 	Steps           map[string][]string // the statements for each resource manager

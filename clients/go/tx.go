@@ -80,6 +80,9 @@ func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*
 	defer cancel()
 	earliest, _ := ctx.Deadline()
 	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", beginOptions{c, earliest, ticket})
+	if got.Isolation != "" {
+		c.Isolation = got.Isolation
+	}
 	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline}
 	tx.branches = map[string]*branch{}
 	return tx, err

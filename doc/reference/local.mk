@@ -8,7 +8,7 @@ dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_
 
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
-	doc/man/links/txc_tx_set_commit_return.3
+	doc/man/links/txc_tx_isolation.3 doc/man/links/txc_tx_set_commit_return.3
 TXC_TX_EXEC_LINKS = doc/man/links/txc_tx_exec_list.3
 TXC_TX_QUERY_LINKS = doc/man/links/txc_tx_fetch.3 doc/man/links/txc_tx_copy_data.3 doc/man/links/txc_tx_copy_end.3
 TXC_TX_AT_COMMIT_LINKS = doc/man/links/txc_tx_take_result.3

@@ -103,6 +103,7 @@ static const txc_rm_switch_t s_switch = {
     .name = "mysql",
     .keys = s_keys,
     .detaches = false, /* in MariaDB, a session holds its prepared branch until the session ends */
+    .can_keep_order = true,
     .connection = &s_connection,
     .branch = &s_branch,
     .recovery = &s_recovery,

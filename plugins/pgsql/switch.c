@@ -282,6 +282,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
     static const txc_rm_recovery_t recovery = {
         .list_prepared = pg_list_prepared,
         .finish = pg_finish,
+        .validate = pg_validate,
     };
     static const txc_rm_markers_t markers = {
         .settle = pg_settle,
@@ -308,6 +309,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .keys = s_keys,
         .detaches = true,
         .can_be_last = true,
+        .can_keep_order = true,
         .connection = &connection,
         .branch = &branch,
         .recovery = &recovery,

@@ -45,6 +45,15 @@ BEGIN
     END IF;
 END;
 
+-- Lets InnoDB join the caller's serializable branch, and reads no row.  InnoDB otherwise joins at the first use of a
+-- table.  Until then, MariaDB's query cache answers without a lock.  And a rollback to an earlier savepoint would end
+-- InnoDB's whole transaction, and so free the locks of what the branch has read.
+CREATE PROCEDURE txcoord_begin ()
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DO (SELECT 1 FROM {database}.txcoord_database LIMIT 0);
+END;
+
 -- Inserts the marker of the caller's branch.
 --
 -- The proof keeps a client from marking another client's branch.  Its inner digest is a key that only this client's

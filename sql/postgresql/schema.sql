@@ -161,6 +161,13 @@ CREATE TABLE IF NOT EXISTS txcoord.participant (
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
 
+-- A branch of a serializable transaction inserts a row here, and deletes it at once.  So no query ever sees a row.  But
+-- a query that looks for it makes PostgreSQL examine the conflicts of that branch: see txcoord.is_overtaken.
+CREATE TABLE IF NOT EXISTS txcoord.serializable (
+    xid int8 PRIMARY KEY -- of the branch, as pg_prepared_xacts shows it
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
+        autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on, vacuum_truncate = off);
+
 -- IF NOT EXISTS and OR REPLACE would make these two statements wait for all open branches.
 DO $$
 BEGIN
@@ -184,7 +191,7 @@ $$;
 -- Inserts the marker of the caller's branch, just before PREPARE TRANSACTION or COMMIT.  Returns true if the branch has
 -- written.  A branch that has not written gets a marker only with "always", because it will be prepared in any case.
 --
--- This is the only function that runs with its owner's privileges.  It keeps the caller's search_path, because setting
+-- This function runs with its owner's privileges.  It keeps the caller's search_path, because setting
 -- the path would cost as much as the INSERT.  So it MUST name the schema of each function, type and operator.
 CREATE OR REPLACE FUNCTION txcoord.mark(agent_lock int8, rm int8, session int8, n int8, token int8,
                                         mode text, proof int8, one_phase bool, always bool) RETURNS bool
@@ -351,10 +358,120 @@ BEGIN
 END
 $$;
 
+-- Serializable transactions --------------------------------------------------------------------------------------
+
+-- Transactions are serializable across databases if each database commits them in the order of their conflicts (Raz,
+-- "The Principle of Commitment Ordering", 1992).  PostgreSQL breaks this order in one way: a writer can commit before a
+-- transaction that has read the old value.  The writer then "overtakes" the reader.  So each branch is prepared, and
+-- must pass txcoord.validate before it votes.
+
+-- Makes the caller's branch known to txcoord.is_overtaken.  "wrote" is the result of the function that has inserted the
+-- marker, and is returned.  A branch that must only read cannot be READ ONLY, because it needs its marker.
+--
+-- The DELETE must not scan the table or its index, because that would make all branches conflict with each other.
+CREATE OR REPLACE FUNCTION txcoord.mark_serializable(wrote bool, read_only bool) RETURNS bool
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_tidscan = on
+    AS $$
+DECLARE
+    place tid;
+BEGIN
+    -- An overtaken branch holds the others up for as long as it is prepared, so not every role may have one.
+    IF NOT has_function_privilege(coalesce(nullif(current_setting('role'), 'none')::name, session_user),
+                                  'txcoord.mark'::regproc::oid, 'EXECUTE') THEN
+        RAISE 'txcoord: this role may not mark a branch' USING ERRCODE = 'insufficient_privilege';
+    ELSIF current_setting('transaction_isolation') <> 'serializable' THEN
+        RAISE 'txcoord: the transaction is serializable, but its own SQL has lowered the isolation level: '
+              'remove that SET TRANSACTION' USING ERRCODE = 'TXC05';
+    ELSIF wrote AND read_only THEN
+        RAISE 'txcoord: the transaction was begun as read-only, but has written or locked rows' USING ERRCODE = 'TXC05';
+    END IF;
+
+    INSERT INTO txcoord.serializable VALUES (pg_current_xact_id()::xid::text::int8) RETURNING ctid INTO place;
+    DELETE FROM txcoord.serializable WHERE ctid = place;
+    RETURN wrote;
+END
+$$;
+
+-- Returns true if one of these prepared branches has been overtaken by a prepared or committed transaction.  The caller
+-- must be SERIALIZABLE, and not READ ONLY.
+--
+-- No function of PostgreSQL tells this.  But the caller's search for the branch's row is a conflict into the branch.
+-- With a conflict out to an overtaker, that is the "dangerous structure" of Serializable Snapshot Isolation (Ports and
+-- Grittner, 2012).  A prepared transaction cannot be rolled back for it, so the search fails.  The extra row and its
+-- reader are the idea of Sonata (Tang and others, VLDB 2025).
+--
+-- VACUUM FULL would wait for the caller's prepared branch, and the search behind it.  The time-out ends that deadlock.
+CREATE OR REPLACE FUNCTION txcoord.is_overtaken(branches int8[]) RETURNS bool
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_indexscan = on SET lock_timeout = 1000
+    AS $$
+BEGIN
+    PERFORM FROM txcoord.serializable WHERE xid = ANY (branches);
+    RETURN false;
+EXCEPTION WHEN serialization_failure THEN
+    RETURN true;
+END
+$$;
+
+-- Fails if the prepared branch with this name has been overtaken, or may have overtaken another one.  PostgreSQL does
+-- not tell who the overtaker is.  So a branch that has written waits a moment until no other branch is overtaken: each
+-- such branch either fails its own validation, or commits first after all.  A branch that is prepared later need not
+-- be examined, because it would find itself overtaken.
+CREATE OR REPLACE FUNCTION txcoord.check_order(branch text, wrote bool) RETURNS bool
+    LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+    AS $$
+DECLARE
+    own int8[];
+    examined int8[];
+    deadline timestamptz;
+BEGIN
+    SELECT array_agg(transaction::text::int8) FILTER (WHERE gid = branch),
+           array_agg(transaction::text::int8) FILTER (WHERE gid = branch OR wrote)
+    INTO own, examined FROM pg_prepared_xact();
+    IF own IS NULL THEN
+        RAISE 'txcoord: the branch is no longer prepared' USING ERRCODE = 'serialization_failure';
+    ELSIF NOT txcoord.is_overtaken(examined) THEN
+        RETURN true;
+    ELSIF txcoord.is_overtaken(own) THEN
+        RAISE 'txcoord: could not serialize access across databases: another transaction has changed what this one '
+              'has read' USING ERRCODE = 'serialization_failure';
+    END IF;
+
+    deadline := clock_timestamp() + interval '20 ms';
+    LOOP
+        examined := ARRAY(SELECT other FROM pg_prepared_xact(), CAST(transaction::text AS int8) other
+                          WHERE CASE WHEN other = ANY (examined) THEN txcoord.is_overtaken(ARRAY[other]) END);
+        EXIT WHEN examined = '{}';
+        IF clock_timestamp() > deadline THEN
+            RAISE 'txcoord: could not serialize access across databases: this transaction may have changed what an '
+                  'earlier one has read, which is still being committed' USING ERRCODE = 'serialization_failure';
+        END IF;
+        PERFORM pg_sleep(0.001);
+    END LOOP;
+    RETURN true;
+END
+$$;
+
+-- Runs txcoord.check_order in a transaction of its own, which writes nothing.  So the caller needs only one statement,
+-- and its session has no open transaction afterwards, also after an error.
+CREATE OR REPLACE PROCEDURE txcoord.validate(gid text, wrote bool)
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    unused pg_catalog.bool;
+BEGIN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ WRITE;
+    unused := txcoord.check_order(gid, wrote);
+    ROLLBACK;
+END
+$$;
+
 -- What every role may do -----------------------------------------------------------------------------------------
 
 -- These statements run only for objects that are new or were restored without privileges, so later changes stay.  The
--- other functions remain open to all, because they have only their caller's privileges.
+-- other functions remain open to all: they have only their caller's privileges, test the caller, or change nothing.
 DO $$
 BEGIN
     IF (SELECT nspacl FROM pg_namespace WHERE nspname = 'txcoord') IS NULL THEN

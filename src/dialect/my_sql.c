@@ -46,6 +46,11 @@ void my_sql_read_only (my_steps_t *steps)
     s_add (steps, "SET TRANSACTION READ ONLY");
 }
 
+void my_sql_read_write (my_steps_t *steps)
+{
+    s_add (steps, "SET TRANSACTION READ WRITE");
+}
+
 /* The level holds only for the next transaction. */
 void my_sql_start (my_steps_t *steps, const char *xid, int isolation)
 {
@@ -67,6 +72,11 @@ static void s_call (my_steps_t *steps, const char *procedure, const my_marking_t
         "CALL %s.%s(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 "%s)",
         marking->schema, procedure, (int64_t) marking->database, (int64_t) marking->lock, (int64_t) key->rm,
         (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, (int64_t) marking->proof, more);
+}
+
+void my_sql_begin_serializable (my_steps_t *steps, const char *schema)
+{
+    s_add (steps, "CALL %s.txcoord_begin()", schema);
 }
 
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase)

@@ -23,7 +23,7 @@ enum {
     MY_XID_SIZE = 288,    /* X'gtrid',X'bqual',format */
     MY_QUOTED_SIZE = 195, /* the name of a database, with its quotes */
     MY_STEP_SIZE = 456,   /* one statement */
-    MY_STEPS_MAX = 4,
+    MY_STEPS_MAX = 5,
     MY_JOINED_SIZE = MY_STEPS_MAX * (MY_STEP_SIZE + 2) + 32
 };
 
@@ -41,6 +41,20 @@ enum {
  * int64_t. */
 #define MY_SERVER_LOCK           "'txcoord.%" PRId64 "'"
 #define MY_DATABASE_LOCK(schema) "CONCAT('txcoord.%" PRId64 ".', CRC32(" schema "))"
+
+/* Returns the number that a serializable branch gives to the marker's procedure, in place of the agent's
+ * lock. The agent takes a lock with this number, too, as soon as no branch is left from before the server's
+ * last start or promotion.  Such a branch has lost the locks of what it has read, so a writer could overtake
+ * it. */
+static inline uint64_t my_sql_order_lock (uint64_t lock)
+{
+    return ~lock;
+}
+
+#define MY_SQL_NO_ORDER_TEXT                                                                                 \
+    "the database takes no serializable branch now, because those from before its restart have not ended, "  \
+    "or its agent is restarting or older than 0.6: run the transaction again"
+#define MY_SQL_HAS_WRITTEN_TEXT "the transaction was begun as read-only, but has written"
 
 /* The arguments of the procedures that insert and change a branch's marker. */
 typedef struct my_marking {
@@ -60,11 +74,15 @@ typedef struct my_steps {
 /* Prints a branch's XID as the XA statements want it. */
 void my_sql_xid (int32_t format_id, const char *gtrid, const char *bqual, char xid[MY_XID_SIZE]);
 
-/* Adds the statement that makes the next transaction READ ONLY. */
+/* These add the statement that makes the next transaction READ ONLY, or READ WRITE. */
 void my_sql_read_only (my_steps_t *steps);
+void my_sql_read_write (my_steps_t *steps);
 
 /* Adds the statements that begin a branch.  isolation: a txc_isolation_t. */
 void my_sql_start (my_steps_t *steps, const char *xid, int isolation);
+
+/* Adds the statement that a serializable branch needs first, unless it begins with its marker. */
+void my_sql_begin_serializable (my_steps_t *steps, const char *schema);
 
 /* Adds the statement that tests the agent's lock, and inserts the marker. */
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase);

@@ -54,10 +54,14 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&branch->key, branch->proof, branch->login, name);
 
+    /* A branch that keeps the order inserts a marker even if it only reads. */
+    const char *access = "";
+    if (connection->read_only)
+        access = branch->keeps_order ? " READ WRITE" : " READ ONLY";
+
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
-    pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation),
-                connection->read_only ? " READ ONLY" : "",
+    pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation), access,
                 connection->deferrable ? "DEFERRABLE" : "NOT DEFERRABLE");
     pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
@@ -120,13 +124,21 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
     s_quote_role (branch->owner, owner);
     if (branch->restorable)
         s_quote_role (branch->restorable, restorable);
-    pg_sql_add (self,
-                "SELECT txcoord.mark_enlisted_branch('%s', %s, %s, " S_INT8 ", " S_INT8 ", " S_INT8
-                ", " S_INT8 ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",
-                branch->gid, owner, restorable, (int64_t) branch->lock, (int64_t) key->rm,
-                (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
-                (int64_t) branch->proof.marker, marker == PG_SQL_ONE_PHASE ? "true" : "false",
-                marker == PG_SQL_ALWAYS ? "true" : "false");
+
+    char call[PG_SQL_STATEMENT_SIZE / 2];
+    snprintf (call, sizeof call,
+              "txcoord.mark_enlisted_branch('%s', %s, %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
+              ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",
+              branch->gid, owner, restorable, (int64_t) branch->lock, (int64_t) key->rm,
+              (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
+              (int64_t) branch->proof.marker, marker == PG_SQL_ONE_PHASE ? "true" : "false",
+              marker == PG_SQL_ALWAYS ? "true" : "false");
+
+    if (branch->keeps_order)
+        pg_sql_add (self, "SELECT txcoord.mark_serializable(%s, %s)", call,
+                    branch->read_only ? "true" : "false");
+    else
+        pg_sql_add (self, "SELECT %s", call);
     if (branch->refuses_commit)
         pg_sql_add (self, "CLOSE " S_CURSOR);
 }
@@ -215,7 +227,8 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
  * function that ran the trigger. */
 static bool s_names_ours (const char *text)
 {
-    static const char *const functions[] = {" mark", " mark_executed", " mark_enlisted_branch"};
+    static const char *const functions[] = {" mark", " mark_executed", " mark_enlisted_branch",
+                                            " mark_serializable"};
     size_t size = strcspn (text, "\n");
     for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
         size_t tail = strlen (functions[i]);

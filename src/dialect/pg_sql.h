@@ -88,6 +88,11 @@
 /* A format, for the gid. */
 #define PG_SQL_PREPARE "PREPARE TRANSACTION '%s'"
 
+/* A format, for the gid of a prepared branch, and for "true" if it may have written.  Fails with SQLSTATE
+ * 40001 if the branch would not commit in the order of its conflicts.  It must run outside of a transaction.
+ */
+#define PG_SQL_VALIDATE "CALL txcoord.validate('%s', %s)"
+
 /* True if all functions of txctl setup exist, and the role that has logged in may call them. */
 #define PG_SQL_MAY_MARK                                                                                      \
     "(SELECT pg_catalog.count(DISTINCT proname) = 3 FROM pg_catalog.pg_proc"                                 \
@@ -97,7 +102,7 @@
     " AND pg_catalog.has_schema_privilege(session_user, pronamespace, 'USAGE'))"
 
 /* A regular expression for the texts with which an enlisted branch prepares or commits. */
-#define PG_SQL_ENDS_BRANCH "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted)"
+#define PG_SQL_ENDS_BRANCH "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_(enlisted|serializable))"
 
 /* The number that identifies the database. */
 #define PG_SQL_DATABASE "SELECT database FROM txcoord.identity"
@@ -134,6 +139,8 @@ typedef struct pg_sql_branch {
     /* The branch has a cursor WITH HOLD whose query fails.  A COMMIT runs this query, and so rolls back.  The
      * library closes the cursor after it has marked the branch. */
     bool refuses_commit;
+    bool keeps_order; /* see txc_rm_branch_options_t */
+    bool read_only;   /* With keeps_order, marking fails if the branch has written. */
 } pg_sql_branch_t;
 
 typedef enum pg_sql_marker {

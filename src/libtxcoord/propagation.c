@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "core/client/tables/ticket.h"
 #include "libtxcoord/client.h"
 #include "libtxcoord/options.h"
 #include "libtxcoord/transaction.h"
@@ -67,12 +68,20 @@ static int s_check_options (const txc_tx_options_t *options, errinfo_t *error)
 static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_options_t *options,
                          errinfo_t *error)
 {
-    client_event_t event = {.op = OP_JOIN, .text = ticket, .timeout_ms = options->timeout_ms};
+    client_event_t event = {.op = OP_JOIN,
+                            .text = ticket,
+                            .timeout_ms = options->timeout_ms,
+                            .isolation = (uint8_t) options->isolation};
     engine_t *engine;
     engine_answer_t answer;
     if (s_check_options (options, error) != TXC_OK ||
         client_run (client, &event, &answer, &engine, error) != TXC_OK)
         return NULL;
+
+    /* A transaction is serializable only if all its parts are. */
+    ticket_t parsed;
+    if (ticket_parse (ticket, &parsed) && parsed.is_serializable)
+        options->isolation = TXC_ISOLATION_SERIALIZABLE;
 
     options->timeout_ms = (uint32_t) answer.number;
     options->traceparent = NULL; /* The root has begun the transaction, so its trace is not set here. */

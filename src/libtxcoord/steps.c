@@ -51,7 +51,11 @@ static client_event_t s_event (const txc_tx_t *self)
                                 .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
     }
     const script_t *script = &self->enlisted->script;
-    return (client_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
+    bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
+    return (client_event_t){.op = OP_ENLIST,
+                            .rm = script->rm,
+                            .lock = script->lock,
+                            .needs_validation = is_postgresql && script->keeps_order};
 }
 
 /* Makes or continues the operation's call of the core, which keeps the limit by itself. */

@@ -41,6 +41,14 @@ txc_error_info_t txc_tx_error (const txc_tx_t *self)
     return client_error_info (&self->error, self->gtrid);
 }
 
+txc_isolation_t txc_tx_isolation (const txc_tx_t *self)
+{
+    if (!self)
+        return TXC_ISOLATION_DEFAULT;
+    MAGIC_CHECK (self, TX_MAGIC);
+    return self->options.isolation;
+}
+
 int txc_tx_is_rollback_only (const txc_tx_t *self)
 {
     if (!self)

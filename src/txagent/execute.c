@@ -420,13 +420,29 @@ static txc_rm_status_t s_read (execution_t *self)
     return TXC_RM_OK;
 }
 
+static txc_rm_status_t s_start (job_t *job)
+{
+    const target_t *target = job->target;
+    txc_rm_branch_options_t options = job_branch_options (job);
+    if (options.keeps_order && !target->plugin->can_keep_order)
+        return job_fail (
+            job, TXC_RM_ERROR, TXC_EMODE,
+            "a serializable transaction can use only PostgreSQL, MariaDB and MySQL: begin this one "
+            "with a lower isolation level");
+    if (options.keeps_order && target->last_resource)
+        return job_fail (job, TXC_RM_ERROR, TXC_EMODE,
+                         "a serializable transaction cannot use a last resource: let this server prepare "
+                         "transactions, or begin with a lower isolation level");
+
+    return target->plugin->branch->start (job->conn, job->xid, &options, &job->error);
+}
+
 txc_rm_status_t execute_statements (job_t *job)
 {
     execution_t self = {.job = job};
-    txc_rm_branch_options_t options = job_branch_options (job);
     txc_rm_status_t status = s_read (&self);
     if (status == TXC_RM_OK && job->item->work.first)
-        status = job->target->plugin->branch->start (job->conn, job->xid, &options, &job->error);
+        status = s_start (job);
     if (status == TXC_RM_OK && self.request)
         status = s_assemble (&self);
     if (status == TXC_RM_OK)

@@ -116,6 +116,22 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     return status;
 }
 
+static txc_rm_status_t s_validate (job_t *job)
+{
+    const txc_rm_recovery_t *recovery = job->target->plugin->recovery;
+    if (!job->item->work.validates || !recovery->validate)
+        return TXC_RM_OK;
+
+    txc_rm_status_t status = recovery->validate (job->conn, job->xid, &job->error);
+    if (status != TXC_RM_ERROR)
+        return status;
+
+    work_done_t *done = &job->item->done;
+    done->must_roll_back = true;
+    error_set (&done->error, TXC_EBRANCH, "%s", job->error.text);
+    return TXC_RM_OK;
+}
+
 /* Settles a branch whose XID a prepared transaction has.  That transaction is the branch only if it has the
  * marker locked.  If a foreign session has locked the whole table, it may itself wait for this branch.  So an
  * unreadable marker counts as locked, and the branch can be ended; but done.marked stays false, so the core
@@ -130,7 +146,7 @@ static txc_rm_status_t s_settle_prepared (job_t *job)
     if (!is_held && !needs_no_marker)
         return status;
     item->done.status = WORK_PREPARED;
-    return TXC_RM_OK;
+    return s_validate (job);
 }
 
 /* Most branches are prepared or committed when the agent asks.  These two answers need no list of sessions,

@@ -688,6 +688,8 @@ static answer_t s_add (transaction_t *self, entry_t *entry, const char *base)
                               json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
     if (self->is_part)
         json_object_set_new (body, "gtrid", json_string (txc_tx_gtrid (self->tx)));
+    if (self->is_part && txc_tx_isolation (self->tx) == TXC_ISOLATION_SERIALIZABLE)
+        json_object_set_new (body, "isolation", json_string ("serializable"));
 
     pthread_mutex_lock (&s.lock);
     hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));

@@ -261,7 +261,8 @@ SHAPE (s_exec, exec,
        {SHAPE_U32 (databases, exec.databases)},
        {SHAPE_BOOL (pauses_results, exec.pauses_results)},
        {SHAPE_BOOL (read_only, exec.read_only)},
-       {SHAPE_U32 (depth, exec.depth)})
+       {SHAPE_U32 (depth, exec.depth)},
+       {SHAPE_BOOL (keeps_order, exec.keeps_order)})
 #undef WIRE
 #undef CORE
 
@@ -283,7 +284,8 @@ SHAPE (s_exec_reply, exec_reply,
        {SHAPE_BOOL (marked, exec_reply.marked)},
        {SHAPE_U64 (era, exec_reply.era)},
        {SHAPE_BOOL (needs_prepare, exec_reply.needs_prepare)},
-       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)})
+       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)},
+       {SHAPE_BOOL (keeps_order, exec_reply.keeps_order)})
 #undef WIRE
 #undef CORE
 

@@ -42,15 +42,18 @@ static int64_t s_start_us, s_end_us;
 static atomic_uint s_commits, s_failures;
 static int s_samples_us[SAMPLES_MAX];
 
-static const way_t s_ways[] = {{"plain", COMMIT_PLAIN, COMMIT_PLAIN, false},
-                               {"plain_lists", COMMIT_PLAIN, COMMIT_PLAIN, true},
-                               {"by_hand", COMMIT_PLAIN, COMMIT_BY_HAND, false},
-                               {"crossing", COMMIT_PLAIN, COMMIT_ENLISTED, false},
-                               {"enlisted", COMMIT_ENLISTED, COMMIT_ENLISTED, false},
-                               {"lists", COMMIT_AGENTS, COMMIT_AGENTS, true},
-                               {"agents", COMMIT_AGENTS, COMMIT_AGENTS, false},
-                               {"agents_3pc", COMMIT_AGENTS_3PC, COMMIT_AGENTS_3PC, false},
-                               {0}};
+static const way_t s_ways[] = {
+    {.name = "plain"},
+    {.name = "plain_lists", .has_lists = true},
+    {.name = "by_hand", .crossing = COMMIT_BY_HAND},
+    {.name = "crossing", .crossing = COMMIT_ENLISTED},
+    {"enlisted", COMMIT_ENLISTED, COMMIT_ENLISTED, false, TXC_ISOLATION_DEFAULT},
+    {"enlisted_serializable", COMMIT_ENLISTED, COMMIT_ENLISTED, false, TXC_ISOLATION_SERIALIZABLE},
+    {"lists", COMMIT_AGENTS, COMMIT_AGENTS, true, TXC_ISOLATION_DEFAULT},
+    {"lists_serializable", COMMIT_AGENTS, COMMIT_AGENTS, true, TXC_ISOLATION_SERIALIZABLE},
+    {"agents", COMMIT_AGENTS, COMMIT_AGENTS, false, TXC_ISOLATION_DEFAULT},
+    {"agents_3pc", COMMIT_AGENTS_3PC, COMMIT_AGENTS_3PC, false, TXC_ISOLATION_DEFAULT},
+    {0}};
 
 /* Both queue a statement.  After terminal_flush, the variable of READ has its value. */
 #define READ(variable, warehouse, sql, ...)                                                                  \
@@ -227,12 +230,14 @@ static void s_stock_level (clerk_t *self, int w, int d)
 /* --- the load ------------------------------------------------------------------------------- */
 
 /* The mix is that of clause 5.2.3.  One new order in a hundred is rolled back, and counts as done. */
-static bool s_transact (clerk_t *self)
+static terminal_result_t s_transact (clerk_t *self)
 {
     int kind = s_between (self, 1, 100), d = s_between (self, 1, DISTRICTS), side = s_between (self, 0, 1);
     bool is_order = kind <= 45, crosses = kind <= 88 && s_between (self, 1, 88) <= s_percent;
-    int w = 2 * self->number + side;
-    self->other = crosses ? 2 * s_between (self, 0, s_clients - 1) + !side : w;
+    int n_pairs =
+        getenv ("BENCH_HOT") ? 1 : s_clients; /* With one pair, all payments change the same rows. */
+    int w = 2 * (self->number % n_pairs) + side;
+    self->other = crosses ? 2 * s_between (self, 0, n_pairs - 1) + !side : w;
     terminal_begin (self->terminal, crosses);
     if (is_order)
         s_new_order (self, w, d);
@@ -251,10 +256,13 @@ static void *s_work (void *arg)
 {
     /* Even on a busy machine, a short run measures at least one transaction. */
     for (int64_t began_us; (began_us = s_now_us()) < s_end_us || s_commits + s_failures == 0;) {
-        if (!s_transact (arg)) {
+        terminal_result_t result = s_transact (arg);
+        if (result == TERMINAL_FAILED) {
             s_failures++;
             usleep (PAUSE_US); /* a server that restarts needs the processor */
-        } else if (began_us >= s_start_us)
+        } else if (began_us >= s_start_us && result == TERMINAL_CONFLICT)
+            s_failures++;
+        else if (began_us >= s_start_us)
             s_samples_us[s_commits++ % SAMPLES_MAX] = (int) (s_now_us() - began_us);
     }
     return NULL;

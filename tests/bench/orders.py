@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What txcoord costs an order-entry application, against plain commits and two-phase commit by hand."""
 import contextlib
+import itertools
 import random
 import statistics
 import types
@@ -47,7 +48,7 @@ def compare(cluster, options, clients, percent):
 def shop(options, clients, **settings):
     kinds = ("pg", "my") if options.round_trip else agents(options)
     network = SlowLoopback(options.replicas, kinds) if options.round_trip else None
-    settings["mariadb"] = order_entry.BINARY_LOG if options.binlog else ()
+    settings["mariadb"] = (*settings.get("mariadb", ()), *(order_entry.BINARY_LOG if options.binlog else ()))
     with Cluster(build=options.build, agents=kinds, replicas=options.replicas, settings=settings,
                  network=network) as cluster:
         cluster.start_databases(rows=1)
@@ -65,6 +66,36 @@ def orders(options):
               f"round trip: {options.round_trip} ms; rounds: {options.rounds} of {options.seconds} s")
         print(f"{'':11} clients cross % a second  to plain (range)    to plain_lists  p50 ms  p99 ms failures")
         return [row for n in counts for percent in options.cross for row in compare(cluster, options, n, percent)]
+
+
+def serializable(options):
+    """the order-entry load with SERIALIZABLE across databases, against that level in each database alone"""
+    clients = max(options.clients or (CLIENTS,))
+    defaults = {"postgres": ["default_transaction_isolation=serializable"],
+                "mariadb": ("--transaction-isolation=SERIALIZABLE",)}
+    print(f"{'':9} cross % hot rows   alone: a second conflicts   across: a second conflicts   ratio (range)")
+    rows = []
+    with shop(options, clients, **DEFAULT_TIMES, **defaults) as cluster:
+        for way, percent, is_hot in itertools.product(("enlisted", "lists"), options.cross, (False, True)):
+            environment = cluster.environment() | ({"BENCH_HOT": "1"} if is_hot else {})
+            runs = {way: [], f"{way}_serializable": []}
+            for turn in range(options.rounds):
+                for name in list(runs)[::-1 if turn % 2 else 1]:
+                    command = order_entry.command(cluster, name, clients, options.seconds, percent)
+                    runs[name].append(run_csv(command, environment))
+
+            alone, across = runs.values()
+            rows.append({"name": f"serializable/{way}", "cross_percent": percent, "hot": is_hot,
+                         "ratio": ratio(across, alone), "conflicts": [conflicts(alone), conflicts(across)]})
+            print(f"{way:9} {percent:7} {'yes' if is_hot else 'no':>8}",
+                  *(f"{statistics.median(one['tps'] for one in own):17.0f} {conflicts(own):9.1%}"
+                    for own in runs.values()), "   {:5.2f} ({:.2f}-{:.2f})".format(*rows[-1]["ratio"]), flush=True)
+    return rows
+
+
+def conflicts(runs):
+    """Returns the share of the attempts that were rolled back."""
+    return sum(one["aborts"] for one in runs) / sum(one["aborts"] + one["commits"] for one in runs)
 
 
 # --- the parts of `run report`

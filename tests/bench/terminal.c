@@ -37,6 +37,7 @@ struct terminal {
     char xid[64]; /* of COMMIT_BY_HAND, in quotes */
     bool uses[DATABASES];
     bool has_failed;
+    bool has_conflict; /* the failure is a serialization failure or a deadlock */
     int n_queued;
     queued_t queue[QUEUE_MAX];
 };
@@ -65,9 +66,12 @@ void terminal_destroy (terminal_t **self_p)
 
 static void s_fail (terminal_t *self, const char *why)
 {
-    if (!self->has_failed)
-        fprintf (stderr, "orders: %s\n", why);
+    if (self->has_failed)
+        return;
     self->has_failed = true;
+    self->has_conflict = self->tx && (strstr (why, "could not serialize") || strstr (why, "eadlock"));
+    if (!self->has_conflict)
+        fprintf (stderr, "orders: %s\n", why);
 }
 
 static void s_check (terminal_t *self, int code)
@@ -305,7 +309,8 @@ void terminal_begin (terminal_t *self, bool crosses)
     if (self->commit < COMMIT_ENLISTED)
         return;
     txc_mode_t mode = self->commit == COMMIT_AGENTS_3PC ? TXC_MODE_3PC : TXC_MODE_2PC;
-    self->tx = txc_tx_begin (self->client, &(txc_tx_options_t){.timeout_ms = TIMEOUT_MS, .mode = mode});
+    txc_tx_options_t options = {.timeout_ms = TIMEOUT_MS, .mode = mode, .isolation = self->way->isolation};
+    self->tx = txc_tx_begin (self->client, &options);
     if (!self->tx)
         s_fail (self, txc_last_error().text);
 }
@@ -333,7 +338,7 @@ static void s_queue_plain_end (terminal_t *self, bool commits)
             s_queue (self, (first + i) % DATABASES, commits ? "COMMIT" : "ROLLBACK", NULL, NULL);
 }
 
-bool terminal_end (terminal_t *self, bool commits)
+terminal_result_t terminal_end (terminal_t *self, bool commits)
 {
     if (self->commit == COMMIT_PLAIN)
         s_queue_plain_end (self, commits);
@@ -344,7 +349,13 @@ bool terminal_end (terminal_t *self, bool commits)
     } else if (self->commit == COMMIT_BY_HAND)
         s_end_by_hand (self, commits);
     if (!self->has_failed)
-        return true;
+        return TERMINAL_DONE;
+
+    bool is_connected = !self->pg || (PQstatus (self->pg) == CONNECTION_OK && mysql_ping (self->my) == 0);
+    if (self->has_conflict && is_connected) {
+        self->has_failed = false;
+        return TERMINAL_CONFLICT;
+    }
     s_disconnect (self); /* this also rolls back */
-    return false;
+    return TERMINAL_FAILED;
 }

@@ -27,6 +27,7 @@ typedef struct way {
     /* Queued statements travel together: as a list of txcoord, as a pipeline of libpq, or as one request to
      * MariaDB.  Otherwise each statement is a round trip. */
     bool has_lists;
+    txc_isolation_t isolation; /* what the transactions of txcoord ask for */
 } way_t;
 
 typedef struct terminal terminal_t;
@@ -48,8 +49,13 @@ void terminal_queue (terminal_t *self, int warehouse, const char *sql, const int
 /* Runs the queued statements in their order. */
 void terminal_flush (terminal_t *self);
 
-/* Runs the queued statements, and commits or rolls back.  False: something has failed, and the reason was
- * printed. */
-bool terminal_end (terminal_t *self, bool commits);
+typedef enum terminal_result {
+    TERMINAL_DONE,
+    TERMINAL_CONFLICT, /* a transaction of txcoord is rolled back for a serialization failure or a deadlock */
+    TERMINAL_FAILED    /* the reason was printed */
+} terminal_result_t;
+
+/* Runs the queued statements, and commits or rolls back. */
+terminal_result_t terminal_end (terminal_t *self, bool commits);
 
 #endif

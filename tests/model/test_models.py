@@ -154,6 +154,15 @@ error witnesses ONE_WITNESS
 error witnesses NO_CATCH_UP
 error witnesses NO_CONFIRM
 error witnesses ANY_LEADER
+ok    order
+ok    order LOCKING
+error order READER_NOT_PREPARED
+error order NO_OWN_CHECK
+error order NO_CHECK_OF_OTHERS
+error order CHECK_BEFORE_PREPARE
+error order RECOVERY_TRUSTS
+error order LOCKING READER_NOT_PREPARED
+error order LOCKING NO_ADMISSION
 """
 # No reduction and no compression: every state is kept whole.  With -O2, most searches would compile longer than they
 # run.

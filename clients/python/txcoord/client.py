@@ -114,15 +114,19 @@ class Client:
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
               parallel: bool = False, batch: bool = False, read_only: bool = False,
               independent_calls: bool = False) -> Transaction:
-        """Begins a transaction; costs no round trip.  timeout: seconds from here to the decision [60].  isolation: an
-        Isolation, or its name: "serializable"; it holds within each database, not across them (doc/guide/isolation.md).
-        mode: a Mode, or its name: "2pc" or "3pc".  recorded: outcome() shall
-        tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32
-        characters;
-        traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
-        read_only: the databases refuse writes.  independent_calls: called services may work in the same database,
-        where no call sees the changes of another one (doc/guide/propagation.md).
-        parallel: for Transaction.execute_list and oneshot.  batch: only for oneshot.  Client.oneshot explains both."""
+        """Begins a transaction.  This costs no round trip.
+
+        timeout: seconds from here to the decision [60].
+        isolation: an Isolation, or its name.  "serializable" holds across databases (doc/guide/isolation.md).
+        mode: a Mode, or its name: "2pc" or "3pc".
+        recorded: outcome() shall tell everybody how the transaction ended, even if it writes to one database only.
+        name: what the transaction is for, in at most 32 characters.  Operators see it beside the gtrid.
+        traceparent: of the caller's trace (W3C Trace Context).  Operators see it, too.
+        read_only: the databases refuse writes.
+        independent_calls: called services may work in the same database, where no call sees the changes of another
+        one (doc/guide/propagation.md).
+        parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.
+        """
         if not read_only and (call := served_call()):
             call.refuse("a new transaction in a called service would commit even if the caller rolls back: use a "
                         "GlobalSession, or begin it inside of txcoord.alone() if that is meant")

@@ -12,7 +12,7 @@ import select
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional, Protocol
 
-from .codes import Code
+from .codes import Code, Isolation
 from .errors import server_number
 from .native import ConnectionInfo, plain_error
 
@@ -236,7 +236,9 @@ class _Psycopg2(Psycopg):
         self._autocommit = self.connection.autocommit
 
     def describe(self) -> ConnectionInfo:
-        return self._describe(0, self.connection.readonly)  # the driver's own BEGIN has the isolation level
+        # The driver's own BEGIN has the isolation level.  The library must only know if it is SERIALIZABLE.
+        is_serializable = self.connection.isolation_level == self._extensions.ISOLATION_LEVEL_SERIALIZABLE
+        return self._describe(Isolation.SERIALIZABLE if is_serializable else 0, self.connection.readonly)
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
         """The end of a branch is sent alone, because this driver cannot tell a standby's warning from that of a

@@ -139,6 +139,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_drop": (c_int, (c_void_p, c_char_p)),
     "txc_tx_forbid_writes": (c_int, (c_void_p, c_char_p)),
     "txc_tx_is_rollback_only": (c_int, (c_void_p,)),
+    "txc_tx_isolation": (c_int, (c_void_p,)),
     "txc_tx_enlist_start_sized": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo), c_size_t)),
     "txc_tx_step_wait": (c_int, (c_void_p, POINTER(c_void_p))),
     "txc_tx_must_discard": (c_int, (c_void_p, c_char_p)),

@@ -146,7 +146,7 @@ class ServedCall:
     """A request that has joined its caller's transaction.  It keeps one branch in each database until its end."""
 
     def __init__(self, part: Part, method: str, options: Mapping[str, Any]) -> None:
-        self.part, self.method, self.options = part, method, options
+        self.part, self.method, self.options = part, method, {**options, "isolation": part.isolation}
         self.has_ended = False
         self.kept: dict[Any, Any] = {}  # the connections of SQLAlchemy, by their pools
         self.enter_alone: Callable[[], Any] = contextlib.nullcontext  # gives Django other connections for a block

@@ -11,7 +11,7 @@ from ctypes import byref, c_void_p
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union, cast
 
-from .codes import Code
+from .codes import Code, Isolation
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
@@ -633,6 +633,7 @@ class Part(Transaction):
     def __init__(self, shared: SharedHandle, handle: int) -> None:
         super().__init__(shared, handle)
         self.receipt: Optional[str] = None
+        self.isolation = Isolation(lib.txc_tx_isolation(self._handle))  # SERIALIZABLE also if the caller asks for it
 
     @uninterrupted
     def forbid_writes(self, reason: str) -> None:

@@ -589,6 +589,10 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     if (my_read_secret (conn, error) == MY_LOST || my_binlog_advance (conn, error) == MY_LOST)
         return TXC_RM_LOST;
     shared_secret_tell (&conn->rm->secret, identity);
+
+    /* Each scan calls this function, so a failure is repaired by the next one. */
+    if (my_admit_serializable (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
     return my_status (conn, 0, error);
 }
 

@@ -12,6 +12,7 @@
 const my_right_t my_rights[] = {
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_mark"},
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_verify"},
+    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_begin"},
     {FOR_GROUP | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_secret"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_check"},

@@ -32,6 +32,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->phase = MY_STARTED;
     conn->isolation = options->isolation;
     conn->refuses_writes = options->read_only;
+    conn->keeps_order = options->keeps_order;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
     conn->writes = MY_WROTE_UNKNOWN;
     conn->failed = conn->can_undo_failure = false;
@@ -42,7 +43,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 
 /* --- the preamble: the statements that are sent before a statement of the application ----- */
 
-enum { S_PREAMBLE_MAX = 6 };
+enum { S_PREAMBLE_MAX = 7 };
 enum { S_WRONG_ARGUMENTS = 1210 }; /* ER_WRONG_ARGUMENTS */
 
 typedef struct s_preamble {
@@ -62,12 +63,16 @@ static void s_preamble_init (s_preamble_t *preamble, const txc_rm_conn_t *conn, 
             preamble->sqls[preamble->n++] = MY_REPORTS_ON;
         if (conn->has_snapshot_isolation)
             preamble->sqls[preamble->n++] = "SET SESSION innodb_snapshot_isolation=DEFAULT";
-        if (conn->refuses_writes)
+        /* A branch that keeps the order needs a marker, so its writes are refused only when it is prepared.
+         */
+        if (conn->refuses_writes && !conn->keeps_order)
             my_sql_read_only (&preamble->begin);
         my_sql_start (&preamble->begin, conn->xid, conn->isolation);
+        preamble->start = preamble->begin.sqls[preamble->begin.n - 1];
+        if (conn->keeps_order)
+            my_sql_begin_serializable (&preamble->begin, conn->schema);
         for (int i = 0; i < preamble->begin.n; i++)
             preamble->sqls[preamble->n++] = preamble->begin.sqls[i];
-        preamble->start = preamble->sqls[preamble->n - 1];
     }
 
     /* A procedure can end the branch and start another one with the same XID, and no answer of the server
@@ -80,7 +85,8 @@ static void s_preamble_init (s_preamble_t *preamble, const txc_rm_conn_t *conn, 
 
 /* Takes the answers to the preamble.  Returns 0, or the first failure, after which the branch can only be
  * rolled back. */
-static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble, const int *rcs)
+static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble, const int *rcs,
+                              txc_rm_error_t *error)
 {
     int failed = 0;
     for (int i = 0; i < preamble->n; i++) {
@@ -98,6 +104,8 @@ static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble,
 
     if (failed)
         conn->failed = true;
+    if (my_sql_lacks_setup (failed)) /* This call adds the advice to the error. */
+        my_status (conn, failed, error);
     return failed;
 }
 
@@ -114,7 +122,7 @@ static int s_preamble_read (txc_rm_conn_t *conn, const s_preamble_t *preamble, t
     int rcs[S_PREAMBLE_MAX] = {0};
     if (my_read_all (conn, preamble->n, preamble->sqls, rcs, error) != 0)
         return MY_LOST;
-    return s_preamble_answer (conn, preamble, rcs);
+    return s_preamble_answer (conn, preamble, rcs, error);
 }
 
 static int s_preamble_run (txc_rm_conn_t *conn, const s_preamble_t *preamble, txc_rm_error_t *error)
@@ -124,7 +132,7 @@ static int s_preamble_run (txc_rm_conn_t *conn, const s_preamble_t *preamble, tx
         return 0;
     if (my_batch (conn, preamble->n, preamble->sqls, rcs, error) != 0)
         return MY_LOST;
-    return s_preamble_answer (conn, preamble, rcs);
+    return s_preamble_answer (conn, preamble, rcs, error);
 }
 
 /* --- execute ------------------------------------------------------------------------------- */
@@ -428,7 +436,7 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
 static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int n)
 {
     bool is_last_chain = work->n_done + n == work->n;
-    if (!work->prepares || !is_last_chain || conn->awaits_report)
+    if (!work->prepares || !is_last_chain || conn->awaits_report || conn->refuses_writes)
         return false;
 
     for (int i = work->n_done; i < work->n; i++)
@@ -446,7 +454,7 @@ static int s_read_chained_preamble (txc_rm_conn_t *conn, my_chain_t *chain, cons
             my_note_state (conn);
         rcs[i] = rc;
     }
-    return rc == MY_LOST ? rc : s_preamble_answer (conn, preamble, rcs);
+    return rc == MY_LOST ? rc : s_preamble_answer (conn, preamble, rcs, error);
 }
 
 /* Reads the answers for the chain's statement i.  The report of a PREPARE is ignored, because it is the

@@ -143,7 +143,7 @@ typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
 static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     /* In a READ ONLY transaction, the server refuses writes to ordinary tables, so it need not be asked. */
-    if (conn->refuses_writes && conn->writes < MY_WROTE_ROWS)
+    if (conn->refuses_writes && !conn->keeps_order && conn->writes < MY_WROTE_ROWS)
         return S_UNCHANGED;
     if (conn->writes >= MY_WROTE_MAYBE)
         return S_CHANGED;
@@ -171,7 +171,7 @@ typedef struct s_ending {
 static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
 {
     my_marking_t marking = {.schema = conn->schema,
-                            .lock = conn->lock,
+                            .lock = conn->keeps_order ? my_sql_order_lock (conn->lock) : conn->lock,
                             .key = conn->key,
                             .proof = shared_secret_marker (&conn->rm->secret, &conn->key)};
     my_sql_mark (steps, &marking, one_phase);
@@ -181,9 +181,10 @@ static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_p
 static bool s_explain_mark (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
     if (rc == MY_NOT_SERVED || rc == MY_OTHER_DATABASE) {
-        my_fail (
-            error, TXC_RM_ERROR, TXC_ENOTREADY,
-            "the agent has lost its lock on the database while the branch ran: run the transaction again");
+        const char *lost_lock =
+            "the agent has lost its lock on the database while the branch ran: run the transaction again";
+        my_fail (error, TXC_RM_ERROR, TXC_ENOTREADY, "%s",
+                 conn->keeps_order ? MY_SQL_NO_ORDER_TEXT : lost_lock);
         return true;
     }
     if (!my_sql_lacks_setup (rc))
@@ -311,6 +312,12 @@ static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *
     return vote;
 }
 
+static txc_rm_status_t s_vote_no_after_forbidden_write (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, MY_SQL_HAS_WRITTEN_TEXT);
+    return s_vote_no (conn, error);
+}
+
 txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
@@ -331,15 +338,16 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
         return s_vote_no (conn, error);
     }
 
-    switch (s_change (conn, error)) {
-    case S_UNCHANGED:
-        return TXC_RM_READ_ONLY;
-    case S_CHANGE_LOST:
+    /* A serializable reader is prepared, too, because it would lose its locks with its connection. */
+    bool needs_answer = !conn->keeps_order || conn->refuses_writes;
+    s_change_t change = needs_answer ? s_change (conn, error) : S_CHANGED;
+    if (change == S_CHANGE_LOST)
         return TXC_RM_LOST;
-    case S_CHANGED:
-        break;
-    }
+    if (change == S_UNCHANGED && !conn->keeps_order)
+        return TXC_RM_READ_ONLY;
 
+    if (change == S_CHANGED && conn->refuses_writes && conn->keeps_order)
+        return s_vote_no_after_forbidden_write (conn, error);
     if (conn->writes == MY_WROTE_IRREVOCABLY)
         return s_vote_no_after_irrevocable_write (conn, error);
     return s_mark_and_prepare (conn, error);
@@ -459,6 +467,8 @@ static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool voted_read_only, txc_
     s_change_t change = voted_read_only ? S_UNCHANGED : s_change (conn, error);
     if (change == S_CHANGE_LOST)
         return TXC_RM_LOST;
+    if (change == S_CHANGED && conn->refuses_writes && conn->keeps_order)
+        return s_vote_no_after_forbidden_write (conn, error);
     return s_commit_in_one (conn, change == S_CHANGED, error);
 }
 

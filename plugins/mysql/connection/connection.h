@@ -228,6 +228,7 @@ struct txc_rm_conn {
     char scope[MY_LOCK_NAME_SIZE]; /* the name of the lock that keeps other agents away */
     char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
     uint64_t lock;                 /* the number of the agent's lock, from ping or check */
+    bool owes_order_lock; /* this session holds the agent's lock, but not yet that of my_sql_order_lock */
 
     /* The session, and the settings that the plugin has given it. */
     my_session_state_t session_state;
@@ -255,6 +256,7 @@ struct txc_rm_conn {
     txc_rm_key_t key;
     int isolation;
     int refuses_writes; /* the option read_only of the branch */
+    bool keeps_order;   /* see txc_rm_branch_options_t */
     uint32_t wanted_lock_timeout_s;
     my_writes_t writes;
     bool failed;           /* a statement has failed, so the branch votes no */

@@ -6,12 +6,13 @@
  *           name is made from the names of the database and the resource manager.
  *   number  has the agent's random number in its name; see dialect/my_sql.h.  New
  *           connections and markers test it.
+ *   order   admits serializable branches; see my_sql_order_lock.
  *   agent   has only the session's number, so that all agents of a server can be found.
  *   tag     is held by each session of an agent.  Its name is that of the scope,
  *           with the session's number.  The next agent ends the sessions that have
  *           such a tag, and no others, whichever accounts they use.
  *
- * One session holds the first three.  An agent can stop, or its machine can die,
+ * One session holds the first four.  An agent can stop, or its machine can die,
  * while that session lives on.  So the server ends the session when it has been
  * idle for takeover_ms.
  */
@@ -98,6 +99,7 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
                         (int64_t) lock);
 
     conn->lock = lock;
+    conn->owes_order_lock = true;
     return my_status (conn, rc, error);
 }
 

@@ -143,6 +143,10 @@ void my_name_blockers (txc_rm_conn_t *conn);
 int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
                     txc_rm_error_t *error);
 
+/* On the connection with the agent's lock, takes the lock of my_sql_order_lock if that is due.  Returns 0,
+ * the server's error number, or MY_LOST. */
+int my_admit_serializable (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
 uint64_t my_session (const txc_rm_conn_t *conn);
 txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
                                   txc_rm_error_t *error);

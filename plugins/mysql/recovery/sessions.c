@@ -50,6 +50,37 @@ int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long 
     return my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
 }
 
+static void s_count_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    *(uint64_t *) arg = strtoull (values[0], NULL, 10);
+}
+
+/* No marker of another run is ever added, and only this connection sweeps.  So if the second count equals the
+ * first one, all these markers are committed. */
+int my_admit_serializable (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!conn->owes_order_lock)
+        return 0;
+
+    char sql[256], is_taken[8] = "";
+    uint64_t n_all = 0, n_committed = 0;
+    snprintf (sql, sizeof sql,
+              "SELECT COUNT(*) FROM " S_RUN ", txcoord_branch WHERE stamp > 0 AND NOT (" S_OF_THIS_RUN ")",
+              conn->server_start);
+    int rc = my_query_uncommitted (conn, sql, "1i", s_count_row, &n_all, error);
+    if (rc == 0)
+        rc = my_query (conn, sql, "1i", s_count_row, &n_committed, error);
+    if (rc != 0 || n_committed != n_all)
+        return rc;
+
+    snprintf (sql, sizeof sql, "SELECT GET_LOCK(" MY_DATABASE_LOCK ("DATABASE()") ", 0)",
+              (int64_t) my_sql_order_lock (conn->lock));
+    rc = my_value (conn, sql, is_taken, sizeof is_taken, error);
+    conn->owes_order_lock = strcmp (is_taken, "1") != 0;
+    return rc;
+}
+
 /* --- listing sessions --------------------------------------------------------------------- */
 
 /* A session, with the last marker that it has inserted. */

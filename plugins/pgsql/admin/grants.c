@@ -143,10 +143,12 @@ static void s_tell_missing_public (administrator_t *self)
         " ('SELECT ON txcoord.identity', has_table_privilege('public', to_regclass('txcoord.identity'), 'SELECT')),"
         " ('SELECT, INSERT ON txcoord.enlisted',"
         "  has_table_privilege('public', to_regclass('txcoord.enlisted'), 'INSERT'))"
-        " UNION ALL SELECT format('EXECUTE ON FUNCTION txcoord.%I', proname),"
+        " UNION ALL SELECT format('EXECUTE ON %s txcoord.%I',"
+        "                         CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, proname),"
         "     has_function_privilege('public', oid, 'EXECUTE')"
         " FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')"
-        " AND proname IN ('version', 'settle', 'mark_executed', 'mark_enlisted_branch')"
+        " AND proname IN ('version', 'settle', 'mark_executed', 'mark_enlisted_branch',"
+        "                 'mark_serializable', 'is_overtaken', 'check_order', 'validate')"
         ") rights (what, is_held) WHERE NOT is_held";
     /* clang-format on */
     PGresult *missing = administrator_query (self, "*t", sql, 0, NULL);

@@ -88,16 +88,16 @@ static void s_change_each (administrator_t *self, const char *sql, const char *p
 
 static void s_drop_objects (administrator_t *self)
 {
-    s_change_each (
-        self,
-        "SELECT 'DROP ROUTINE ' || oid::regprocedure FROM pg_proc"
-        " WHERE pronamespace = to_regnamespace('txcoord')"
-        " AND proname IN ('version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch') ORDER BY 1",
-        NULL, "");
+    s_change_each (self,
+                   "SELECT 'DROP ROUTINE ' || oid::regprocedure FROM pg_proc"
+                   " WHERE pronamespace = to_regnamespace('txcoord')"
+                   " AND proname IN ('version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch',"
+                   " 'mark_serializable', 'is_overtaken', 'check_order', 'validate') ORDER BY 1",
+                   NULL, "");
 
     administrator_change (self, "DROP VIEW IF EXISTS txcoord.enlisted");
     administrator_change (self, "DROP TABLE IF EXISTS txcoord.identity, txcoord.secret, txcoord.branch, "
-                                "txcoord.swept, txcoord.participant");
+                                "txcoord.swept, txcoord.participant, txcoord.serializable");
     administrator_change (self, "DROP SCHEMA IF EXISTS txcoord");
 }
 

@@ -64,6 +64,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 
     conn->isolation = options->isolation;
     conn->refuses_writes = options->read_only;
+    conn->keeps_order = options->keeps_order;
     conn->lock_timeout_ms = options->lock_timeout_ms;
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->has_untried_sql = conn->has_savepoint = false;
@@ -252,7 +253,8 @@ static int s_find_nul (const txc_rm_statement_t *statement)
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
 {
     if (plan->first) {
-        unsigned begin = conn->refuses_writes ? PG_BEGIN_READ_ONLY : PG_BEGIN;
+        /* A branch that keeps the order needs a marker, so its writes are refused only when it is marked. */
+        unsigned begin = conn->refuses_writes && !conn->keeps_order ? PG_BEGIN_READ_ONLY : PG_BEGIN;
         pg_send_open (conn, begin + (unsigned) conn->isolation);
     }
 
@@ -549,7 +551,7 @@ static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t 
     }
 
     bool last = ends_branch && plan->n == n;
-    plan->prepare = last && writes && !conn->rm->last_resource;
+    plan->prepare = last && (writes || conn->keeps_order) && !conn->rm->last_resource;
     bool may_have_written = !conn->writes && (last || !only_reads);
 
     /* If a statement had ended the branch in spite of sql_filter.c, the Sync would commit those after it.  So

@@ -30,14 +30,19 @@ void pg_send_has_written (txc_rm_conn_t *conn)
  * one_phase is set, that function inserts the marker even if the branch has only read. */
 static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
 {
-    enum { LOCK = 2, KEY, PROOF = KEY + PG_KEY_PARAMS, ONE_PHASE, PARAMS };
+    enum { LOCK = 2, KEY, PROOF = KEY + PG_KEY_PARAMS, ONE_PHASE, READ_ONLY, PARAMS };
     char lock[PG_NUMBER_SIZE], proof[PG_NUMBER_SIZE];
     pg_key_text_t key;
     const char *params[PARAMS] = {
         conn->gid, conn->user, [LOCK] = pg_int8 (conn->lock, lock), [ONE_PHASE] = one_phase ? "t" : "f"};
     pg_key_params (&conn->key, &key, params + KEY);
     params[PROOF] = pg_int8 (shared_secret_marker (&conn->rm->secret, &conn->key), proof);
-    pg_send_own (conn, PG_MARK, PARAMS, params);
+    params[READ_ONLY] = conn->refuses_writes ? "t" : "f";
+
+    if (conn->keeps_order)
+        pg_send_own (conn, PG_MARK_SERIALIZABLE, PARAMS, params);
+    else
+        pg_send_own (conn, PG_MARK, PARAMS - 1, params);
 }
 
 /* --- the vote ------------------------------------------------------------ */
@@ -145,8 +150,12 @@ static bool s_has_ended (const txc_rm_conn_t *conn, PGresult *result, const char
  * ERROR if a command before the marker has failed. */
 static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_error_t *error)
 {
-    PGresult *result = pg_read_all (conn, 2); /* the marker, and the end */
+    PGresult *marked = pg_read (conn), *ended = pg_read (conn);
     pg_read_clean (conn);
+
+    PGresult *result = pg_ok (marked) ? ended : marked;
+    if (pg_ok (marked))
+        conn->writes = pg_is_true (marked, 0);
 
     txc_rm_status_t status = TXC_RM_OK;
     if (!pg_read_sync (conn))
@@ -158,26 +167,35 @@ static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_
     else
         status = s_refuse (conn, result, error);
 
-    PQclear (result);
+    PQclear (marked);
+    PQclear (ended);
     return status;
+}
+
+/* Returns OK if the branch that this connection has just prepared may vote yes; ERROR; LOST. */
+static txc_rm_status_t s_check_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (conn->standby_wait_failed)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_EBRANCH,
+            "the synchronous standby did not confirm the branch, which a failover could lose: the "
+            "branch is rolled back");
+    return conn->keeps_order ? pg_validate_gid (conn, conn->gid, conn->writes, error) : TXC_RM_OK;
 }
 
 txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_status_t vote = s_read_end (conn, "PREPARE TRANSACTION", error);
-    if (vote != TXC_RM_OK || !conn->standby_wait_failed)
+    if (vote != TXC_RM_OK)
         return vote;
 
-    if (pg_undo_prepared (conn, error) != TXC_RM_OK)
-        return TXC_RM_LOST;
-    return pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH,
-                    "the synchronous standby did not confirm the branch, which a failover could lose: the "
-                    "branch is rolled back");
+    vote = s_check_prepared (conn, error);
+    if (vote != TXC_RM_ERROR)
+        return vote;
+    return pg_undo_prepared (conn, error) == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
 }
 
-/* Asks whether the branch has written: OK (it has), READ_ONLY, ROLLED_BACK, LOST.  A SERIALIZABLE branch that
- * has only read needs no PREPARE either: PostgreSQL refuses such a transaction when it reads, never at its
- * commit. */
+/* Asks whether the branch has written: OK (it has), READ_ONLY, ROLLED_BACK, LOST. */
 static txc_rm_status_t s_ask (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     pg_send_has_written (conn);
@@ -245,7 +263,7 @@ txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
 
     if (conn->phase == PG_BEGIN_PENDING)
         return TXC_RM_READ_ONLY;
-    if (!conn->writes)
+    if (!conn->writes && !conn->keeps_order)
         status = s_ask (conn, error);
     if (status != TXC_RM_OK)
         return status;
@@ -265,6 +283,11 @@ static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, txc_rm_error_t *
     txc_rm_status_t status = s_precheck (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
+    if (conn->keeps_order) {
+        pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EPROTO, "a serializable branch cannot commit in one phase");
+        return s_end_refused (conn, error);
+    }
 
     if (conn->phase == PG_ACTIVE)
         return s_commit (conn, true, error);

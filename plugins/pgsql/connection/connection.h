@@ -107,13 +107,14 @@ typedef enum pg_own {
     PG_BEGIN_READ_ONLY = PG_BEGIN + 4, /* + txc_isolation_t */
     PG_OPEN = PG_BEGIN_READ_ONLY + 4,  /* sets the branch's gid and settings */
     PG_OPEN_WITH_TIMEOUT,              /* also sets lock_timeout */
-    PG_HAS_WRITTEN,      /* true if the branch has written; fails if the open transaction is not the branch */
-    PG_MARK,             /* inserts the marker, and makes the end of the branch durable */
-    PG_RESET,            /* resets all settings */
-    PG_CLEAN,            /* resets the session (session.c) */
-    PG_CLEAN_THOROUGHLY, /* also looks for statements that the application has prepared */
-    PG_CLEAN_COMMITTED,  /* also looks for what only a plain COMMIT can leave behind */
-    PG_SEQUENCES,        /* resets currval and lastval */
+    PG_HAS_WRITTEN, /* true if the branch has written; fails if the open transaction is not the branch */
+    PG_MARK,        /* inserts the marker, and makes the end of the branch durable */
+    PG_MARK_SERIALIZABLE, /* the same for a branch with keeps_order */
+    PG_RESET,             /* resets all settings */
+    PG_CLEAN,             /* resets the session (session.c) */
+    PG_CLEAN_THOROUGHLY,  /* also looks for statements that the application has prepared */
+    PG_CLEAN_COMMITTED,   /* also looks for what only a plain COMMIT can leave behind */
+    PG_SEQUENCES,         /* resets currval and lastval */
     PG_BEGIN_SNAPSHOT,
     PG_SERVED, /* true if the agent's lock is held */
     PG_OWNS
@@ -162,6 +163,7 @@ struct txc_rm_conn {
     pg_phase_t phase;
     int isolation;
     int refuses_writes; /* the option read_only of the branch */
+    bool keeps_order;   /* see txc_rm_branch_options_t */
     uint32_t lock_timeout_ms;
     bool doomed; /* a result was refused, or data was incomplete, so the branch can only be rolled back */
     bool has_savepoint; /* the branch has sent a SAVEPOINT */

@@ -48,11 +48,14 @@ enum { S_ANSWER_MS = 10000 };
     " OR EXISTS (SELECT FROM pg_catalog.pg_cursor() AS c WHERE c.is_holdable)"                               \
     " OR EXISTS (SELECT FROM pg_catalog.pg_listening_channels())"
 
+#define S_MARK "txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"
+
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
     [PG_HAS_WRITTEN] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
-    [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
+    [PG_MARK] = "SELECT " S_MARK,
+    [PG_MARK_SERIALIZABLE] = "SELECT txcoord.mark_serializable(" S_MARK ", $11)",
     [PG_RESET] = "RESET ALL",
     [PG_CLEAN] = S_CLEAN,
     [PG_CLEAN_THOROUGHLY] = S_CLEAN S_PREPARED,
@@ -63,8 +66,10 @@ static const char *const s_own[PG_OWNS] = {
 };
 
 static const char *const s_own_shapes[PG_OWNS] = {
-    [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",  [PG_CLEAN] = "1TTb", [PG_CLEAN_THOROUGHLY] = "1TTb",
-    [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b"};
+    [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",
+    [PG_CLEAN] = "1TTb",           [PG_CLEAN_THOROUGHLY] = "1TTb",
+    [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b",
+    [PG_MARK_SERIALIZABLE] = "1b"};
 
 /* --- sending ------------------------------------------------------------- */
 

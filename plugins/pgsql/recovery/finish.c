@@ -81,6 +81,45 @@ txc_rm_status_t pg_list_prepared_in_server (txc_rm_conn_t *conn, txc_rm_found_fn
                    error);
 }
 
+/* --- validation ------------------------------------------------------------------ */
+
+txc_rm_status_t pg_validate_gid (txc_rm_conn_t *conn, const char *gid, bool wrote, txc_rm_error_t *error)
+{
+    char sql[PG_GID_SIZE + sizeof PG_SQL_VALIDATE "false"];
+    snprintf (sql, sizeof sql, PG_SQL_VALIDATE, gid, wrote ? "true" : "false");
+    PGresult *result = pg_run (conn, sql, 0, NULL);
+
+    txc_rm_status_t status = TXC_RM_OK;
+    if (result == NULL)
+        status = pg_fail_lost (conn, error);
+    else if (!pg_ok (result))
+        status = pg_fail_result (error, TXC_RM_ERROR, TXC_EBRANCH, result);
+    PQclear (result);
+    return status;
+}
+
+/* Only a serializable branch has written to this table.  Its locks are durable, like the branch itself. */
+txc_rm_status_t pg_validate (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    char gid[PG_GID_SIZE];
+    if (!pg_gid (xid, gid))
+        return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "not a valid branch id");
+
+    const char *sql = "WITH locks AS (SELECT * FROM pg_locks WHERE pid IS NULL)"
+                      " SELECT EXISTS (SELECT FROM pg_prepared_xacts p"
+                      " JOIN locks own ON own.transactionid = p.transaction"
+                      " JOIN locks held ON held.virtualtransaction = own.virtualtransaction"
+                      " WHERE p.gid = $1 AND held.relation = to_regclass('txcoord.serializable'))";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 1, (const char *[]){gid}, &result, error);
+    bool is_serializable = pg_is_true (result, 0);
+    PQclear (result);
+    if (status != TXC_RM_OK)
+        return status == TXC_RM_LOST ? status : TXC_RM_ERROR;
+
+    return is_serializable ? pg_validate_gid (conn, gid, true, error) : TXC_RM_OK;
+}
+
 /* --- commit and rollback ----------------------------------------------------------- */
 
 /* A command that is alone before its Sync runs whether the others fail or not. */

@@ -27,6 +27,11 @@ bool pg_gid (const txc_rm_xid_t *xid, char gid[PG_GID_SIZE]);
 /* Splits gtrid ":" bqual.  False: the gid has another form. */
 bool pg_gid_parse (const char *gid, txc_rm_found_t *found);
 
+/* Validates a prepared branch that keeps the order of its conflicts: OK, ERROR (it must be rolled back),
+ * LOST. */
+txc_rm_status_t pg_validate_gid (txc_rm_conn_t *conn, const char *gid, bool wrote, txc_rm_error_t *error);
+txc_rm_status_t pg_validate (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
 /* --- markers.c ------------------------------------------------------ */
 
 txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error);

@@ -345,7 +345,10 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
     reply->exec_reply.marked = statement->vote == VOTE_YES && context->config.rms[branch->id.rm].markers;
     reply->exec_reply.lock = statement->lock;
     reply->exec_reply.waited_ms = branch->waited_ms;
+    reply->exec_reply.keeps_order = statement->keeps_order;
     reply->exec_reply.needs_prepare = context->rms[branch->id.rm].needs_prepare;
+    if (statement->keeps_order && context->config.rms[branch->id.rm].needs_validation)
+        reply->exec_reply.needs_prepare = true;
 
     if (statement->snapshot == SNAPSHOT_RESERVE) {
         reply->epoch = statement->basis.epoch;
@@ -730,6 +733,7 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     work->snapshot = statement->snapshot;
     work->read_only = statement->read_only;
     work->isolation = statement->isolation;
+    work->keeps_order = statement->keeps_order;
     work->timeout_ms = s_left_ms (self, branch);
     work->body = blob_ref (statement->body);
     label_traceparent (branch->label, work->traceparent);

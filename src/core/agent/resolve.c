@@ -79,6 +79,7 @@ typedef struct branch {
     msg_t *request;      /* a PREPARE or BRANCH_COMMIT that waits for the database's answer */
     char *label;         /* the application's name for the transaction, or NULL */
     errinfo_t *obstacle; /* why the last work item has failed, or NULL */
+    errinfo_t *veto;     /* why the prepared branch must not vote yes, or NULL */
     bool is_unlisted;    /* somebody else has ended the branch, and no marker tells how */
 } branch_t;
 
@@ -149,6 +150,7 @@ static void s_free (resolve_t *self, branch_t *branch)
     msg_destroy (&branch->request);
     free (branch->label);
     free (branch->obstacle);
+    free (branch->veto);
     MAGIC_CLEAR (branch, BRANCH_MAGIC);
     free (branch);
 }
@@ -270,6 +272,8 @@ static void s_answer_prepared (resolve_t *self, branch_t *branch)
 
     if (request->type == MSG_BRANCH_COMMIT)
         context_tell_client (self->context, request->route, &branch->id, TXC_EPROTO, NULL);
+    else if (branch->veto)
+        s_vote (self, branch, request, VOTE_NO_NOT_FINAL, branch->lock, branch->veto->text);
     else if (branch->marked || !s_rm (self, branch)->markers)
         s_vote (self, branch, request, VOTE_YES, branch->lock, NULL);
     else
@@ -418,6 +422,11 @@ static void s_settle (resolve_t *self, branch_t *branch)
 
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
+
+    /* A serializable branch is validated after its prepare, and an agent can fail between the two.  A branch
+     * without statements is enlisted, and its library asks for a commit only after it has validated it. */
+    bool is_enlisted = work->for_vote && request->prepare.count == 0;
+    work->validates = !s_is_decided (branch) && !is_enlisted;
 
     /* Any account of the database can prepare a transaction under a branch's XID, so usually only the marker
      * proves that it is the branch.  by_name waives this proof, for a branch that was prepared before its
@@ -614,6 +623,10 @@ static void s_settled (resolve_t *self, branch_t *branch, const work_done_t *don
     case WORK_PREPARED:
         if (done->marked)
             branch->marked = true;
+        if (done->must_roll_back && !branch->veto) {
+            branch->veto = mem_alloc (sizeof *branch->veto);
+            *branch->veto = done->error;
+        }
         branch->lock = done->lock;
         branch->seen_ms = self->context->now_ms;
         s_move (self, branch, PREPARED);

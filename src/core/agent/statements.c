@@ -76,6 +76,7 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
     statement->seq = exec->exec.seq;
     statement->read_only = exec->exec.read_only;
     statement->isolation = exec->exec.isolation;
+    statement->keeps_order = exec->exec.keeps_order;
     statement->snapshot = exec->exec.snapshot;
     statement->last = last;
     statement->body = blob_ref (exec->body);

@@ -21,6 +21,7 @@ typedef struct branch_statement {
     uint32_t seq;
     uint8_t isolation;
     bool read_only;
+    bool keeps_order;
     uint8_t snapshot; /* snapshot_step_t */
     basis_t basis;    /* SNAPSHOT_RESERVE: on which the agent has admitted it */
     bool last;        /* the branch is prepared with this statement, and its vote travels with the answer */

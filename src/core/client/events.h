@@ -108,10 +108,11 @@ typedef enum op {
     /* Makes the DETACH of tx fail with `error` if there is work to commit.  Completes at once. */
     OP_FORBID_WRITES,
 
-    /* Adds a branch at rm to tx, for the caller's own connection.  Completes when the directory says that the
-     * resource manager is up.  The caller then reads client_enlistment, and begins the branch.  If the
-     * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
-     * completes when the directory has another one.  Any other failure to begin is reported by WORK_DONE. */
+    /* Adds a branch at rm to tx, for the caller's own connection, with needs_validation.  Completes when the
+     * directory says that the resource manager is up.  The caller then reads client_enlistment, and begins
+     * the branch.  If the agent's lock is not held in the database, the caller repeats ENLIST with this
+     * `lock`, which then completes when the directory has another one.  Any other failure to begin is
+     * reported by WORK_DONE. */
     OP_ENLIST,
 
     /* Reports in `done` the result of the work that client_work has listed for tx at rm.  If done.op is
@@ -168,6 +169,7 @@ typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 typedef struct client_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
+    bool needs_validation;
     bool read_only;
     bool has_independent_calls;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */

@@ -46,6 +46,9 @@ typedef enum heur {
     HEUR_HAZARD       /* XA_HEURHAZ */
 } heur_t;
 
+/* The only isolation level that the cores must know.  The others are passed on as numbers. */
+enum { ISOLATION_SERIALIZABLE = 3 };
+
 const char *vote_name (vote_t vote);
 const char *heur_name (heur_t heur);
 

@@ -452,6 +452,7 @@ typedef struct msg_exec {
     bool read_only;
     /* how many transactions with branches wait for this one; they count for held_ms, too */
     uint32_t depth;
+    bool keeps_order;
 } msg_exec_t;
 
 /* EXEC_REPLY */
@@ -472,6 +473,8 @@ typedef struct msg_exec_reply {
     bool needs_prepare;
     /* for how long the branch has waited for its connection */
     uint32_t waited_ms;
+    /* repeats that of Exec.  An agent of 0.5 skips the field, so the client must roll back */
+    bool keeps_order;
 } msg_exec_reply_t;
 
 /* BRANCH_COMMIT */

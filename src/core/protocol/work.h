@@ -175,12 +175,14 @@ typedef struct work {
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
     bool read_only;      /* EXEC */
     uint8_t isolation;   /* EXEC */
+    bool keeps_order;    /* EXEC: see Exec in txcoord.proto */
     uint8_t snapshot;    /* EXEC: snapshot_step_t */
     bool first, last;    /* EXEC */
     bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
     bool commit;         /* END */
     bool refuse;         /* SETTLE */
     bool for_vote;       /* SETTLE: the leader waits for the answer, to decide the transaction */
+    bool validates;      /* SETTLE: nobody is known to have validated the branch after its prepare */
     bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
     bool prepared; /* END_SESSION */
     bool read_markers;      /* SCAN */
@@ -210,8 +212,11 @@ typedef struct work_done {
     errinfo_t error;       /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
     blob_t *body;          /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
-    /* An enlisted branch is prepared, but a failover could lose it.  So its transaction must roll back. */
-    bool is_unconfirmed;
+    /* SETTLE, and the prepare of an enlisted branch: the branch is prepared, but must not commit, as `error`
+     * says.  A failover could lose it, or it has failed its validation. */
+    bool must_roll_back;
+    /* The prepare of an enlisted branch: it is prepared only because it is serializable. */
+    bool has_only_read;
 } work_done_t;
 
 #endif

@@ -34,6 +34,10 @@ int txc_tx_is_rollback_only (const txc_tx_t *tx);
  * only branch was being committed. */
 int txc_tx_has_ended (const txc_tx_t *tx);
 
+/* Returns the transaction's option `isolation`.  The part of a called service is serializable also if only
+ * its caller has asked for that. */
+txc_isolation_t txc_tx_isolation (const txc_tx_t *tx);
+
 /* Changes the option commit_return.  Call it before the commit.  Returns TXC_OK or an error. */
 int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
 

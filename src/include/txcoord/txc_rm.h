@@ -37,7 +37,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 27
+#define TXC_RM_ABI 28
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -303,6 +303,11 @@ typedef struct txc_rm_branch_options {
     int isolation;            /* a txc_isolation_t of txcoord.h */
     uint32_t lock_timeout_ms; /* 0: the default of the resource manager */
     int read_only;            /* 1: the resource manager should refuse writes */
+    /* The transaction is serializable across databases.  So the branch must not vote yes before all such
+     * branches have committed that precede it in a conflict.  It is prepared even if it only reads.  If the
+     * plugin has `validate`, it never commits in one phase.  Only a plugin with `can_keep_order` gets this
+     * option. */
+    bool keeps_order;
 } txc_rm_branch_options_t;
 
 typedef enum txc_rm_end {
@@ -382,6 +387,11 @@ typedef struct txc_rm_recovery {
 
     /* Lets the resource manager forget a heuristic end, which it lists until then.  NULL: it keeps none. */
     txc_rm_status_t (*forget) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
+    /* Repeats what `prepare` checks after it has prepared a branch with keeps_order, because its answer was
+     * lost.  The branch may also lack this option.  conn has the recovery account.  OK; ERROR: the branch
+     * must be rolled back; LOST.  NULL: `prepare` checks nothing at that point. */
+    txc_rm_status_t (*validate) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 } txc_rm_recovery_t;
 
 /* --- server ------------------------------------------------------------------------------------ */
@@ -645,6 +655,8 @@ typedef struct txc_rm_switch {
     bool is_service;
     /* The plugin obeys the configuration key last_resource. */
     bool can_be_last;
+    /* The plugin obeys the option keeps_order of a branch. */
+    bool can_keep_order;
 
     const txc_rm_connection_t *connection;
     const txc_rm_branch_t *branch;

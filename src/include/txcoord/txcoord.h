@@ -81,6 +81,8 @@ typedef enum txc_isolation {
     TXC_ISOLATION_DEFAULT = 0, /* the default of the resource manager */
     TXC_ISOLATION_READ_COMMITTED = 1,
     TXC_ISOLATION_REPEATABLE_READ = 2,
+    /* Holds across databases, among the transactions that ask for it.  Only PostgreSQL, MariaDB and MySQL can
+     * take part.  The other levels hold within each database. */
     TXC_ISOLATION_SERIALIZABLE = 3
 } txc_isolation_t;
 

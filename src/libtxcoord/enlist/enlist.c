@@ -70,6 +70,13 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     if ((unsigned) connection->isolation > TXC_ISOLATION_SERIALIZABLE)
         return tx_fail (tx, TXC_EINVAL, "the connection's isolation is not one of txc_isolation_t");
 
+    bool is_xa = connection->dialect != TXC_DIALECT_POSTGRESQL && connection->dialect != TXC_DIALECT_MARIADB;
+    txc_isolation_t isolation = tx->options.isolation ? tx->options.isolation : connection->isolation;
+    if (is_xa && isolation == TXC_ISOLATION_SERIALIZABLE)
+        return tx_fail (tx, TXC_EMODE,
+                        "a serializable transaction can use only PostgreSQL, MariaDB and MySQL, and no XA "
+                        "resource: begin this one with a lower isolation level");
+
     enlisted_t *self = calloc (1, sizeof *self);
     if (!self)
         return error_no_memory (&tx->error);
@@ -78,8 +85,9 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     copy_text (script->rm, sizeof script->rm, rm);
     copy_text (script->gtrid, sizeof script->gtrid, tx->gtrid);
     script->connection = *connection;
-    if (tx->options.isolation)
-        script->connection.isolation = tx->options.isolation;
+    script->connection.isolation = isolation;
+    script->keeps_order = isolation == TXC_ISOLATION_SERIALIZABLE;
+    script->is_read_only_root = tx->options.read_only && tx->role != TX_CALLEE;
     if (tx->options.read_only != 0)
         script->connection.read_only = true;
     script->is_reusable = true;

@@ -39,6 +39,8 @@ void script_next (script_t *self)
 
 bool script_probably_reads (const script_t *self)
 {
+    if (self->keeps_order)
+        return false;
     if (self->connection.dialect == TXC_DIALECT_POSTGRESQL)
         return self->connection.read_only || self->pg.habit == HABIT_READS;
     return self->connection.dialect == TXC_DIALECT_MARIADB && !self->my.marked;

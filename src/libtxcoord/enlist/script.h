@@ -55,9 +55,9 @@ typedef struct pg_session {
 typedef struct my_branch {
     char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
     char xid[MY_XID_SIZE];
-    bool is_mariadb;      /* false: the server is MySQL */
-    bool marked;          /* the branch has inserted its marker */
-    uint64_t changes;     /* of a callee: the rows that its session had changed at the begin; 0: not known */
+    bool is_mariadb;  /* false: the server is MySQL */
+    bool marked;      /* the branch has inserted its marker */
+    uint64_t changes; /* the rows that its session had changed at the begin; 0: not known, or not needed */
     uint64_t tested_lock; /* the agent's lock that was held when the branch began */
     int warnings;         /* the running script has read so many */
 } my_branch_t;
@@ -69,8 +69,10 @@ typedef struct script {
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
     branch_proof_t proof;
-    bool is_callee; /* the connection is given back when the branch is prepared */
-    bool markers;   /* branches of this resource manager insert markers */
+    bool is_callee;         /* the connection is given back when the branch is prepared */
+    bool keeps_order;       /* see txc_rm_branch_options_t */
+    bool is_read_only_root; /* the transaction has the option read_only, and this process has begun it */
+    bool markers;           /* branches of this resource manager insert markers */
     /* The application's own COMMIT fails in this branch; see pg_sql_branch_t. */
     bool refuses_commit;
     uint64_t began_ms;

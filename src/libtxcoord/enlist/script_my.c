@@ -12,6 +12,10 @@
  * A called service that has only read is not prepared either, because that would keep its locks, and in
  * MariaDB cost its connection.  The session's counters of changed rows show this.
  *
+ * A serializable reader is prepared, because it would lose its locks with its connection.  So it is begun
+ * READ WRITE, and the same counters show whether it has only read.  Only the root of a read-only transaction
+ * needs none of this: it votes after the last statement and the last prepare of a writer.
+ *
  * A failed statement of the application follows the server's own rule: the server undoes
  * this statement, and the branch can commit the others.
  *
@@ -56,12 +60,13 @@ enum {
 enum {
     STEP_START = 1, /* XA START, and the marker */
     STEP_SERVER,    /* asks whether the agent holds its lock on this server */
+    STEP_ORDER,     /* the same, after the lock of my_sql_order_lock was not held */
     STEP_VERB,      /* ends with XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
     STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
     STEP_ROLLBACK,
     STEP_KILL,
-    STEP_COUNT,      /* asks how many rows the session of a callee has changed */
+    STEP_COUNT,      /* asks how many rows the session has changed */
     STEP_IS_DETACHED /* has MySQL freed the session of a callee's prepared branch? */
 };
 
@@ -115,7 +120,20 @@ static bool s_is_rollback (const txc_sql_reply_t *reply)
 
 static my_marking_t s_marking (const script_t *self)
 {
-    return (my_marking_t){self->my.schema, self->database, self->lock, self->key, self->proof.marker};
+    uint64_t lock = self->keeps_order ? my_sql_order_lock (self->lock) : self->lock;
+    return (my_marking_t){self->my.schema, self->database, lock, self->key, self->proof.marker};
+}
+
+/* True if the branch must be prepared even if it only reads. */
+static bool s_prepares_reader (const script_t *self)
+{
+    return self->keeps_order && !self->is_read_only_root;
+}
+
+/* True if the session's counters must show later whether the branch has written. */
+static bool s_counts_changes (const script_t *self)
+{
+    return self->is_callee || (self->connection.read_only && s_prepares_reader (self));
 }
 
 /* True if the server has not answered, or is ending the session.  The statement may have been done. */
@@ -246,7 +264,7 @@ static void s_begun (script_t *self, bool marked)
     self->my.marked = marked;
     self->my.tested_lock = self->lock;
     self->my.changes = 0;
-    if (self->is_callee && marked)
+    if (s_counts_changes (self) && marked)
         s_ask_count (self);
     else
         script_end (self, WORK_OK);
@@ -257,9 +275,9 @@ enum { SERVER_HAS_LOCK, SERVER_ACCOUNT, SERVER_ROLE, SERVER_DATABASE, SERVER_SCH
 
 /* Asks whether the agent holds its lock on this server, and for the facts that the advice needs.  The last
  * column equals the script's schema if the connection's database has the name of the resource manager's. */
-static void s_ask_server (script_t *self)
+static void s_ask_server (script_t *self, int state)
 {
-    script_step (self, STEP_SERVER);
+    script_step (self, state);
     script_add (self,
                 "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, CURRENT_USER(), "
                 "NULLIF(CURRENT_ROLE(), 'NONE'), DATABASE(), "
@@ -304,10 +322,13 @@ static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
     char grants[TEXT_MAX + 1];
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
+    else if (self->state == STEP_ORDER && s_is_true (reply, SERVER_HAS_LOCK))
+        script_set_reason (self, TXC_EBRANCH, NULL, MY_SQL_NO_ORDER_TEXT);
     else if (s_is_true (reply, SERVER_HAS_LOCK))
         script_set_reason (self, TXC_ECONFIG, NULL,
                            s_write_grants (self, reply, grants) ? grants : s_needs_setup);
-    else if (s_has_database_of_rm (self, reply)) /* The agent may be restarting. */
+    else if (self->state == STEP_ORDER ||
+             s_has_database_of_rm (self, reply)) /* The agent may be restarting. */
         script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
@@ -317,10 +338,18 @@ static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
 /* The procedure tests the lock before it inserts the marker, so a READ ONLY branch has passed that test. */
 static void s_marked (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (script_ok (reply) || reply->native == IS_READ_ONLY)
+    if (reply->native == IS_READ_ONLY && s_prepares_reader (self)) {
+        script_set_reason (
+            self, TXC_EREFUSED, NULL,
+            "a serializable branch inserts a marker, but this session is READ ONLY: use another "
+            "connection, and begin the transaction with the option read_only");
+        s_abandon (self);
+    } else if (script_ok (reply) || reply->native == IS_READ_ONLY)
         s_begun (self, script_ok (reply));
     else if (my_sql_lacks_setup (reply->native))
-        s_ask_server (self);
+        s_ask_server (self, STEP_SERVER);
+    else if (reply->native == MY_NOT_SERVED && self->keeps_order)
+        s_ask_server (self, STEP_ORDER);
     else {
         s_set_reason_procedure (self, reply);
         s_abandon (self);
@@ -331,12 +360,16 @@ static void s_send_start (script_t *self)
 {
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
-    if (self->connection.read_only)
+    if (self->connection.read_only && s_prepares_reader (self))
+        my_sql_read_write (&steps);
+    else if (self->connection.read_only)
         my_sql_read_only (&steps);
     my_sql_start (&steps, self->my.xid, (int) self->connection.isolation);
+    if (self->keeps_order && self->is_read_only_root) /* Its marker is refused. */
+        my_sql_begin_serializable (&steps, self->my.schema);
     my_sql_mark (&steps, &marking, false);
     s_send (self, STEP_START, &steps);
-    self->step.is_last = !self->is_callee;
+    self->step.is_last = !s_counts_changes (self);
 }
 
 static void s_start (script_t *self)
@@ -481,18 +514,31 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
         s_abandon (self);
 }
 
+static void s_counted (script_t *self, const txc_sql_reply_t *reply)
+{
+    bool has_only_read = s_read_count (reply) == self->my.changes;
+    if (!has_only_read && self->connection.read_only) {
+        script_set_reason (self, TXC_EREFUSED, NULL, MY_SQL_HAS_WRITTEN_TEXT);
+        s_abandon (self);
+        return;
+    }
+
+    if (self->keeps_order)
+        self->done.has_only_read = has_only_read;
+    else if (has_only_read) /* The marker of a reader is rolled back with its branch. */
+        self->my.marked = false;
+    s_send_end (self);
+}
+
 static void s_end (script_t *self, const txc_sql_reply_t *reply)
 {
     if (self->state == 0 && self->my.changes > 0)
         s_ask_count (self);
     else if (self->state == 0)
         s_send_end (self);
-    else if (self->state == STEP_COUNT) {
-        /* The marker of a reader is rolled back with its branch. */
-        if (s_read_count (reply) == self->my.changes)
-            self->my.marked = false;
-        s_send_end (self);
-    } else if (self->state == STEP_WARNING)
+    else if (self->state == STEP_COUNT)
+        s_counted (self, reply);
+    else if (self->state == STEP_WARNING)
         s_read_warning (self, reply);
     else if (!script_ok (reply))
         s_end_failed (self, reply);

@@ -12,6 +12,8 @@
  * rights.  To end the branch itself, the library lets the session keep that role, and
  * restores the former one afterwards.  Behind a pooler, the agent ends the branch.
  *
+ * A serializable branch is prepared even if it has only read, and is then validated.
+ *
  * The application's own SQL can end the branch.  The statement that marks notices this,
  * and so does a test before each rollback.  The setting txcoord.committed then tells more:
  * the branch sets it to its own name, and only a commit or a prepare makes this value stay.
@@ -22,6 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/enlist/script.h"
 
@@ -42,6 +45,7 @@ typedef enum state {
     STEP_MARK,    /* marks the branch if it has written */
     STEP_PREPARE,
     STEP_MARK_AND_PREPARE,
+    STEP_VALIDATE, /* would the prepared branch commit in the order of its conflicts? */
     STEP_MARK_AND_COMMIT,
     STEP_END_READ_ONLY,
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
@@ -72,7 +76,7 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_begin (sql, branch, &connection, self->pg.has_idle_limit ? 0 : self->left_ms + LATE_MS);
         break;
     case STEP_MARK:
-        pg_sql_mark (sql, branch, PG_SQL_IF_WRITTEN);
+        pg_sql_mark (sql, branch, self->keeps_order ? PG_SQL_ALWAYS : PG_SQL_IF_WRITTEN);
         break;
     case STEP_MARK_AND_PREPARE:
         pg_sql_mark (sql, branch, PG_SQL_ALWAYS);
@@ -80,6 +84,9 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         break;
     case STEP_PREPARE:
         pg_sql_prepare (sql, branch->gid);
+        break;
+    case STEP_VALIDATE:
+        pg_sql_add (sql, PG_SQL_VALIDATE, branch->gid, self->done.has_only_read ? "false" : "true");
         break;
     case STEP_MARK_AND_COMMIT:
         pg_sql_mark (sql, branch, PG_SQL_ONE_PHASE);
@@ -141,6 +148,7 @@ static void s_send (script_t *self, state_t state)
                  [STEP_IDENTIFY] = {.needs_autocommit = true},
                  [STEP_BEGIN] = {.needs_autocommit = true, .is_last = true},
                  [STEP_TAKE_ROLE] = {.needs_autocommit = true},
+                 [STEP_VALIDATE] = {.needs_autocommit = true},
                  [STEP_MARK_AND_COMMIT] = {.is_last = true},
                  [STEP_END_READ_ONLY] = {.is_last = true},
                  [STEP_FIND_PREPARED] = {.needs_autocommit = true},
@@ -156,6 +164,8 @@ static void s_send (script_t *self, state_t state)
                                     .login = self->pg.login,
                                     .owner = self->pg.owner,
                                     .refuses_commit = self->refuses_commit,
+                                    .keeps_order = self->keeps_order,
+                                    .read_only = self->connection.read_only,
                                     .restorable = s_borrows_role (self) ? self->pg.role : NULL};
     pg_sql_t sql;
     sql.n = 0;
@@ -455,7 +465,10 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
 /* With WORK_LOST, the library asks the leader at once to let the agent finish the branch. */
 static void s_start_finish (script_t *self)
 {
-    if (self->pg.changes_role)
+    /* A callee has not kept the owner's role.  But a branch that fails its validation must end at once,
+     * because it stops all serializable writers of its database. */
+    bool must_hurry = self->is_callee && self->keeps_order && self->pg.is_direct && !s_is_owner (self);
+    if (self->pg.changes_role || must_hurry)
         s_send (self, STEP_TAKE_ROLE);
     else if (self->must_restore_role && self->connection.pipelines)
         s_send (self, STEP_FINISH_AND_RESTORE);
@@ -526,10 +539,12 @@ static void s_send_commit (script_t *self)
 static void s_send_end (script_t *self)
 {
     bool probably_writes = self->pg.habit == HABIT_WRITES && !self->connection.read_only;
+    ASSERT (self->op == WORK_PREPARE || !self->keeps_order);
+
     if (self->is_callee) /* A needless prepare would keep later calls out of this database. */
         s_send (self, STEP_MARK);
     else if (self->op == WORK_PREPARE)
-        s_send (self, probably_writes ? STEP_MARK_AND_PREPARE : STEP_MARK);
+        s_send (self, probably_writes || self->keeps_order ? STEP_MARK_AND_PREPARE : STEP_MARK);
     else
         s_send_commit (self);
 }
@@ -540,13 +555,19 @@ static void s_note_habit (script_t *self, const txc_sql_reply_t *marked)
         self->pg.habit = s_is_true (marked, 0) ? HABIT_WRITES : HABIT_READS;
 }
 
+/* False also if the binding has not passed the marker's result on. */
+static bool s_has_only_read (const txc_sql_reply_t *marked)
+{
+    return marked->n_values > 0 && marked->values[0][0] == 'f';
+}
+
 static void s_marked (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool has_only_read = reply->n_values > 0 && reply->values[0][0] == 'f';
+    self->done.has_only_read = s_has_only_read (reply);
     s_note_habit (self, reply);
     if (!script_ok (reply))
         s_end_failed (self, reply);
-    else if (has_only_read)
+    else if (self->done.has_only_read && !self->keeps_order)
         script_end (self, WORK_READ_ONLY);
     else
         s_send (self, STEP_PREPARE);
@@ -559,9 +580,29 @@ static bool s_is_done (const txc_sql_reply_t *reply)
     return script_ok (reply) && strcmp (reply->tag, "ROLLBACK") != 0;
 }
 
-static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
+/* The branch stays prepared, and the core rolls its transaction back. */
+static void s_veto (script_t *self, const txc_sql_reply_t *reply, const char *text)
 {
-    s_note_habit (self, reply);
+    self->done.must_roll_back = true;
+    script_set_reason (self, TXC_EBRANCH, reply, text);
+}
+
+static void s_end_prepared (script_t *self)
+{
+    self->done.marked = true;
+    self->done.lock = self->lock;
+    self->must_restore_role = s_borrows_role (self);
+    self->is_reusable = !self->must_restore_role;
+    script_end (self, WORK_OK);
+}
+
+/* The branch may have been prepared in vain, because the last one has written. */
+static void s_prepare_failed (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->keeps_order) {
+        s_end_failed (self, reply);
+        return;
+    }
 
     /* PostgreSQL cannot prepare after NOTIFY, for example.  If the branch may only have read, the next try
      * asks that first, and can succeed. */
@@ -574,16 +615,35 @@ static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
         /* A READ ONLY transaction cannot insert a marker.  It has failed now, but had nothing to commit. */
         self->pg.habit = HABIT_READS;
         script_end (self, WORK_READ_ONLY);
-    } else if (!s_is_done (reply))
+    } else
         s_end_failed (self, reply);
-    else {
-        self->done.is_unconfirmed = reply->warned;
-        self->done.marked = true;
-        self->done.lock = self->lock;
-        self->must_restore_role = s_borrows_role (self);
-        self->is_reusable = !self->must_restore_role;
-        script_end (self, WORK_OK);
+}
+
+static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
+{
+    s_note_habit (self, reply);
+    if (!s_is_done (reply)) {
+        s_prepare_failed (self, reply);
+        return;
     }
+
+    if (self->keeps_order && self->state == STEP_MARK_AND_PREPARE)
+        self->done.has_only_read = self->connection.read_only || s_has_only_read (reply);
+    if (reply->warned)
+        s_veto (self, NULL,
+                "the synchronous standby did not confirm the branch, which a failover could lose");
+
+    if (self->keeps_order && !self->done.must_roll_back)
+        s_send (self, STEP_VALIDATE);
+    else
+        s_end_prepared (self);
+}
+
+static void s_validated (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (!script_ok (reply))
+        s_veto (self, reply, NULL);
+    s_end_prepared (self);
 }
 
 static void s_committed (script_t *self, const txc_sql_reply_t *reply)
@@ -643,6 +703,9 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_PREPARE:
     case STEP_MARK_AND_PREPARE:
         s_prepared (self, reply);
+        break;
+    case STEP_VALIDATE:
+        s_validated (self, reply);
         break;
     case STEP_MARK_AND_COMMIT:
         s_committed (self, reply);

@@ -840,7 +840,7 @@ static void test_no_setting_of_an_application_spares_its_branch_the_standby (voi
         cancel_wait_for_standby();
         assert_int_equal (pthread_join (thread, NULL), 0);
         assert_int_equal (app.script.done.status, prepares ? WORK_OK : WORK_LOST);
-        assert_int_equal (app.script.done.is_unconfirmed, prepares);
+        assert_int_equal (app.script.done.must_roll_back, prepares);
         if (!prepares)
             s_assert_unconfirmed (&app.id);
         await_standby (false);

@@ -398,6 +398,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.timeout_ms = s_u32();
         m->exec.isolation = s_below (4);
         m->exec.read_only = s_bool();
+        m->exec.keeps_order = s_bool();
         m->exec.depth = s_u32();
         m->exec.last = s_bool();
         m->exec.snapshot = s_below (SNAPSHOT_TAKE_POSITION + 1);
@@ -413,6 +414,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec_reply.has_result = s_bool();
         m->exec_reply.marked = s_bool();
         m->exec_reply.needs_prepare = s_bool();
+        m->exec_reply.keeps_order = s_bool();
         m->exec_reply.lock = s_u64();
         m->exec_reply.era = s_u64();
         m->exec_reply.incarnation = s_u64();

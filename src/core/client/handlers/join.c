@@ -77,6 +77,7 @@ void join_export (client_parts_t *self, const client_event_t *event)
     else
         ticket.seal = session_seal (client_sessions_find (self->sessions, tx->gtrid.session), &tx->gtrid);
 
+    ticket.is_serializable = tx->isolation == ISOLATION_SERIALIZABLE;
     ticket.call = context_secret_number (self->context);
     ticket.left_ms = client_tx_left_ms (tx, self->context->now_ms);
 
@@ -129,6 +130,7 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event)
     uint64_t now_ms = self->context->now_ms;
     uint64_t most_ms = event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms;
     tx->joined = ticket;
+    tx->isolation = ticket->is_serializable ? ISOLATION_SERIALIZABLE : event->isolation;
     tx->has_independent_calls = ticket->has_independent_calls;
     tx->part = context_secret_number (self->context);
     tx->deadline_ms = now_ms + (ticket->left_ms < most_ms ? ticket->left_ms : most_ms);
@@ -206,6 +208,7 @@ void join_receipt (client_parts_t *self, const client_event_t *event)
 
     receipt_t receipt = {
         .gtrid = tx->gtrid, .call = tx->joined->call, .outcome = tx->code, .error = tx->error};
+    receipt.has_only_readers = tx->joined->is_serializable && !enlisted_has_prepared_writer (tx);
     if (!receipt.error.text[0])
         error_set (&receipt.error, TXC_ECALL, "it has rolled its work back");
 
@@ -254,7 +257,8 @@ static void s_close_call (client_tx_t *tx, client_call_out_t *call)
 }
 
 /* A branch that is refused here stays prepared until its agent asks the leader. */
-static void s_add_branch (client_tx_t *tx, uint64_t call, const receipt_branch_t *listed, errinfo_t *error)
+static void s_add_branch (client_tx_t *tx, const receipt_t *receipt, const receipt_branch_t *listed,
+                          errinfo_t *error)
 {
     if (client_tx_branch_with_token (tx, listed->rm, listed->token)) {
         error_set (error, TXC_EINVAL, "the receipt lists a branch that the transaction already has");
@@ -268,8 +272,8 @@ static void s_add_branch (client_tx_t *tx, uint64_t call, const receipt_branch_t
         error_no_memory (error);
         return;
     }
-    branch->call = call;
-    enlisted_adopt (branch, listed);
+    branch->call = receipt->call;
+    enlisted_adopt (branch, listed, receipt->has_only_readers);
 }
 
 /* The errors of a database keep their codes, so that the caller can tell whether another try helps. */
@@ -329,7 +333,7 @@ static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error, 
 
     *error = (errinfo_t){.code = TXC_OK};
     for (uint64_t i = 0; i < receipt.n_branches; i++)
-        s_add_branch (tx, receipt.call, &receipt.branches[i], error);
+        s_add_branch (tx, &receipt, &receipt.branches[i], error);
 
     if (receipt.outcome != TXC_OK)
         s_explain_failure (&receipt, error);

@@ -301,10 +301,8 @@ void operations_work_done (client_parts_t *self, const client_event_t *event)
     if (!is_taken)
         return;
 
-    if (event->done->is_unconfirmed && tx->state == CLIENT_TX_PREPARING) {
-        errinfo_t error;
-        error_set (&error, TXC_EBRANCH,
-                   "the synchronous standby did not confirm the branch, which a failover could lose");
+    if (event->done->must_roll_back && tx->state == CLIENT_TX_PREPARING) {
+        errinfo_t error = event->done->error;
         copy_text (error.rm, sizeof error.rm, event->rm);
         client_tx_set_reason (tx, TXC_EBRANCH, &error, NULL);
         client_commit_enter_rollback (self, tx);

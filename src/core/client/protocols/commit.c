@@ -490,10 +490,10 @@ static void s_follow_votes (client_parts_t *self, client_tx_t *tx)
     bool is_refused =
         client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
 
-    bool has_work =
-        client_tx_has_enlisted (tx, ENLISTED_PREPARED) || client_tx_has_enlisted (tx, ENLISTED_DETACHED);
-    if (has_work && tx->no_writes.code != TXC_OK)
+    if (tx->no_writes.code != TXC_OK && enlisted_has_prepared_writer (tx))
         client_tx_set_reason (tx, tx->no_writes.code, &tx->no_writes, NULL);
+    if (enlisted_may_lack_validation (tx))
+        client_tx_set_reason (tx, TXC_EBRANCH, NULL, "a serializable branch has lost its connection");
 
     if (is_refused || tx->rollback_only || (tx->joined && client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT)))
         client_commit_enter_rollback (self, tx);

@@ -85,6 +85,25 @@ bool enlisted_needs_leader (const client_tx_t *tx)
     return client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
 }
 
+bool enlisted_has_prepared_writer (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const enlistment_t *enlisted = &tx->branches[i].enlisted;
+        bool is_prepared = enlisted->state == ENLISTED_PREPARED || enlisted->state == ENLISTED_DETACHED;
+        if (is_prepared && !enlisted->has_only_read)
+            return true;
+    }
+    return false;
+}
+
+bool enlisted_may_lack_validation (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].enlisted.needs_validation && tx->branches[i].enlisted.state == ENLISTED_IN_DOUBT)
+            return true;
+    return false;
+}
+
 void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref)
 {
     ASSERT (branch->enlisted.state != ENLISTED_NONE);
@@ -229,7 +248,7 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
     branch->enlisted.lock = entry->lock;
     branch->enlisted.database = entry->database;
     branch->enlisted.markers = entry->markers;
-    branch->needs_prepare = entry->needs_prepare;
+    branch->needs_prepare = entry->needs_prepare || branch->enlisted.needs_validation;
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
 
@@ -249,6 +268,7 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
     }
 
     s_move (branch, ENLISTED_WAITING);
+    branch->enlisted.needs_validation = event->needs_validation;
     branch->enlisted.operation = event->operation;
     branch->enlisted.since_ms = self->context->now_ms;
     s_try_open (self, tx, branch);
@@ -263,8 +283,9 @@ void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *b
     s_try_open (self, tx, branch);
 }
 
-void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed)
+void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed, bool has_only_read)
 {
+    branch->enlisted.has_only_read = has_only_read;
     branch->ref.token = listed->token;
     branch->ref.voucher = listed->voucher;
     s_move (branch, ENLISTED_DETACHED);
@@ -674,6 +695,7 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
     branch->ref.vote = to == ENLISTED_PREPARED ? VOTE_YES : VOTE_READ_ONLY;
     branch->ref.lock = done->lock;
     branch->ref.marked = to == ENLISTED_PREPARED && done->marked;
+    branch->enlisted.has_only_read = done->has_only_read;
     s_move (branch, to);
     return true;
 }

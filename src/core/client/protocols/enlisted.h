@@ -56,6 +56,13 @@ bool enlisted_is_left (const client_branch_t *branch);
 /* True if a branch was left to its agent, or has ended heuristically: the leader must hear of it. */
 bool enlisted_needs_leader (const client_tx_t *tx);
 
+/* True if this process or a callee has prepared a branch that may have written. */
+bool enlisted_has_prepared_writer (const client_tx_t *tx);
+
+/* True if a serializable branch has lost its connection during its prepare.  Its agent would vote yes for it,
+ * although nobody has validated it.  So the library must not ask for a commit. */
+bool enlisted_may_lack_validation (const client_tx_t *tx);
+
 /* Sets `vote` and `with_library` of an enlisted branch, for a request to the leader. */
 void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref);
 
@@ -74,7 +81,7 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
 void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
 
 /* Makes a new branch stand for one that a receipt lists. */
-void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed);
+void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed, bool has_only_read);
 
 /* A callee gives up its prepared branches. */
 void enlisted_detach (client_tx_t *tx);

@@ -270,6 +270,7 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     message->exec.low = session ? session_low_water_for_agents (session) : 0;
     message->exec.read_only = tx->read_only;
     message->exec.isolation = statement->isolation;
+    message->exec.keeps_order = branch->keeps_order;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
     message->exec.snapshot = statement->snapshot;
 
@@ -428,6 +429,18 @@ static bool s_is_elsewhere (client_parts_t *self, client_branch_t *branch, const
     return true;
 }
 
+/* The agent has run the statement as if the transaction were serializable only within this database. */
+static void s_refuse_old_agent (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    errinfo_t error;
+    error_set (&error, TXC_EMODE,
+               "a serializable transaction needs agents of 0.6 or later: upgrade the agent of \"%s\"",
+               branch->ref.rm);
+    client_tx_set_reason (tx, TXC_EMODE, &error, NULL);
+    queues_answer_first (self, branch, TXC_EMODE, &error, NULL);
+    exec_fail_all (self, tx, TXC_EBRANCH, &tx->error);
+}
+
 client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_EXEC_REPLY);
@@ -466,6 +479,11 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
         branch->ref.lock = message->exec_reply.lock;
         branch->ref.marked = message->exec_reply.marked;
         branch->needs_prepare = message->exec_reply.needs_prepare;
+
+        if (branch->keeps_order && !message->exec_reply.keeps_order) {
+            s_refuse_old_agent (self, tx, branch);
+            return tx;
+        }
 
         if (statement->snapshot)
             client_snapshot_answered (tx, branch, message);

@@ -11,7 +11,8 @@
 
 enum { LINE_SIZE = 3072, NUMBER_SIZE = 17 };
 
-static const char s_ticket[] = "txc-ticket-3", s_receipt[] = "txc-receipt-3", s_independent[] = "independent";
+static const char s_ticket[] = "txc-ticket-3", s_receipt[] = "txc-receipt-3";
+static const char s_independent[] = "independent", s_serializable[] = "serializable", s_readers[] = "readers";
 
 /* --- writing ------------------------------------------------------------------------------ */
 
@@ -69,6 +70,8 @@ blob_t *ticket_format (const ticket_t *self)
         s_put_word (&line, self->rms[i]);
     if (self->has_independent_calls)
         s_put_word (&line, s_independent);
+    if (self->is_serializable)
+        s_put_word (&line, s_serializable);
     return s_finish (&line);
 }
 
@@ -90,7 +93,8 @@ blob_t *receipt_format (const receipt_t *self)
         s_put_word (&line, self->error.sqlstate);
         s_put_word (&line, self->error.rm);
         s_put_text (&line, self->error.text, ' ');
-    }
+    } else if (self->has_only_readers)
+        s_put_word (&line, s_readers);
     return s_finish (&line);
 }
 
@@ -120,6 +124,21 @@ static void s_get_word (reader_t *reader, char *word, size_t size)
     reader->at += length;
     if (*reader->at == ' ')
         reader->at++;
+}
+
+/* Reads the next word only if it is this one. */
+static bool s_get_optional (reader_t *reader, const char *word)
+{
+    size_t length = strlen (word);
+    if (strncmp (reader->at, word, length) != 0)
+        return false;
+
+    const char *rest = reader->at + length;
+    bool has_more = rest[0] == ' ' && rest[1] != '\0';
+    if (*rest && !has_more)
+        return false;
+    reader->at = has_more ? rest + 1 : rest;
+    return true;
 }
 
 static uint64_t s_get_number (reader_t *reader, uint64_t least, uint64_t most)
@@ -163,8 +182,9 @@ bool ticket_parse (const char *text, ticket_t *self)
     for (uint64_t i = 0; i < self->n_rms; i++)
         s_get_rm (&reader, self->rms[i]);
 
-    self->has_independent_calls = strcmp (reader.at, s_independent) == 0;
-    return reader.is_valid && (!*reader.at || self->has_independent_calls);
+    self->has_independent_calls = s_get_optional (&reader, s_independent);
+    self->is_serializable = s_get_optional (&reader, s_serializable);
+    return reader.is_valid && !*reader.at;
 }
 
 static void s_get_error (reader_t *reader, errinfo_t *error)
@@ -196,6 +216,7 @@ bool receipt_parse (const char *text, receipt_t *self)
     self->outcome = (int) s_get_number (&reader, 0, INT32_MAX);
     self->error = (errinfo_t){0};
 
+    self->has_only_readers = self->outcome == TXC_OK && s_get_optional (&reader, s_readers);
     if (self->outcome == TXC_OK)
         return reader.is_valid && !*reader.at;
 

@@ -7,10 +7,11 @@
  *
  * Both are one line of printable ASCII, and fit into a header of HTTP.  All numbers are hexadecimal.
  *
- *   txc-ticket-3  GTRID CALL SEAL MS N { RM }*N [ independent ]
- *   txc-receipt-3 GTRID CALL N { RM TOKEN VOUCHER }*N OUTCOME [ -CODE NATIVE SQLSTATE RM TEXT ]
+ *   txc-ticket-3  GTRID CALL SEAL MS N { RM }*N [ independent ] [ serializable ]
+ *   txc-receipt-3 GTRID CALL N { RM TOKEN VOUCHER }*N OUTCOME [ -CODE NATIVE SQLSTATE RM TEXT | readers ]
  *
- * A receipt's part in brackets follows unless OUTCOME is 0.  An empty word is written as "?".
+ * A receipt has the error unless OUTCOME is 0.  Only the receipt for a serializable ticket can say "readers",
+ * because the library of 0.5 knows neither word.  An empty word is written as "?".
  */
 #ifndef CORE_CLIENT_TABLES_TICKET_H
 #define CORE_CLIENT_TABLES_TICKET_H
@@ -27,6 +28,7 @@ typedef struct ticket {
     uint64_t n_rms;
     char rms[BRANCHES_MAX][RM_NAME_MAX + 1]; /* these already have a branch of the transaction */
     bool has_independent_calls;              /* the option of the root */
+    bool is_serializable;
 } ticket_t;
 
 typedef struct receipt_branch {
@@ -41,6 +43,7 @@ typedef struct receipt {
     receipt_branch_t branches[BRANCHES_MAX]; /* after a failure: those that still need a rollback */
     int outcome;                             /* TXC_OK: prepared.  TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
     errinfo_t error;                         /* why the outcome is not TXC_OK */
+    bool has_only_readers;                   /* no branch has written */
 } receipt_t;
 
 /* Both return the text with its NUL byte, or NULL if there is no memory. */

@@ -45,6 +45,8 @@ typedef struct enlistment {
 
     /* The other branches vote first.  If all of them have only read, this one commits in one phase. */
     bool votes_last;
+    bool needs_validation; /* the library checks the branch after its prepare, so it needs one */
+    bool has_only_read;    /* PREPARED, DETACHED: see work_done_t */
 } enlistment_t;
 
 /* clang-format off */
@@ -92,7 +94,8 @@ typedef struct client_branch {
     uint8_t phase;         /* client_phase_t */
     enlistment_t enlisted; /* ENLISTED_NONE: the agent runs the statements */
     uint64_t call;         /* the call whose receipt has listed the branch; 0: this process has begun it */
-    bool needs_prepare;    /* a crash of the database could undo a commit in one phase */
+    bool keeps_order;      /* see Exec in txcoord.proto */
+    bool needs_prepare;    /* it is validated, or a crash of the database could undo a commit in one phase */
 
     /* The agent, and the request that it has not answered */
     uint64_t route, incarnation;

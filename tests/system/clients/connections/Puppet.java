@@ -17,6 +17,8 @@ import javax.sql.DataSource;
 import javax.transaction.HeuristicMixedException;
 import javax.transaction.RollbackException;
 import javax.transaction.SystemException;
+import txcoord.TransactionOptions;
+import txcoord.TransactionOptions.Isolation;
 import txcoord.TxcTransactionManager;
 
 /** The puppet in Java. puppets.py describes the commands. The argument is the coordinator's endpoint. */
@@ -26,6 +28,7 @@ public final class Puppet {
     private final Map<String, DataSource> sources = new HashMap<>();
     private Connection local;
     private boolean hadAutoCommit;
+    private Isolation isolation;
 
     private Puppet(String endpoint) throws SystemException {
         manager = new TxcTransactionManager(endpoint);
@@ -78,7 +81,7 @@ public final class Puppet {
         switch (verb) {
             case "open" -> open(database, List.of(rest.split(" ")));
             case "ping" -> connection.isValid(0);
-            case "begin" -> manager.begin();
+            case "begin" -> manager.begin(new TransactionOptions(isolation, false, false));
             case "enlist" -> enlisted.put(database, sources.get(database).getConnection());
             case "local" -> {
                 local = connection;
@@ -103,6 +106,7 @@ public final class Puppet {
         Connection connection = DriverManager.getConnection("jdbc:%s://127.0.0.1:%s/bank?user=app&autoReconnect=%b"
                 .formatted(database.equals("pg") ? "postgresql" : "mariadb", words.get(0), words.contains("reconnect")));
         if (words.contains("serializable")) connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+        isolation = words.contains("across") ? Isolation.SERIALIZABLE : Isolation.DEFAULT;
         connection.setReadOnly(words.contains("read_only"));
         connection.setAutoCommit(!words.contains("manual"));
         connections.put(database, connection);

@@ -14,6 +14,7 @@
 typedef struct puppet {
     txc_client_t *client;
     txc_tx_t *tx;
+    txc_tx_options_t options;
     PGconn *pg;
     MYSQL *my;
     bool is_local_pg; /* the last local transaction began in PostgreSQL */
@@ -79,6 +80,8 @@ static void s_open_pg (puppet_t *self, const char *arguments)
     if (PQstatus (self->pg) != CONNECTION_OK)
         errx (1, "%s", PQerrorMessage (self->pg));
     self->must_discard_pg = false;
+    self->options.isolation =
+        strstr (arguments, "across") ? TXC_ISOLATION_SERIALIZABLE : TXC_ISOLATION_DEFAULT;
     printf ("ok");
 }
 
@@ -142,7 +145,7 @@ static void s_obey (puppet_t *self, const char *verb, bool is_pg, const char *re
     else if (s_is (verb, "ping"))
         printf (mysql_ping (self->my) == 0 ? "ok" : "error");
     else if (s_is (verb, "begin")) {
-        self->tx = txc_tx_begin (self->client, NULL);
+        self->tx = txc_tx_begin (self->client, &self->options);
         printf (self->tx ? "ok" : "error");
     } else if (s_is (verb, "enlist"))
         s_enlist (self, is_pg);

@@ -62,12 +62,15 @@ func reply(values string, err error) {
 	}
 }
 
+var isAcross bool
+
 func open(database, arguments string) (err error) {
 	if pools[database] != nil {
 		pools[database].Close()
 	}
 	port, settings, _ := strings.Cut(arguments, " ")
 	options = sql.TxOptions{ReadOnly: strings.Contains(settings, "read_only")}
+	isAcross = strings.Contains(settings, "across")
 	if strings.Contains(settings, "serializable") {
 		options.Isolation = sql.LevelSerializable
 	}
@@ -120,7 +123,7 @@ func runLocal(database string) error {
 
 func runGlobal() (string, error) {
 	client := txcoord.Client{URL: os.Args[1], Key: os.Args[2], ReadOnly: options.ReadOnly}
-	if options.Isolation == sql.LevelSerializable {
+	if options.Isolation == sql.LevelSerializable || isAcross {
 		client.Isolation = "serializable"
 	}
 	attempts := 0

@@ -168,6 +168,7 @@ class Blocking:
             done(self.drivers[database].connection.close())
         port, *settings = arguments.split()
         self.drivers[database] = self.classes[database](int(port), settings)
+        self.isolation = "serializable" if "across" in settings else "default"
 
     def state(self, database):
         return self.drivers[database].state()
@@ -176,7 +177,7 @@ class Blocking:
         done(self.drivers[database].connection.ping(True))
 
     def begin(self):
-        self.tx = enter(self.block, self.client.begin())
+        self.tx = enter(self.block, self.client.begin(isolation=self.isolation))
 
     def enlist(self, database):
         done(self.tx.enlist(f"bank_{database}", self.drivers[database].connection))

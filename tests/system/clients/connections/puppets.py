@@ -4,7 +4,8 @@
 A puppet prints "ready", and then answers each line with one line.  DB is pg or my.
 
   open DB PORT SETTING...   replaces the connection.  The settings are manual (no autocommit), read_only, serializable
-                            and reconnect.  A puppet ignores those that its driver does not have.
+                            and reconnect.  A puppet ignores those that its driver does not have.  With the setting
+                            across, the global transactions ask for SERIALIZABLE.
   state DB                  prints the driver's settings and callbacks
   ping my                   lets the driver connect again, if it can
   begin, enlist DB          begin a global transaction, and a branch of it

@@ -84,6 +84,11 @@ SCENARIOS = {
     "a driver with settings and a session with its own default": Scenario(
         ["session pg SET default_transaction_isolation = 'serializable'", P, M], "committed", "1/1",
         settings=("serializable",)),
+    "a serializable transfer": Scenario([f"run pg {READ}", P, M], "committed", "1/1", settings=("across",)),
+    "a serializable reader": Scenario([f"run pg {READ}", f"run my {READ}"], "committed", "0/0", settings=("across",)),
+    "a serializable reader that is overtaken": Scenario(
+        [f"run pg {READ}", f"other pg BEGIN ISOLATION LEVEL SERIALIZABLE; {ADD}; COMMIT", M], "retry", "1/0",
+        settings=("across",)),
     "a driver that may reconnect": Scenario([P, M], "committed", "1/1", settings=("reconnect",)),
     "a driver that only reads": Scenario([f"run pg {READ}", f"run my {READ}"], "committed", "0/0",
                                          settings=("read_only",)),

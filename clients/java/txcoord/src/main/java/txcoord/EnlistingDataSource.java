@@ -65,6 +65,11 @@ final class EnlistingDataSource implements DataSource {
         TxcTransaction own = manager.current();
         int wanted = own == null ? Connection.TRANSACTION_NONE : own.options.isolation().inJdbc;
         if (wanted <= Connection.TRANSACTION_READ_COMMITTED || wanted <= call.part.options.isolation().inJdbc) return;
+        if (call.part.isSerializable()) return;
+        if (wanted == Connection.TRANSACTION_SERIALIZABLE) {
+            throw call.refuse("a called service has the isolation level SERIALIZABLE only if its caller has: "
+                    + "ask for this level where the global transaction begins");
+        }
         if (wanted <= held.connection.getTransactionIsolation()) return;
         throw call.refuse("a called service has the isolation level of its pool, but a transaction asks for "
                 + own.options.isolation() + ": set this level in the pool of " + rm);

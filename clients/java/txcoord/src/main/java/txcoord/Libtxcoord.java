@@ -98,6 +98,7 @@ final class Libtxcoord {
     private static native int txc_tx_drop(Pointer tx, String ticket);
     private static native int txc_tx_forbid_writes(Pointer tx, String reason);
     private static native int txc_tx_is_rollback_only(Pointer tx);
+    private static native int txc_tx_isolation(Pointer tx);
     private static native int txc_tx_enlist_failed(Pointer tx, String rm, Pointer cause);
     private static native int txc_tx_detach_start(Pointer tx);
     private static native int txc_tx_detach(Pointer tx, long[] receipt);
@@ -169,6 +170,8 @@ final class Libtxcoord {
     /** A txc_tx_t. Only one thread at a time may use it. Commit and rollback destroy it. */
     static final class Tx {
         final String gtrid;
+        /** A part is serializable also if only its caller has asked for that. */
+        final boolean isSerializable;
         private final Map<String, Branch> branches = new HashMap<>();
         /** After the end: the branches whose connections the library has left as they were. */
         final Set<Branch> reusable = new HashSet<>();
@@ -182,6 +185,7 @@ final class Libtxcoord {
             this.poller = poller;
             this.tx = tx;
             gtrid = txc_tx_gtrid(tx);
+            isSerializable = txc_tx_isolation(tx) == TransactionOptions.Isolation.SERIALIZABLE.inLibrary;
         }
 
         void enlist(String rm, Branch branch) throws SQLException {

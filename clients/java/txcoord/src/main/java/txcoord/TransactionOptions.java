@@ -7,7 +7,8 @@ import java.util.Objects;
 /**
  * What JTA cannot say about a transaction. See {@link TxcTransactionManager#begin(TransactionOptions)}.
  *
- * @param isolation the level within each database of {@link TxcTransactionManager#dataSource}
+ * @param isolation the level in the databases of {@link TxcTransactionManager#dataSource}. In a global transaction,
+ *     SERIALIZABLE holds across them, and XA resources are refused
  * @param readOnly these databases refuse writes, and the commit costs no marker, no prepare and no fsync
  * @param recorded the coordinator logs the outcome also if at most one database has written
  * @param independentCalls called services may work in the same database, where no call sees the changes of another one

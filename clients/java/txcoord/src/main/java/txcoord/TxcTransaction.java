@@ -124,6 +124,10 @@ final class TxcTransaction implements Transaction {
         return tx == null;
     }
 
+    boolean isSerializable() {
+        return tx == null ? options.isolation() == TransactionOptions.Isolation.SERIALIZABLE : tx.isSerializable;
+    }
+
     /** Returns the call whose part this is, or null. */
     JoinedCall joined() {
         return tx == null ? null : tx.joined;
@@ -206,6 +210,10 @@ final class TxcTransaction implements Transaction {
         try {
             if (isOver()) throw over();
             if (!isReader && main != null) throw refuseAsLocal("a second connection, to " + local.rm);
+            if (isSerializable() && isReader && (!isLocal() || options.readOnly())) {
+                throw new SQLException("a serializable transaction cannot read " + local.rm + " on a separate "
+                        + "connection: begin it with @GlobalTransactional, and use no replica in it", "25000");
+            }
             local.begin(isReader);
             add(local);
             if (!isReader) main = local;

@@ -195,7 +195,8 @@ public final class TxcTransactionManager
     /**
      * Begins a global transaction with options, and makes it the thread's transaction.
      *
-     * @param options the isolation level and the access mode; they do not apply to XA resources
+     * @param options the isolation level and the access mode. XA resources ignore them, but a serializable
+     *     transaction can have none
      * @throws NotSupportedException if the thread already has a transaction
      * @throws SystemException if the manager is closed, or cannot open a session with the coordinator
      */
