@@ -5,12 +5,12 @@ EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml clients/pyt
 	clients/python/txcoord/py.typed $(wildcard $(srcdir)/clients/python/txcoord/*.py)
 
 # The Go package is installed as source, where Debian keeps its own.  The program's build compiles it.
-EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm clients/go/txpgx
+EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm clients/go/txotel clients/go/txpgx
 if HAVE_GO
 gopackagedir = $(datadir)/gocode/src/txcoord
 dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.go clients/go/conn.go \
 	clients/go/db.go clients/go/errors.go clients/go/join.go clients/go/scope.go clients/go/steps.go \
-	clients/go/transport.go clients/go/tx.go
+	clients/go/trace.go clients/go/transport.go clients/go/tx.go clients/go/wrappers.go
 endif
 
 include clients/java/local.mk

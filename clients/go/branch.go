@@ -60,7 +60,8 @@ func (tx *Tx) Adapt(ctx context.Context, rm string, db *sql.DB, kind string,
 		return nil, err
 	}
 	if l.adapters[kind] == nil {
-		adapter, err := open(l.conn, l.Conn)
+		own, _ := belowWrappers(l.Conn)
+		adapter, err := open(l.conn, own)
 		if err != nil {
 			return nil, tx.fail(fmt.Errorf("%s: %w", rm, err))
 		}
@@ -80,7 +81,10 @@ func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) 
 	b := tx.branches[rm]
 	if b == nil {
 		b = &branch{tx: tx, rm: rm, db: db}
-		if err := b.begin(ctx); err != nil {
+		start := time.Now()
+		err := b.begin(ctx)
+		tx.trace.call("enlist "+rm, start, nil, err)
+		if err != nil {
 			return nil, tx.fail(fmt.Errorf("%s: %w", rm, err))
 		}
 	}

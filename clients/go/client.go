@@ -34,6 +34,7 @@ type Client struct {
 	Key       string        // the last line of the client's key file
 	Timeout   time.Duration // for the waits and the work of all attempts, and again for a commit; 0 means 60 s
 	Isolation string        // "read committed", "repeatable read" or "serializable"; "" means each database's default
+	Name      string        // says what the transactions are for, in logs and traces; at most 32 characters of ASCII
 	ReadOnly  bool          // The transactions only read. They then write no marker, and cost no fsync.
 	Recorded  bool          // Resolve can always tell the outcome. A single database then commits in two phases, too.
 	HTTP      *http.Client  // nil means a shared client
@@ -78,9 +79,13 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 			return err
 		}
 		tx.isRetry = attempt > 1
+		tx.trace.set("txcoord.attempt", attempt)
 		retry, err := tx.run(ctx, work)
 		if rejection := tx.rejection.Load(); retry && rejection != nil {
-			return *rejection
+			if refusal(err).Retry != "" { // txgate has taken the rejected step for a lost connection.
+				return *rejection
+			}
+			return err
 		}
 		if !retry || attempt == maxAttempts {
 			return err
@@ -128,6 +133,7 @@ type answer struct {
 	Last            bool
 	Retry           string
 	Pending         []string
+	Timings         *timings
 	Reusable        []string // nil if this txgate has not handed out the steps
 }
 

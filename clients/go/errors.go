@@ -18,6 +18,8 @@ var (
 
 	// ErrRefused means that the program has called something that a Conn does not allow.
 	ErrRefused = errors.New("txcoord: refused in a global transaction")
+
+	errPanic = errors.New("txcoord: the work of a Run has panicked")
 )
 
 // An UnknownError means that the transaction may be committed. Do not run it again: pass ID to Client.Resolve.

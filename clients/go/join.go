@@ -54,8 +54,10 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 	go part.keepAlive(alive)
 
 	call := &servedCall{part: part}
-	ctx := context.WithValue(r.Context(), scopeKey{}, scope{tx: part, served: call, parent: part})
+	ctx := context.WithValue(part.trace.context(r.Context()), scopeKey{}, scope{tx: part, served: call, parent: part})
 	response := &heldResponse{header: w.Header().Clone()}
+	err = errPanic
+	defer func() { part.trace.end(part.joined, "prepared", err) }()
 	err = part.do(func(*Tx) error {
 		next.ServeHTTP(response, r.WithContext(ctx))
 		return r.Context().Err() // Nobody would get the receipt.
@@ -104,7 +106,7 @@ func (call *servedCall) run(c Client, work func(*Tx) error) (err error) {
 			"a Run that shall commit by itself", ErrRefused))
 	}
 
-	err = fmt.Errorf("txcoord: the work of a Run has panicked") // A handler can recover from that.
+	err = errPanic // A handler can recover from that.
 	defer func() {
 		if failure := err; failure != nil {
 			call.failure.CompareAndSwap(nil, &failure)
@@ -134,7 +136,9 @@ func (call *servedCall) end(method string, status int, failure error) error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), part.client.Timeout)
 	defer cancel()
+	start := time.Now()
 	got, err := part.operate(ctx, http.MethodPost, "/commit", map[string]any{"unless_written": foundNothing})
+	part.trace.call("PREPARE", start, got.Timings, err)
 	part.release(got)
 	return err
 }

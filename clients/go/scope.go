@@ -22,9 +22,10 @@ func scopeOf(ctx context.Context) scope {
 	return s
 }
 
-// Context returns a copy of ctx whose requests belong to the transaction, if they go through a Transport.
+// Context returns a copy of ctx whose requests belong to the transaction, if they go through a Transport. With a
+// Tracer, the result also has the transaction's span.
 func (tx *Tx) Context(ctx context.Context) context.Context {
-	return context.WithValue(ctx, scopeKey{}, scope{tx: tx, served: scopeOf(ctx).served, parent: tx})
+	return context.WithValue(tx.trace.context(ctx), scopeKey{}, scope{tx: tx, served: scopeOf(ctx).served, parent: tx})
 }
 
 // Alone returns a copy of ctx that belongs to no transaction. Work with it commits by itself, and stays if the caller

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 )
 
 // A reply is the result of a step, or an error of the program. Only txgate decides what the codes mean.
@@ -34,6 +35,9 @@ func (tx *Tx) operate(ctx context.Context, method, path string, body map[string]
 			body["done"] = tx.done
 		}
 		got, err := tx.client.request(ctx, method, tx.url+path, body)
+		if got.Timings != nil {
+			got.Timings.received = time.Now()
+		}
 		if err != nil || got.Steps == nil {
 			return got, err
 		}
@@ -73,17 +77,15 @@ func (tx *Tx) runSteps(ctx context.Context, got answer) (succeeded bool) {
 }
 
 func (b *branch) run(ctx context.Context, statements []string) (result reply) {
+	ctx = b.tx.trace.untraced(ctx)
+	returnsRow := len(statements) == 1 &&
+		(strings.HasPrefix(statements[0], "SELECT") || strings.HasPrefix(statements[0], "SHOW"))
+	if b.dialect == "postgresql" {
+		statements = []string{strings.Join(statements, "; ")}
+	}
 	var err error
-	returnsRow := strings.HasPrefix(statements[0], "SELECT") || strings.HasPrefix(statements[0], "SHOW")
-	switch {
-	case len(statements) == 1 && returnsRow:
-		result.Values, err = firstRow(b.conn.QueryContext(ctx, statements[0]))
-	case b.dialect == "postgresql":
-		_, err = b.conn.ExecContext(ctx, strings.Join(statements, "; "))
-	default:
-		for i := 0; i < len(statements) && err == nil; i++ {
-			_, err = b.conn.ExecContext(ctx, statements[i])
-		}
+	for i := 0; i < len(statements) && err == nil; i++ {
+		result.Values, err = runOwn(ctx, b.conn, statements[i], returnsRow)
 	}
 	// If ctx has ended, the driver may have cancelled the wait for a synchronous standby. The statement then succeeds
 	// with a warning that database/sql does not show. So the step counts as lost.
@@ -94,17 +96,13 @@ func (b *branch) run(ctx context.Context, statements []string) (result reply) {
 		return result
 	}
 	result = replyOf(err)
-	// txgate takes an error without a code for a lost connection. If the connection lives, a wrapper of the driver has
-	// rejected the statement, and would do so in each attempt.
-	if result.SQLState == "" && result.Number == 0 && ctx.Err() == nil && b.isAlive(ctx) {
+	// txgate takes an error without a code for a lost connection. Unless the error is a known sign of that, a wrapper of
+	// the driver has rejected the statement, or the driver hides its codes. Another attempt would fail in the same way.
+	isLost := ctx.Err() != nil || isUnreachable(err) || errors.Is(err, sql.ErrConnDone)
+	if result.SQLState == "" && result.Number == 0 && !isLost {
 		b.tx.rejection.CompareAndSwap(nil, &err)
 	}
 	return result
-}
-
-// isAlive does not use Ping, which succeeds without a round trip if the driver's wrapper lacks that method.
-func (b *branch) isAlive(ctx context.Context) bool {
-	return b.conn.QueryRowContext(ctx, "SELECT 1").Scan(new(int)) == nil
 }
 
 func firstRow(rows *sql.Rows, err error) ([]string, error) {
@@ -140,8 +138,11 @@ func replyOf(err error) reply {
 		result.Error = "an error without a text"
 	}
 	var server interface{ SQLState() string }
+	var fields interface{ Field(code byte) string } // bun's pgdriver gives the fields of PostgreSQL's protocol.
 	if errors.As(err, &server) {
 		result.SQLState = server.SQLState()
+	} else if errors.As(err, &fields) {
+		result.SQLState = fields.Field('C')
 	} else if number := mysqlError.FindStringSubmatch(result.Error); number != nil {
 		result.Number, _ = strconv.Atoi(number[1])
 	} else if errors.As(err, new(connectError)) && isUnreachable(err) {

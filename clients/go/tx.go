@@ -21,6 +21,7 @@ type Tx struct {
 	id, url  string
 	deadline time.Time
 	isRetry  bool
+	trace    *trace
 	joined   string                // for the part of a called service, the id of its caller's transaction
 	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
 
@@ -49,6 +50,7 @@ type beginOptions struct {
 	client   Client
 	deadline time.Time
 	ticket   string
+	trace    *trace
 }
 
 // MarshalJSON gives each repetition of the request the time that is left.
@@ -57,9 +59,15 @@ func (o beginOptions) MarshalJSON() ([]byte, error) {
 	if o.client.Parent != nil {
 		parent = o.client.Parent.id
 	}
+	name, traceparent := "", ""
+	if o.ticket == "" { // The first caller has named the transaction.
+		name, traceparent = o.client.Name, o.trace.traceparent()
+	}
 	return json.Marshal(struct {
 		Timeout          int    `json:"timeout"`
 		Isolation        string `json:"isolation,omitempty"`
+		Name             string `json:"name,omitempty"`
+		Traceparent      string `json:"traceparent,omitempty"`
 		Recorded         bool   `json:"recorded"`
 		Parent           string `json:"parent,omitempty"`
 		Ticket           string `json:"ticket,omitempty"`
@@ -67,6 +75,8 @@ func (o beginOptions) MarshalJSON() ([]byte, error) {
 	}{
 		Timeout:          int(math.Max(1, math.Ceil(time.Until(o.deadline).Seconds()))),
 		Isolation:        o.client.Isolation,
+		Name:             name,
+		Traceparent:      traceparent,
 		Recorded:         o.client.Recorded,
 		Parent:           parent,
 		Ticket:           o.ticket,
@@ -79,11 +89,15 @@ func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	earliest, _ := ctx.Deadline()
-	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", beginOptions{c, earliest, ticket})
+	trace := beginTrace(ctx, c.Name)
+	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", beginOptions{c, earliest, ticket, trace})
+	if err != nil {
+		trace.end("", "", err)
+	}
 	if got.Isolation != "" {
 		c.Isolation = got.Isolation
 	}
-	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline}
+	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline, trace: trace}
 	tx.branches = map[string]*branch{}
 	return tx, err
 }
@@ -94,6 +108,8 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 	defer stop()
 	go tx.keepAlive(alive)
 
+	err = errPanic
+	defer func() { tx.trace.end(tx.id, "committed", err) }()
 	err = tx.do(work)
 	if err == nil {
 		err = ctx.Err()
@@ -217,7 +233,9 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 	if cause != nil {
 		body["cause"] = replyOf(cause)
 	}
+	start := time.Now()
 	got, err := tx.operate(ctx, http.MethodPost, "/rollback", body)
+	tx.trace.call("ROLLBACK", start, nil, err)
 	tx.release(got)
 	if refusal(cause).Retry != "" {
 		got.Retry = refusal(cause).Retry
@@ -229,7 +247,9 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 func (tx *Tx) commit() (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tx.client.Timeout)
 	defer cancel()
+	start := time.Now()
 	got, err := tx.operate(ctx, http.MethodPost, "/commit", map[string]any{})
+	tx.trace.call("COMMIT", start, got.Timings, err)
 	tx.release(got)
 	switch {
 	case err != nil && !tx.mayCommit && !isMixed(err):

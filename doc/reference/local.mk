@@ -29,7 +29,7 @@ TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready
 TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
 	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3 \
 	doc/man/links/txc_tx_enlist_refuse.3
-TXC_TX_REPORT_LINKS = doc/man/links/txc_run_report.3
+TXC_TX_REPORT_LINKS = doc/man/links/txc_run_report.3 doc/man/links/txc_tx_timings.3
 TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist_start.3 \
 	doc/man/links/txc_tx_commit_start.3 doc/man/links/txc_tx_rollback_start.3 doc/man/links/txc_tx_detach_start.3 \
 	doc/man/links/txc_client_two_phase_outcome.3

@@ -224,6 +224,17 @@ void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1
         memcpy (traceparent, text, TRACEPARENT_SIZE + 1);
 }
 
+size_t label_name_size (const char *label)
+{
+    char traceparent[TRACEPARENT_SIZE + 1];
+    label_traceparent (label, traceparent);
+    if (!traceparent[0])
+        return strlen (label);
+
+    size_t size = strlen (label) - TRACEPARENT_SIZE - strlen (s_trace_prefix);
+    return size > 0 ? size - 1 : 0; /* without the blank between the two */
+}
+
 int epoch_compare (epoch_t a, epoch_t b)
 {
     if (a.round != b.round)

@@ -106,6 +106,9 @@ void label_format (const char *name, const char *traceparent, char label[LABEL_M
 /* Copies the valid traceparent with which a label ends, or else "".  label may be NULL. */
 void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1]);
 
+/* Returns how many characters at the beginning of a label are the transaction's name. */
+size_t label_name_size (const char *label);
+
 /* Compares the rounds, and then the replicas.  Returns -1, 0 or 1. */
 int epoch_compare (epoch_t a, epoch_t b);
 

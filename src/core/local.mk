@@ -106,6 +106,7 @@ client_sources = \
 	src/core/client/client.c src/core/client/client.h src/core/client/handlers/answers.c \
 	src/core/client/handlers/answers.h src/core/client/handlers/join.c src/core/client/handlers/join.h \
 	src/core/client/protocols/callee.c src/core/client/protocols/callee.h \
+	src/core/client/tables/stopwatch.c src/core/client/tables/stopwatch.h \
 	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \
 	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
 	src/core/client/protocols/mixed.c src/core/client/protocols/mixed.h \

@@ -6,3 +6,4 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/own_key.h src/daemon/report.c src/daemon/report.h src/daemon/resources.c src/daemon/resources.h \
 	src/daemon/reload.c src/daemon/reload.h
 src_daemon_libdaemon_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
+src_daemon_libdaemon_la_LIBADD = $(JANSSON_LIBS)

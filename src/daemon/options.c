@@ -149,6 +149,8 @@ config_t *options_start (const daemon_t *daemon, int argc, char **argv, options_
     if (!config) {
         report_line (REPORT_ERROR, NULL, "%s", error.text);
         *status = STATUS_CONFIG;
+        return NULL;
     }
+    report_set_format (config_string (config, "report/format"));
     return config;
 }

@@ -4,7 +4,7 @@
 #include "daemon/report.h"
 
 #include <errno.h>
-#include <pthread.h>
+#include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,15 +16,17 @@
 #include "base/txc_codes.h"
 #include "os/system.h"
 
-enum { LINE_SIZE = 2048, LINES_IN_WINDOW = 5, WINDOW_MS = 10000 };
+/* JSON can double a message's size.  A pipe does not mix writes of up to 4,096 bytes. */
+enum { MESSAGE_SIZE = 1750, LINE_SIZE = 4096 };
+enum { LINES_IN_WINDOW = 5, WINDOW_MS = 10000 };
 
 static const char *s_name = "txcoord";
 static bool s_to_journal;
+static _Atomic bool s_is_json;
 static _Atomic int s_level = REPORT_INFO;
 
-/* Returns a transaction's label.  Only s_label_thread may call this function. */
-static const char *(*s_label) (const gtrid_t *gtrid);
-static pthread_t s_label_thread;
+/* Returns a transaction's label. */
+static _Thread_local const char *(*s_label) (const gtrid_t *gtrid);
 
 static const struct {
     const char *text;
@@ -51,13 +53,21 @@ void report_init (const char *name)
 
 void report_set_label (const char *(*label) (const gtrid_t *gtrid))
 {
-    s_label_thread = pthread_self();
     s_label = label;
 }
 
 void report_set_level (report_level_t level)
 {
     s_level = (int) level;
+}
+
+bool report_set_format (const char *format)
+{
+    bool is_json = strcmp (format, "json") == 0;
+    if (!is_json && strcmp (format, "text") != 0)
+        return false;
+    s_is_json = is_json;
+    return true;
 }
 
 bool report_is_on (report_level_t level)
@@ -76,48 +86,103 @@ bool report_level_parse (const char *text, report_level_t *level)
     return false;
 }
 
-/* Writes the beginning of a line, and returns its size.  The journal has the time and the name itself, and
- * gets only the level: "<6>".  Otherwise it is "2026-01-31T12:00:00.123Z txcoord info: ". */
-static size_t s_prefix (char *line, size_t size, report_level_t level)
-{
-    if (s_to_journal)
-        return (size_t) snprintf (line, size, "<%d>", (int) level);
+/* What a line says. */
+typedef struct entry {
+    report_level_t level;
+    char time[sizeof "2026-01-31T12:00:00.123Z"];
+    char message[MESSAGE_SIZE];
+    char gtrid[GTRID_MAX + 1]; /* empty if the line concerns no transaction */
+    const char *label;
+} entry_t;
 
+static void s_format_time (entry_t *entry)
+{
     struct timespec now;
     struct tm utc;
     clock_gettime (CLOCK_REALTIME, &now);
     gmtime_r (&now.tv_sec, &utc);
-    size_t used = strftime (line, size, "%Y-%m-%dT%H:%M:%S", &utc);
-    return used + (size_t) snprintf (line + used, size - used,
-                                     ".%03dZ %s %s: ", (int) (now.tv_nsec / 1000000), s_name,
-                                     s_level_name (level));
+    size_t used = strftime (entry->time, sizeof entry->time, "%Y-%m-%dT%H:%M:%S", &utc);
+    snprintf (entry->time + used, sizeof entry->time - used, ".%03uZ",
+              (unsigned) (now.tv_nsec / 1000000) % 1000);
+}
+
+/* Both functions write a line without its end, and return its size.  The journal has the time and the name
+ * itself. */
+static size_t s_as_text (const entry_t *entry, char *line, size_t size)
+{
+    int used = 0;
+    if (!s_to_journal)
+        used = snprintf (line, size, "%s %s %s: ", entry->time, s_name, s_level_name (entry->level));
+
+    used += snprintf (line + used, size - (size_t) used, "%s", entry->message);
+    if (entry->gtrid[0])
+        used += snprintf (line + used, size - (size_t) used, " gtrid=%s", entry->gtrid);
+    if (entry->label[0])
+        used += snprintf (line + used, size - (size_t) used, " (%s)", entry->label);
+    return (size_t) used;
+}
+
+/* JSON must be valid UTF-8.  A message from a peer, or one that was cut, may not be. */
+static json_t *s_json_message (const entry_t *entry)
+{
+    json_t *valid = json_string (entry->message);
+    if (valid)
+        return valid;
+
+    char ascii[MESSAGE_SIZE];
+    memcpy (ascii, entry->message, strlen (entry->message) + 1);
+    for (char *at = ascii; *at; at++)
+        if ((unsigned char) *at > 0x7f)
+            *at = '?';
+    return json_string (ascii);
+}
+
+static size_t s_as_json (const entry_t *entry, char *line, size_t size)
+{
+    enum { TRACE_AT = 3, TRACE_SIZE = 32, SPAN_AT = 36, SPAN_SIZE = 16 }; /* in a traceparent */
+    json_t *object = json_pack ("{ss ss ss so}", "time", entry->time, "level", s_level_name (entry->level),
+                                "daemon", s_name, "message", s_json_message (entry));
+    if (entry->gtrid[0])
+        json_object_set_new (object, "gtrid", json_string (entry->gtrid));
+
+    size_t name_size = label_name_size (entry->label);
+    if (name_size > 0)
+        json_object_set_new (object, "name", json_stringn (entry->label, name_size));
+
+    char traceparent[TRACEPARENT_SIZE + 1];
+    label_traceparent (entry->label, traceparent);
+    if (traceparent[0]) {
+        json_object_set_new (object, "trace_id", json_stringn (traceparent + TRACE_AT, TRACE_SIZE));
+        json_object_set_new (object, "span_id", json_stringn (traceparent + SPAN_AT, SPAN_SIZE));
+    }
+
+    size_t used = json_dumpb (object, line, size, JSON_COMPACT);
+    json_decref (object);
+    ASSERT (used <= size);
+    return used;
 }
 
 static void s_write (report_level_t level, const gtrid_t *gtrid, const char *format, va_list args)
 {
     int saved = errno; /* the caller may still need errno */
-    char line[LINE_SIZE], suffix[sizeof " gtrid= ()" + GTRID_MAX + LABEL_MAX + 1], text[GTRID_MAX + 1];
-    int suffix_size = 0;
-    if (gtrid && !gtrid_is_none (gtrid)) {
-        const char *label = s_label && pthread_equal (pthread_self(), s_label_thread) ? s_label (gtrid) : "";
-        suffix_size = snprintf (suffix, sizeof suffix, " gtrid=%s%s%s%s", gtrid_format (gtrid, text),
-                                *label ? " (" : "", label, *label ? ")" : "");
-    }
-
-    size_t used = s_prefix (line, sizeof line, level);
-    size_t room = sizeof line - used - (size_t) suffix_size - 1; /* 1 for the line break */
-    int size = vsnprintf (line + used, room, format, args);
-    size_t end = used;
-    if (size > 0)
-        end += (size_t) size < room ? (size_t) size : room - 1;
+    entry_t entry = {.level = level, .label = ""};
+    vsnprintf (entry.message, sizeof entry.message, format, args);
+    s_format_time (&entry);
 
     /* A text can come from a peer, who must not forge further lines with control characters. */
-    for (size_t i = used; i < end; i++)
-        if ((unsigned char) line[i] < ' ' || line[i] == 0x7f)
-            line[i] = ' ';
+    for (char *at = entry.message; *at; at++)
+        if ((unsigned char) *at < ' ' || *at == 0x7f)
+            *at = ' ';
 
-    memcpy (line + end, suffix, (size_t) suffix_size);
-    end += (size_t) suffix_size;
+    if (gtrid && !gtrid_is_none (gtrid)) {
+        gtrid_format (gtrid, entry.gtrid);
+        if (s_label)
+            entry.label = s_label (gtrid);
+    }
+
+    char line[LINE_SIZE];
+    size_t end = s_to_journal ? (size_t) snprintf (line, sizeof line, "<%d>", (int) level) : 0;
+    end += (s_is_json ? s_as_json : s_as_text) (&entry, line + end, sizeof line - end - 1);
     line[end++] = '\n';
 
     /* Each line is one write, so that the lines of several threads do not mix.  A failure cannot be reported

@@ -32,6 +32,9 @@ void report_init (const char *name);
  * it.  NULL turns this off. */
 void report_set_label (const char *(*label) (const gtrid_t *gtrid));
 
+/* format: "text", or "json" for one object in each line.  False if it is neither. */
+bool report_set_format (const char *format);
+
 void report_set_level (report_level_t level);
 bool report_is_on (report_level_t level);
 

@@ -101,3 +101,26 @@ const txc_report_t *txc_tx_report (txc_tx_t *self)
     report_describe (&self->report, self);
     return &self->report.public;
 }
+
+const txc_timings_t *txc_tx_timings (txc_tx_t *self)
+{
+    static const txc_timings_t none = {.slowest_rm = ""};
+    if (!self)
+        return &none;
+    MAGIC_CHECK (self, TX_MAGIC);
+    if (self->options.batch || engine_is_inherited (self->engine))
+        return &none;
+
+    const client_t *core = loop_lock (&self->engine->loop);
+    timings_t timings = client_timings (core, self->handle, shell_now_ms());
+    loop_unlock (&self->engine->loop);
+
+    copy_text (self->slowest_rm, sizeof self->slowest_rm, timings.slowest_rm);
+    self->timings = (txc_timings_t){.waiting_ms = timings.waiting_ms,
+                                    .has_phases = timings.has_phases,
+                                    .prepare_ms = timings.prepare_ms,
+                                    .decision_ms = timings.decision_ms,
+                                    .commit_ms = timings.commit_ms,
+                                    .slowest_rm = self->slowest_rm};
+    return &self->timings;
+}

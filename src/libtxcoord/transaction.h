@@ -87,12 +87,14 @@ struct txc_tx {
     cancel_t cancel;
 
     /* The results */
-    int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
-    errinfo_t error;      /* of the last call */
-    errinfo_t reason;     /* the error with which the transaction has ended */
-    int failed_statement; /* as in txc_report_t */
-    int work_result;      /* the same */
-    report_t report;      /* for txc_tx_report */
+    int outcome;           /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
+    errinfo_t error;       /* of the last call */
+    errinfo_t reason;      /* the error with which the transaction has ended */
+    int failed_statement;  /* as in txc_report_t */
+    int work_result;       /* the same */
+    report_t report;       /* for txc_tx_report */
+    txc_timings_t timings; /* for txc_tx_timings, with the text of its name */
+    char slowest_rm[RM_NAME_MAX + 1];
 };
 
 /* Makes the handle for a transaction of BEGIN or JOIN.  Takes that transaction and the reference to engine,

@@ -341,6 +341,7 @@ static void s_set_level (agentd_t *self)
     report_level_t level;
     if (report_level_parse (config_string (self->config, "report/level"), &level))
         report_set_level (level);
+    report_set_format (config_string (self->config, "report/format"));
 }
 
 typedef struct s_revoked {

@@ -42,6 +42,7 @@ const config_key_t agent_keys[] = {
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "60s", 0, 3600000, NULL},
     AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
+    {"report/format", KEY_CHOICE, KEY_RELOADABLE, "text", 0, 0, "text|json"},
     {"rm/?/plugin", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, NULL},
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},

@@ -45,6 +45,7 @@ const config_key_t coord_keys[] = {
     {"log/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
     {"log/checkpoint_size", KEY_SIZE, KEY_RELOADABLE, "64M", 64 << 10, INT64_C (1) << 40, NULL},
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
+    {"report/format", KEY_CHOICE, KEY_RELOADABLE, "text", 0, 0, "text|json"},
     /* clang-format off */
     REPLICA_SETTINGS (CONFIG_KEY)
     {NULL, KEY_STRING, 0, NULL, 0, 0, NULL},

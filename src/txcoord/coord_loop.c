@@ -101,6 +101,7 @@ static void s_configure (coord_t *self)
     bool valid = report_level_parse (text, &level);
     ASSERT (valid); /* the option and the key were validated when they were read */
     report_set_level (level);
+    report_set_format (config_string (self->config, "report/format"));
 }
 
 static void s_reload (coord_t *self)

@@ -223,6 +223,9 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
 /* Returns the member "pending" of a committed transaction's answer: who has yet to apply the commit. */
 json_t *answer_pending (txc_tx_t *tx);
 
+/* Returns the member `timings` of an answer to a commit. */
+json_t *answer_timings (txc_tx_t *tx);
+
 /* The arguments of an operation on a transaction, as the request has given them. */
 typedef struct operation {
     const caller_t *caller;

@@ -60,8 +60,8 @@ static answer_t s_committed (txc_tx_t *tx, const statements_t *statements)
     int64_t room = API_VALUES_MAX;
     for (int i = 0; i < statements->n; i++)
         json_array_append_new (list, s_result (statements, i, &room));
-    return (answer_t){
-        200, json_pack ("{ss so so}", "state", "committed", "results", list, "pending", answer_pending (tx))};
+    return (answer_t){200, json_pack ("{ss so so so}", "state", "committed", "results", list, "pending",
+                                      answer_pending (tx), "timings", answer_timings (tx))};
 }
 
 static answer_t s_not_committed (const txc_tx_t *tx, int rc)

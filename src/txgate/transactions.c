@@ -371,6 +371,8 @@ static answer_t s_keep_answer (transaction_t *self, int outcome, answer_t answer
         json_object_set_new (answer.body, "reusable", s_connections (self, false));
     if (self->is_part)
         s_add_receipt (self, answer);
+    if (self->committing)
+        json_object_set_new (answer.body, "timings", answer_timings (self->tx));
     s_drop_tx (self);
     return s_kept_answer (self);
 }
@@ -1091,6 +1093,18 @@ json_t *answer_pending (txc_tx_t *tx)
     return pending;
 }
 
+json_t *answer_timings (txc_tx_t *tx)
+{
+    const txc_timings_t *timings = txc_tx_timings (tx);
+    if (!timings->has_phases)
+        return json_pack ("{sI}", "waiting_ms", (json_int_t) timings->waiting_ms);
+
+    return json_pack ("{sI sI sI sI ss*}", "waiting_ms", (json_int_t) timings->waiting_ms, "prepare_ms",
+                      (json_int_t) timings->prepare_ms, "decision_ms", (json_int_t) timings->decision_ms,
+                      "commit_ms", (json_int_t) timings->commit_ms, "slowest_rm",
+                      timings->slowest_rm[0] ? timings->slowest_rm : NULL);
+}
+
 static answer_t s_committed (const transaction_t *self)
 {
     return (answer_t){200, json_pack ("{ss so}", "state", "committed", "pending", answer_pending (self->tx))};
@@ -1150,8 +1164,11 @@ static answer_t s_commit (transaction_t *self, bool waits)
 {
     self->committing = true;
     int rc = self->is_part ? s_continue_detach (self) : s_await_commit (self, waits);
-    if (rc == TXC_PENDING)
-        return s_steps (self);
+    if (rc == TXC_PENDING) { /* After the last steps, the program need not ask again. */
+        answer_t steps = s_steps (self);
+        json_object_set_new (steps.body, "timings", answer_timings (self->tx));
+        return steps;
+    }
     if (rc == TXC_OK && self->is_part)
         return s_keep_answer (self, TXC_OK, (answer_t){200, json_pack ("{ss}", "state", "prepared")});
     if (rc == TXC_OK)

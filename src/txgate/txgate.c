@@ -53,6 +53,7 @@ static const char s_usage[] =
     "      --remote-console           the console needs no key from any machine\n"
     "      --tls-cert FILE            serve HTTPS with this certificate\n"
     "      --tls-key FILE             and this key\n"
+    "      --log-format FORMAT        text, or json for one object in each line [text]\n"
     "      --reload PID               for systemd: send SIGHUP, and wait for the result\n"
     "  -h, --help                     print this text\n"
     "  -V, --version                  print the version\n"
@@ -157,6 +158,8 @@ static bool s_take_option (options_t *self, int option, const char *value)
             "txgate: remove --max-transactions: it has no effect, because transactions wait at the agents\n",
             stderr);
         return true;
+    case 'F':
+        return report_set_format (value) || s_refuse ("--log-format must be text or json");
     case 'u':
         return s_set_url (self, value);
     case 'H':
@@ -190,6 +193,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
                                             {"coordinator", required_argument, NULL, 'C'},
                                             {"keyring", required_argument, NULL, 'k'},
                                             {"max-transactions", required_argument, NULL, 'm'},
+                                            {"log-format", required_argument, NULL, 'F'},
                                             {"url", required_argument, NULL, 'u'},
                                             {"host", required_argument, NULL, 'H'},
                                             {"console-key", no_argument, NULL, 'y'},

@@ -237,7 +237,11 @@ SHAPE (s_outcome, outcome,
        {SHAPE_U64 (low, outcome.low)},
        {SHAPE_U64 (query, outcome.query)},
        {SHAPE_BOOL (hurry, outcome.hurry)},
-       {SHAPE_U64 (presumed_set, outcome.presumed_set)})
+       {SHAPE_U64 (presumed_set, outcome.presumed_set)},
+       {SHAPE_BOOL (has_times, outcome.has_times)},
+       {SHAPE_U32 (prepare_ms, outcome.prepare_ms)},
+       {SHAPE_U64 (last_voter, outcome.last_voter)},
+       {SHAPE_U32 (commit_ms, outcome.commit_ms)})
 #undef WIRE
 #undef CORE
 
@@ -318,7 +322,11 @@ SHAPE (s_branch_ended, branch_ended,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_I32 (code, branch_ended.code)},
        {SHAPE_LOAN (error, error, errinfo_t)},
-       {SHAPE_FLAG (UNMARKED, branch_ended.unmarked)})
+       {SHAPE_FLAG (UNMARKED, branch_ended.unmarked)},
+       {SHAPE_BOOL (has_times, branch_ended.has_times)},
+       {SHAPE_U32 (prepare_ms, branch_ended.prepare_ms)},
+       {SHAPE_U64 (last_voter, branch_ended.last_voter)},
+       {SHAPE_U32 (commit_ms, branch_ended.commit_ms)})
 #undef WIRE
 #undef CORE
 
@@ -388,7 +396,10 @@ SHAPE (s_phase2, phase2,
        {SHAPE_FLAG (SESSION_CLOSED, phase2.session_closed)},
        {SHAPE_BOOL (marked, phase2.marked)},
        {SHAPE_BOOL (hurry, phase2.hurry)},
-       {SHAPE_BOOL (is_first, phase2.is_first)})
+       {SHAPE_BOOL (is_first, phase2.is_first)},
+       {SHAPE_BOOL (has_times, phase2.has_times)},
+       {SHAPE_U32 (prepare_ms, phase2.prepare_ms)},
+       {SHAPE_U64 (last_voter, phase2.last_voter)})
 #undef WIRE
 #undef CORE
 

@@ -65,5 +65,5 @@ def go_project(source, directory):
     """Copies a project, and puts it into a workspace with txcoord's modules."""
     project, modules = copy(source, directory), directory / "modules"
     call(f"{TOP}/clients/go/export", modules)
-    go(project, "work", "init", ".", modules, modules / "txgorm", modules / "txpgx")
+    go(project, "work", "init", ".", modules, modules / "txgorm", modules / "txotel", modules / "txpgx")
     return project

@@ -294,10 +294,12 @@ class Transaction:
         return self.blocking_transaction.rms if isinstance(self.blocking_transaction, snapshots.Snapshot) else ()
 
     async def __aenter__(self) -> "Transaction":
+        self.blocking_transaction.trace.enter()
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
+        self.blocking_transaction.trace.leave()
         await call_in_thread(self.blocking_transaction.__exit__, kind, value, traceback)
 
     async def close(self) -> None:
@@ -436,6 +438,7 @@ class Part(Transaction):
     blocking_transaction: transaction.Part
 
     async def __aenter__(self) -> "Part":
+        self.blocking_transaction.__enter__()
         return self
 
     @property

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 from .codes import Code, Isolation
 from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin,
-                      is_driver, last_reply, refuse_closed, session_of)
+                      below_proxies, is_driver, last_reply, refuse_closed, session_of)
 from .enlist import RefusesEnd
 from .native import ConnectionInfo, plain_error
 
@@ -118,6 +118,11 @@ class _Asyncpg(_OnLoop):
             return True
         return False
 
+    async def _execute(self, sql: str) -> str:
+        """A tracer of asyncpg wraps the methods of its class, and would export the proof of the marker."""
+        own = getattr(self.connection, "_con", self.connection)  # The pool lends a proxy.
+        return str(await below_proxies(type(own).execute)(own, sql))
+
     async def _select(self, sql: str) -> tuple[str, ...]:
         """The first row, by COPY: asyncpg would prepare the statement, and keep it in the place of one of the
         application's."""
@@ -151,7 +156,7 @@ class _Asyncpg(_OnLoop):
                 self._block = self.connection.transaction()
                 await self._block.start()
                 sql = after_begin(sql)
-            tag = await self.connection.execute(sql)
+            tag = await self._execute(sql)
             return Reply(tag=tag, warned=any(warnings))
         except self._module.PostgresError as error:
             return Reply(lost=self.connection.is_closed(), sqlstate=error.sqlstate or "", text=str(error))
@@ -317,6 +322,7 @@ def driver_below(adapter: Any) -> _OnLoop:
 
 
 def _driver_for(connection: Any) -> _OnLoop:
+    connection = below_proxies(connection)
     names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__}
     if "asyncpg" in names:
         return _Asyncpg(connection)

@@ -11,12 +11,13 @@ import contextlib
 import functools
 import os
 import threading
-from collections.abc import Iterator, Mapping
+import weakref
+from collections.abc import Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple, NoReturn, Optional, Union
 
 from .codes import Code, Isolation
-from .drivers import MARIADB, POSTGRESQL, MySql
+from .drivers import MARIADB, POSTGRESQL, MySql, Rows, adapter_for, below_proxies
 from .enlist import Watched
 from .errors import Error
 from .refusals import Replacement
@@ -108,10 +109,12 @@ class Block:
     def __init__(self, tx: Transaction, options: Mapping[str, Any]) -> None:
         """options: those that Client.begin got."""
         self.tx = tx
+        tx.block = weakref.ref(self)
         self.isolation = strength(options.get("isolation"))  # 0: each connection has its own level
         self.branches: list[Branch] = []
         self.has_ended = False  # the transaction has ended, but the program may still be inside of the block
         self._owner: Optional[tuple[int, int]] = None  # the process and the thread, while the block is open
+        self._enters_trace = False
 
     def enlist(self, rm: str, link: Link) -> None:
         """Makes the connection the branch at a resource manager."""
@@ -129,28 +132,30 @@ class Block:
         """Does the same as enlist, but only when the driver's connection gets its first statement.  This needs a driver
         whose cursors all call the connection's `query`.  An unused branch of MariaDB would write its marker, and force
         two-phase commit."""
-        hooks = contextlib.ExitStack()
+        hooks, connection = contextlib.ExitStack(), below_proxies(link.connection)
 
         def first_use(method: str, /, *arguments: Any, **more: Any) -> Any:
             hooks.close()
             try:
-                self.tx.enlist(rm, Watched(link.connection))
+                self.tx.enlist(rm, Watched(connection))
             except BaseException:  # the program may ignore the error, and its next statement must not commit by itself
-                hooks.callback(Replacement(link.connection, methods).remove)
+                hooks.callback(Replacement(connection, methods).remove)
                 raise
-            return getattr(link.connection, method)(*arguments, **more)
+            return getattr(connection, method)(*arguments, **more)
 
         self.branches.append(Branch(rm, link, link.place()))
         methods = {name: functools.partial(first_use, name) for name in ("query", *MySql.ENDS)
-                   if hasattr(link.connection, name)}
+                   if hasattr(connection, name)}
         with hooks:
-            hooks.callback(Replacement(link.connection, methods).remove)
+            hooks.callback(Replacement(connection, methods).remove)
             yield
 
     def open(self) -> None:
         """From now on outsiders are refused."""
         self._owner = os.getpid(), threading.get_ident()
         _blocks.set((*open_blocks(), self))
+        self._enters_trace = not self.tx.trace.is_entered()
+        self.tx.trace.enter()
 
     def close(self) -> None:
         """Stops refusing outsiders.
@@ -159,6 +164,15 @@ class Block:
         """
         self._owner = None
         _blocks.set(tuple(open_blocks()))
+        if self._enters_trace:
+            self.tx.trace.leave()
+
+    def query(self, rm: str, sql: str, params: Sequence[Any]) -> Optional[Rows]:
+        """Runs a statement as Adapter.query does, on the block's connection to rm.  None: the block has none."""
+        for branch in self.branches:
+            if branch.rm == rm:
+                return adapter_for(branch.link.connection).query(sql, params)
+        return None
 
     def set_rollback_only(self, reason: str) -> None:
         """Makes sure that the transaction never commits, unless it has already ended."""

@@ -23,6 +23,7 @@ from .retryable import is_retryable
 from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
+from .tracing import begin_trace
 from .transaction import Part, Transaction, may_be_committed
 from .uninterrupted import sleep, uninterrupted
 
@@ -102,7 +103,18 @@ class Client:
         """
         begun = [tx for tx in (ref() for ref in _begun.get()) if tx and tx.is_open_in(self.shared_handle)]
         options.parent = begun[-1].gtrid.encode() if begun else b""
-        transaction = self._new_transaction(tx_begin, byref(options), make)
+
+        trace = begin_trace(options.name and options.name.decode())
+        if not options.traceparent and not options.batch:  # Calls with different traces could not share a batch.
+            options.traceparent = trace.traceparent
+        try:
+            transaction = self._new_transaction(tx_begin, byref(options), make)
+        except Exception as error:
+            trace.note_error(error)
+            trace.end("", None)
+            raise
+        transaction.trace = trace
+
         chain: list[Transaction] = [*begun, transaction]
         _begun.set(tuple(weakref.ref(tx) for tx in chain[-NESTING_MAX:]))
         return transaction
@@ -121,7 +133,7 @@ class Client:
         mode: a Mode, or its name: "2pc" or "3pc".
         recorded: outcome() shall tell everybody how the transaction ended, even if it writes to one database only.
         name: what the transaction is for, in at most 32 characters.  Operators see it beside the gtrid.
-        traceparent: of the caller's trace (W3C Trace Context).  Operators see it, too.
+        traceparent: of the caller's trace (W3C Trace Context), which operators see, too [that of OpenTelemetry].
         read_only: the databases refuse writes.
         independent_calls: called services may work in the same database, where no call sees the changes of another
         one (doc/guide/propagation.md).
@@ -307,6 +319,7 @@ class Retries:
     @contextlib.contextmanager
     def attempt(self, transaction: Transaction) -> Iterator[None]:
         """Ends the block without an error if the transaction should be run again from its start."""
+        transaction.trace.note("txcoord.attempt", self._failures + 1)
         try:
             yield
         except Exception as error:

@@ -39,6 +39,13 @@ class Reply(NamedTuple):
         return bool(self.lost or self.native or self.sqlstate)
 
 
+class Rows(NamedTuple):
+    """The result of one of this package's own queries."""
+
+    affected: int
+    dicts: list[dict[str, Any]]
+
+
 # This error is not retryable, because the program would close the connection again, and may have committed before.
 CLOSED = Reply(sqlstate="55000", text="the application closed the enlisted connection before the transaction had ended")
 
@@ -125,6 +132,21 @@ class Adapter:
         A subclass must have this method or run.
         """
         return lambda: last_reply(map(self.run, sqls))
+
+    def _new_cursor(self) -> Any:
+        """Returns a cursor of the DB-API whose rows are tuples."""
+        return self.connection.cursor()
+
+    def query(self, sql: str, params: Sequence[Any]) -> Rows:
+        """Runs a statement as the program would, with a ? for each parameter.  Raises the driver's errors."""
+        if self.NEEDS_LOOP:
+            raise plain_error(Code.EPROTO, "this call blocks, and so cannot use a connection of asyncio: make it in "
+                              "run_sync of an AsyncGlobalSession")
+
+        with contextlib.closing(self._new_cursor()) as cursor:
+            cursor.execute(sql.replace("?", "%s"), params)
+            names = [column[0] for column in cursor.description or ()]
+            return Rows(cursor.rowcount, [dict(zip(names, row)) for row in (cursor.fetchall() if names else ())])
 
     def discard(self) -> None:
         """Ends the session."""
@@ -282,8 +304,11 @@ class _Psycopg2(Psycopg):
                                                                for name in names)).values
             self._restore = "; ".join(f"SET {name} = '{value}'" for name, value in zip(names, values))
 
+    def _new_cursor(self) -> Any:
+        return self.connection.cursor(cursor_factory=self._extensions.cursor)
+
     def _execute(self, sql: str) -> Reply:
-        with self.connection.cursor(cursor_factory=self._extensions.cursor) as cursor:
+        with self._new_cursor() as cursor:
             cursor.execute(sql)
             return Reply(values=tuple(cursor.fetchone() or ()) if cursor.description else ())
 
@@ -373,6 +398,9 @@ class Psycopg3(Psycopg):
     def describe(self) -> ConnectionInfo:
         level = self.connection.isolation_level  # 1 is READ UNCOMMITTED, which PostgreSQL treats as the next level
         return self._describe(max(level - 1, 1) if level else 0, self.connection.read_only)
+
+    def _new_cursor(self) -> Any:
+        return self.connection.cursor(row_factory=importlib.import_module("psycopg.rows").tuple_row)
 
     def _has_pipeline(self) -> bool:
         return not self.connection.closed and self.connection.pgconn.pipeline_status != self._pq.PipelineStatus.OFF
@@ -550,9 +578,21 @@ class _Connector(MySql):
         return self._session() is None
 
 
+def below_proxies(thing: Any) -> Any:
+    """Returns the object that a tracer or a logger has wrapped.  By Python's convention, it is in `__wrapped__`.
+
+    The library's own SQL must bypass such a wrapper, because it has the proof of the branch's marker.
+    """
+    while (wrapped := getattr(thing, "__wrapped__", None)) is not None:
+        thing = wrapped
+    return thing
+
+
 def adapter_for(connection: Any) -> Adapter:
     if is_driver(connection):
         return connection if isinstance(connection, Adapter) else _Foreign(connection)
+
+    connection = below_proxies(connection)
     is_connection = hasattr(connection, "commit") and not hasattr(connection, "__aenter__")  # and no cursor
     names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__ if is_connection}
     if "psycopg2" in names:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional
 
 from .codes import Code
-from .drivers import Reply, adapter_for, is_driver, refuse_closed
+from .drivers import Reply, adapter_for, below_proxies, is_driver, refuse_closed
 from .errors import Error
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
@@ -51,11 +51,12 @@ def _is_lent_by_connector(connection: Any) -> bool:
 
 def unwrap(connection: Any) -> Any:
     """The driver's own connection, of SQLAlchemy's Connection or of one that a pool has lent."""
+    connection = below_proxies(connection)
     if _is_lent_by_connector(connection):
         refuse_closed(False, connection._cnx is None)
-        return connection._cnx
+        return below_proxies(connection._cnx)
     pooled = connection if hasattr(connection, "driver_connection") else getattr(connection, "connection", None)
-    return getattr(pooled, "driver_connection", connection)
+    return below_proxies(getattr(pooled, "driver_connection", connection))
 
 
 class Watched(NamedTuple):
@@ -190,6 +191,7 @@ class Enlisted:
     @in_callers_hub
     def __init__(self, rm: str, connection: Any) -> None:
         self.rm = rm
+        connection = below_proxies(connection)
         if isinstance(connection, Watched):
             self.driver = adapter_for(connection.connection)
         else:

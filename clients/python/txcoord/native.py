@@ -72,6 +72,11 @@ class Report(ctypes.Structure):
                 ("unapplied", POINTER(c_char_p))]
 
 
+class Timings(ctypes.Structure):
+    _fields_ = [("waiting_ms", c_uint32), ("has_phases", c_int), ("prepare_ms", c_uint32), ("decision_ms", c_uint32),
+                ("commit_ms", c_uint32), ("slowest_rm", c_char_p)]
+
+
 class SqlReply(ctypes.Structure):
     _fields_ = [("lost", c_int), ("native", c_int), ("sqlstate", c_char * 8), ("tag", c_char * 64),
                 ("text", c_char * 256),
@@ -120,6 +125,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_copy_end": (c_int, (c_void_p, c_char_p, POINTER(c_void_p))),
     "txc_tx_take_result": (c_void_p, (c_void_p, c_int)),
     "txc_tx_report": (POINTER(Report), (c_void_p,)),
+    "txc_tx_timings": (POINTER(Timings), (c_void_p,)),
     "txc_tx_snapshot_sized": (c_int, (c_void_p, c_char_p, POINTER(SnapshotOptions), c_size_t)),
     "txc_tx_snapshot_rm": (c_char_p, (c_void_p, c_int)),
     "txc_tx_snapshot_sql": (POINTER(c_char_p), (c_void_p, c_char_p, c_int)),

@@ -65,7 +65,9 @@ def owner_of_call(within: Any) -> Any:
     return session
 
 
-def _transaction_of(owner: Any) -> Transaction:
+def transaction_of(within: Any) -> Transaction:
+    """Returns the Transaction of a session, of an asynchronous transaction, or of PRESENT."""
+    owner = owner_of_call(within)
     owner = getattr(owner, "sync_session", getattr(owner, "blocking_transaction", owner))
     transaction: Transaction = owner if isinstance(owner, Transaction) else owner.global_transaction()
     return transaction
@@ -86,7 +88,7 @@ class Call:
                  optional: bool = False) -> None:
         """body: None if it is not known, so that no later call counts as a repetition.  within: a transaction or a
         GlobalSession [the block around the call, the request that is being served, or the session in use]."""
-        self._tx = _transaction_of(owner_of_call(within))
+        self._tx = transaction_of(within)
         self._method, self._is_optional, self._is_open = method, optional, True
         self._request = object() if body is None else (method.upper(), url, hashlib.sha256(body).digest())
 
@@ -194,9 +196,12 @@ _served: ContextVar[Optional[ServedCall]] = ContextVar("txcoord.served", default
 @contextlib.contextmanager
 def serving(call: ServedCall) -> Iterator[None]:
     token = _served.set(call)
+    call.part.begin_trace()
+    call.part.trace.enter()
     try:
         yield
     finally:
+        call.part.trace.leave()
         call.has_ended = True
         _served.reset(token)
 

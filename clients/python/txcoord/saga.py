@@ -37,12 +37,13 @@ import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Literal, Optional, Union
+from typing import Any, Literal, Optional, Union, cast
 
 from .client import Client, run
 from .codes import Code, CommitReturn, Isolation, Mode
+from .drivers import Rows
 from .errors import Error, Hazard, Mixed, OutcomeUnknown
-from .result import Result
+from .propagation import PRESENT, transaction_of
 from .retryable import is_retryable
 from .transaction import Transaction
 
@@ -173,23 +174,27 @@ class Saga:
         self._tries, self._pause, self._timeout = tries, pause, timeout
         self._options: dict[str, Any] = {"isolation": isolation, "mode": mode, "timeout": timeout, "recorded": True}
 
-    def start(self, tx: Transaction, id: str, data: Mapping[str, Any], *, deadline: Optional[float] = None) -> bool:
+    def start(self, tx: Any, id: str, data: Mapping[str, Any], *, deadline: Optional[float] = None) -> bool:
         """Starts a saga if tx commits.  Returns False, and changes nothing, if a saga with this id exists.
 
+        tx: a Transaction; a GlobalSession; or None inside of Django's block.
         deadline: after so many seconds no further step begins, and the saga is undone.
         """
+        tx = transaction_of(PRESENT if tx is None else tx)
         row = ("INTO txcoord_saga (name, id, state, step, input, steps, due, deadline, reason, error, failures, was, "
                "gtrid, claim) VALUES (?, ?, 'running', ?, ?, ?, NOW, NOW + ?, '', '', 0, '', '', '')")
         sql = f"INSERT {row} ON CONFLICT DO NOTHING" if self._is_postgresql else f"INSERT IGNORE {row}"
         return self._execute(tx, sql, self.name, _checked(id), self._plan[0].name, json.dumps(dict(data)),
                              _encoded(self._plan), None if deadline is None else _milliseconds(deadline)).affected == 1
 
-    def cancel(self, tx: Transaction, id: str, reason: str = "it was cancelled") -> bool:
+    def cancel(self, tx: Any, id: str, reason: str = "it was cancelled") -> bool:
         """If tx commits, no further step of the saga runs, and the workers undo it.  Waits for a step that is running.
 
         Returns True if the saga will be undone, or has been.  Returns False if its last step has run, or if there is no
         such saga.  A saga that is stuck must still be resumed.  Raises ValueError if the row cannot be read.
+        tx: as for start.
         """
+        tx = transaction_of(PRESENT if tx is None else tx)
         record = self._lock_readable(tx, id)
         if record is None:
             return False
@@ -233,7 +238,7 @@ class Saga:
             ids = self._execute(tx, "SELECT id FROM txcoord_saga WHERE name = ? AND state = 'stuck' ORDER BY id",
                                 self.name)
             # All rows together could exceed the agent's result_size.
-            records = [self._select(tx, "id = ? AND state = 'stuck'", str(id)) for id, in ids]
+            records = [self._select(tx, "id = ? AND state = 'stuck'", str(row["id"])) for row in ids.dicts]
             return [record for record in records if record]
 
         return run(client, read)
@@ -427,17 +432,27 @@ class Saga:
 
     # --- the table
 
-    def _execute(self, tx: Transaction, sql: str, *params: _Parameter) -> Result:
-        """sql: has ? for each parameter, and NOW for the database's time."""
+    def _execute(self, tx: Transaction, sql: str, *params: _Parameter) -> Rows:
+        """Runs a statement in the transaction's branch at the table's database, on whichever connection that is.
+
+        sql: has ? for each parameter, and NOW for the database's time.
+        """
+        sql = sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB)
+        if (block := tx.block()) and (rows := block.query(self._rm, sql, params)):
+            return cast(Rows, rows)
+        for enlisted in tx.enlisted:
+            if enlisted.rm == self._rm and enlisted.is_held:
+                return enlisted.driver.query(sql, params)
+
         if self._is_postgresql:
             numbers = iter(range(1, len(params) + 1))
             sql = re.sub(r"\?", lambda _: f"${next(numbers)}", sql)
-        return tx.execute(self._rm, sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB),
-                          params)
+        result = tx.execute(self._rm, sql, params)
+        return Rows(result.affected, result.dicts())
 
     def _select(self, tx: Transaction, condition: str, *params: _Parameter) -> Optional[Record]:
         rows = self._execute(tx, f"SELECT {_COLUMNS} FROM txcoord_saga WHERE name = ? AND {condition}", self.name,
-                             *params).dicts()
+                             *params).dicts
         return _decoded(rows[0]) if rows else None
 
     def _lock_readable(self, tx: Transaction, id: str) -> Optional[Record]:

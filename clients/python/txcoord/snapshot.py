@@ -133,6 +133,7 @@ class Snapshot(Transaction):
         return f"<txcoord.Snapshot {self.gtrid}>"
 
     def __enter__(self) -> "Snapshot":
+        super().__enter__()
         return self
 
     @interruptible

@@ -5,13 +5,15 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
+import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, Optional, TypeVar, Union, cast
 
-from sqlalchemy import event
+from sqlalchemy import event, text
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import DBAPIError, InvalidRequestError
 from sqlalchemy.orm import Session
@@ -25,6 +27,7 @@ from .propagation import CHANGE, ServedCall, ended_call, note_session, served_ca
 from .client import Client, call_now, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
+from .drivers import Rows
 from .enlist import is_enlisted, refuse_changes_of_isolation
 from .errors import Error, error_class
 from .kv import Acquisition
@@ -285,6 +288,16 @@ class SessionBlock(Block):
 
     def names(self, bind: Any) -> bool:
         return bind.engine.pool in self._connections or bind.engine.pool in self._unused
+
+    def query(self, rm: str, sql: str, params: Sequence[Any]) -> Optional[Rows]:
+        for engine, named in self._session._engines.items():
+            if named == rm:
+                numbers = itertools.count()
+                statement = text(re.sub(r"\?", lambda _: f":p{next(numbers)}", sql))
+                connection = self._session.connection(bind_arguments={"bind": engine})
+                result = connection.execute(statement, {f"p{number}": value for number, value in enumerate(params)})
+                return Rows(result.rowcount, [dict(row) for row in result.mappings()] if result.returns_rows else [])
+        return None
 
     def _begin_branch(self, rm: str, connection: Any) -> None:
         if self._session._is_async:

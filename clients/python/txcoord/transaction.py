@@ -15,14 +15,15 @@ from .codes import Code, Isolation
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
-from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, encode, lib, make_error,
+from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
                      milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_at_commit, tx_exec_list)
 from .parameters import Json, Parameter, parameters
 from .result import Query, Result, Value, read_result
 from .retryable import MARK, is_retryable
 from .shared_handle import SharedHandle
 from .statement import Results, Statements, convert_statements, read_results
-from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, uninterrupted
+from .tracing import NO_TRACE, begin_trace
+from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, leaves_block, uninterrupted
 
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 # These limits of one round trip of executemany are far below the agent's default statement_size.
@@ -86,6 +87,8 @@ class Transaction:
         self._shared = shared
         self._handle = c_void_p(handle)
         self._pid = os.getpid()
+        self.trace = NO_TRACE
+        self.block: Callable[[], Any] = lambda: None  # gives the Block of a framework that uses this transaction
         self._locks = PerProcess(RLock)
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
         self.enlisted: list[Enlisted] = []
@@ -109,15 +112,17 @@ class Transaction:
         return f"<txcoord.Transaction {self.gtrid}>"
 
     def __enter__(self) -> "Transaction":
+        self.trace.enter()
         return self
 
-    @uninterrupted
+    @leaves_block
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         self.is_in_work = False
         try:
             if value is not None:
                 self.mark(value)
+                self.trace.note_error(value)
             if kind is None and not self._over:
                 self.commit()
             elif not self._over:
@@ -146,7 +151,10 @@ class Transaction:
             if self._handle.value:
                 if cause and self.enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
-                code = self._operate(lib.txc_tx_rollback_start)
+                if error is not None:
+                    self.trace.note_error(error)
+                with self.trace.ending(self._timings, "ROLLBACK"):
+                    code = self._operate(lib.txc_tx_rollback_start)
                 self._note_rollback(code)
                 if code in (Code.MIXED, Code.HAZARD):
                     self.mixed_error = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
@@ -200,6 +208,8 @@ class Transaction:
                 handle, self._handle = self._handle, c_void_p()
             if handle.value:
                 lib.txc_tx_destroy(byref(handle))
+                if os.getpid() == self._pid:
+                    self.trace.end(self.gtrid, self.outcome)
         self._shared.leave(self)
 
     def is_open_in(self, client: SharedHandle) -> bool:
@@ -213,6 +223,10 @@ class Transaction:
         if not self._handle.value:
             raise plain_error(Code.EPROTO, "the transaction is closed", self.gtrid)
         return function(self._handle, *arguments)
+
+    def _timings(self) -> Optional[Timings]:
+        """The caller holds the lock.  The result is valid until the next call."""
+        return lib.txc_tx_timings(self._handle).contents if self._handle.value else None
 
     def _call(self, function: Callable[..., int], *arguments: object) -> None:
         """The same; raises whatever is not success."""
@@ -231,7 +245,8 @@ class Transaction:
             steps = [Step.from_address(first.value or 0)]
             while steps[-1].next:
                 steps.append(Step.from_address(steps[-1].next))
-            run_steps([(held[step.rm], step) for step in steps])
+            with self.trace.untraced():  # The library's SQL has the proofs of the markers.
+                run_steps([(held[step.rm], step) for step in steps])
         if held and lib.txc_tx_has_ended(self._handle):
             self._release(self.enlisted)
         return code
@@ -282,7 +297,7 @@ class Transaction:
         statement = StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values,
                                   flags=LAST_STATEMENT if last else 0)
         result = c_void_p()
-        with self._lock:
+        with self._lock, self.trace.statement(self._timings, rm, sql, bool(values)):
             self._call(tx_exec_list, 1, byref(statement), byref(result))
         return read_result(result)
 
@@ -315,7 +330,7 @@ class Transaction:
     def _run_list(self, statements: Sized, first: int) -> Iterable[Optional[int]]:
         """Runs an array of StatementInfo, and returns the library's results, which the caller must free."""
         handles = (c_void_p * len(statements))()
-        with self._lock:
+        with self._lock, self.trace.statement(self._timings, ""):
             code = self._ask(tx_exec_list, len(statements), statements, handles)
             if code != Code.OK:  # After EBRANCH, the report can name a statement of an earlier list.
                 raise self._error(first=None if code == Code.EBRANCH else first)
@@ -359,7 +374,7 @@ class Transaction:
     def begin_query(self, rm: str, sql: str, params: Sequence[Parameter]) -> Query:
         """Runs a query, whose rows next_rows then returns."""
         values, query = parameters(params), Query()
-        with self._lock:
+        with self._lock, self.trace.statement(self._timings, rm, sql, bool(values)):
             self._call(lib.txc_tx_query, encode(rm, "rm"), encode(sql, "sql"), len(values), values, byref(query.piece))
         return query
 
@@ -442,7 +457,7 @@ class Transaction:
         If it cannot be enlisted, the transaction can only be rolled back.
         """
         self._refuse_forked()
-        with self._lock:
+        with self._lock, self.trace.enlist(self._timings, rm):
             try:
                 enlisted, name = Enlisted(rm, connection), encode(rm, "rm")
                 if self._over or not self._handle.value:  # the connection is not touched
@@ -528,8 +543,18 @@ class Transaction:
     def _commit_without_statements(self, wait: Optional[float]) -> None:
         self._commit(wait)
 
+    @contextlib.contextmanager
+    def _ending(self, operation: str) -> Iterator[None]:
+        """The transaction's span ends with its outcome, because the program may close the transaction much later."""
+        try:
+            with self._lock, self.trace.ending(self._timings, operation):
+                yield
+        finally:
+            if self._over:
+                self.trace.end(self.gtrid, self.outcome)
+
     def _commit(self, wait: Optional[float]) -> None:
-        with self._lock:
+        with self._ending("COMMIT"):
             if self.is_in_work:
                 refusal = "the function of txcoord.run must not commit: return from it, and run commits"
                 self.set_rollback_only(refusal)
@@ -563,7 +588,7 @@ class Transaction:
     @uninterrupted
     def rollback(self) -> None:
         """Rolls back.  The transaction is never committed then, unless commit was called before."""
-        with self._lock:
+        with self._ending("ROLLBACK"):
             code = self._operate(lib.txc_tx_rollback_start)
             self._note_rollback(code)
             if code != Code.OK:
@@ -634,6 +659,16 @@ class Part(Transaction):
         super().__init__(shared, handle)
         self.receipt: Optional[str] = None
         self.isolation = Isolation(lib.txc_tx_isolation(self._handle))  # SERIALIZABLE also if the caller asks for it
+
+    def begin_trace(self) -> None:
+        """Starts the part's span, unless it has one.  The join has run in a worker, without the request's context."""
+        if self.trace is NO_TRACE:
+            self.trace = begin_trace(is_part=True)
+
+    def __enter__(self) -> "Part":
+        self.begin_trace()
+        super().__enter__()
+        return self
 
     @uninterrupted
     def forbid_writes(self, reason: str) -> None:

@@ -314,7 +314,7 @@ def _wait(call: _Waitable) -> None:
             call.interrupts += [interrupt]
 
 
-def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False) -> Method:
+def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leaves: bool = False) -> Method:
     @functools.wraps(method)
     def wrapper(self: Any, /, *arguments: Any, **more: Any) -> Any:
         call = None
@@ -323,6 +323,8 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False) -> M
         # one.
         for is_last_try in (False, True):
             try:
+                if leaves:
+                    self.trace.leave()
                 if call is None:
                     call = _new_call(functools.partial(method, self, *arguments, **more), self.cancel if cancels
                                      else None, is_brief)
@@ -347,6 +349,11 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False) -> M
 def uninterrupted(method: Method) -> Method:
     """Decorates a method that runs to its end.  An interrupt is raised afterwards."""
     return _wrap(method)
+
+
+def leaves_block(method: Method) -> Method:
+    """The same, for the __exit__ of a transaction.  Its span can be left only in the caller's own context."""
+    return _wrap(method, leaves=True)
 
 
 def interruptible(method: Method) -> Method:

@@ -95,6 +95,17 @@ msg_t *context_tell_client (context_t *self, uint64_t route, const branch_id_t *
     return message;
 }
 
+msg_t *context_tell_committed (context_t *self, uint64_t route, const branch_id_t *id,
+                               const msg_phase2_t *order, uint64_t ordered_ms)
+{
+    msg_t *message = context_tell_client (self, route, id, TXC_OK, NULL);
+    message->branch_ended.has_times = order->has_times;
+    message->branch_ended.prepare_ms = order->prepare_ms;
+    message->branch_ended.last_voter = order->last_voter;
+    message->branch_ended.commit_ms = (uint32_t) (self->now_ms - ordered_ms);
+    return message;
+}
+
 msg_t *context_acknowledge (context_t *self, const branch_id_t *id, bool commit, uint64_t lock)
 {
     msg_t *message = context_message (self, MSG_PHASE2_DONE, ROUTE_LEADER, id);

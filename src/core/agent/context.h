@@ -198,6 +198,10 @@ branch_id_t context_rm_id (const context_t *self, uint8_t rm);
 msg_t *context_tell_client (context_t *self, uint64_t route, const branch_id_t *id, int code,
                             const errinfo_t *error);
 
+/* Tells an application that a branch is committed, with the times of the order that came at ordered_ms. */
+msg_t *context_tell_committed (context_t *self, uint64_t route, const branch_id_t *id,
+                               const msg_phase2_t *order, uint64_t ordered_ms);
+
 /* Acknowledges a decision to the leader. */
 msg_t *context_acknowledge (context_t *self, const branch_id_t *id, bool commit, uint64_t lock);
 

@@ -1207,7 +1207,7 @@ static void s_acknowledge (open_t *self, const branch_t *branch, const msg_t *or
     bool commit = order->type == MSG_PHASE2_COMMIT;
     bool tells_client = commit && order->phase2.tell_client;
     if (tells_client)
-        context_tell_client (context, branch->route, &branch->id, TXC_OK, NULL);
+        context_tell_committed (context, branch->route, &branch->id, &order->phase2, context->now_ms);
     msg_t *done = context_acknowledge (context, &branch->id, commit, context->rms[branch->id.rm].lock);
     done->phase2_done.client_told = done->may_wait = tells_client;
 }

@@ -46,6 +46,8 @@ typedef struct verdict {
     bool hurry;              /* a snapshot waits for the acknowledgement */
     uint64_t end_session_ms; /* from then on, a session that holds the branch is ended */
     uint64_t client_route;   /* the application that waits to hear of the commit; 0: none does */
+    msg_phase2_t order;      /* the first one that has named this application, */
+    uint64_t ordered_ms;     /* and when it came */
 } verdict_t;
 
 /* The facts that the leader needs to answer a query about the branch. */
@@ -346,9 +348,12 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
     bool tells_client = commit && is_as_decided && branch->verdict.client_route != 0;
 
     /* The application also waits for its other branches, so their answers may share a frame. */
-    if (tells_client)
-        context_tell_client (context, branch->verdict.client_route, &branch->id, TXC_OK, NULL)->may_wait =
-            s_has_finishing_sibling (self, branch);
+    if (tells_client) {
+        const verdict_t *verdict = &branch->verdict;
+        msg_t *message = context_tell_committed (context, verdict->client_route, &branch->id, &verdict->order,
+                                                 verdict->ordered_ms);
+        message->may_wait = s_has_finishing_sibling (self, branch);
+    }
 
     msg_t *done = context_acknowledge (context, &branch->id, commit, lock);
     done->phase2_done.marked = branch->marked;
@@ -1014,6 +1019,10 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
         branch->read_only = true;
     if (order->phase2.hurry)
         branch->verdict.hurry = true;
+    if (order->phase2.tell_client && !branch->verdict.client_route) {
+        branch->verdict.order = order->phase2;
+        branch->verdict.ordered_ms = context->now_ms;
+    }
     if (order->phase2.tell_client)
         branch->verdict.client_route = client_route;
     if (order->phase2.session_closed)

@@ -528,6 +528,11 @@ rm_names_t client_unapplied (const client_t *self, uint64_t handle)
     return client_tx_unapplied (tx_table_by_handle (self->parts.table, handle));
 }
 
+timings_t client_timings (const client_t *self, uint64_t handle, uint64_t now_ms)
+{
+    return client_tx_timings (tx_table_by_handle (self->parts.table, handle), now_ms);
+}
+
 uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t handle, const char *rm)
 {
     return client_snapshot_lock (tx_table_by_handle (self->parts.table, handle), rm);

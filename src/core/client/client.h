@@ -16,6 +16,7 @@
 #define CORE_CLIENT_CLIENT_H
 
 #include "core/client/events.h"
+#include "core/client/tables/stopwatch.h"
 
 typedef struct client client_t;
 
@@ -80,6 +81,9 @@ int client_outcome (const client_t *self, uint64_t tx);
  * known. The list is empty while that decision is not known, and while a branch may have been rolled back by
  * hand. */
 rm_names_t client_unapplied (const client_t *self, uint64_t tx);
+
+/* Returns where the time of a transaction has gone until now_ms, which is from the clock of the events. */
+timings_t client_timings (const client_t *self, uint64_t tx, uint64_t now_ms);
 
 /* Returns the state of a lock at now_ms, which the caller has just read from the clock of its events. */
 lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms);

@@ -424,6 +424,13 @@ typedef struct msg_outcome {
     bool hurry;
     /* has bit (token / 2) % 64 for each branch whose Phase2Done has said `presumed` */
     uint64_t presumed_set;
+    bool has_times;
+    /* from Commit until the last vote */
+    uint32_t prepare_ms;
+    /* the token of that branch; 0: all votes came with Commit */
+    uint64_t last_voter;
+    /* from the decision until this message */
+    uint32_t commit_ms;
 } msg_outcome_t;
 
 /* EXEC */
@@ -490,6 +497,12 @@ typedef struct msg_branch_ended {
     int32_t code;
     /* BranchEnded: "rolled back" rests on a missing marker */
     bool unmarked;
+    /* these three fields repeat those of Phase2 */
+    bool has_times;
+    uint32_t prepare_ms;
+    uint64_t last_voter;
+    /* from Phase2 until this message */
+    uint32_t commit_ms;
 } msg_branch_ended_t;
 
 /* AGENT_HELLO */
@@ -549,6 +562,10 @@ typedef struct msg_phase2 {
     bool hurry;
     /* no library is ending the branch, and no order was sent before, so it is probably still prepared */
     bool is_first;
+    /* as in Outcome, for the client */
+    bool has_times;
+    uint32_t prepare_ms;
+    uint64_t last_voter;
 } msg_phase2_t;
 
 /* PHASE2_DONE, ENLISTED_DONE */

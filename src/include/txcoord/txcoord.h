@@ -187,6 +187,22 @@ typedef struct txc_report {
     const char *const *unapplied; /* they will commit, but a query there may not see the change yet */
 } txc_report_t;
 
+/* Where the time of a transaction has gone, in whole milliseconds.  The library owns the struct, and later
+ * versions may add fields at its end. */
+typedef struct txc_timings {
+    /* The sum of the waits before its branches could begin: for an agent, or for one of its connections. */
+    uint32_t waiting_ms;
+
+    /* 1: the fields below divide the time since the commit was requested.  0: there was no such request, or
+     * the daemons have not told their durations, as after a change of the leader, and with the option batch.
+     */
+    int has_phases;
+    uint32_t prepare_ms;    /* until the last branch had voted */
+    uint32_t decision_ms;   /* until the decision was logged and known, with all waits for a coordinator */
+    uint32_t commit_ms;     /* until the branches had committed, or rolled back */
+    const char *slowest_rm; /* was the last one in the longer of prepare and commit; "": not known */
+} txc_timings_t;
+
 /* --- clients ------------------------------------------------------------ */
 
 /* Connects to a coordinator and opens a session.  endpoints: the endpoints of its replicas, separated by
@@ -245,6 +261,10 @@ txc_error_info_t txc_tx_error (const txc_tx_t *tx);
 /* Returns the transaction's report as it is now, never NULL.  It is valid until the next call on the
  * transaction.  For NULL, it describes the thread's failed txc_tx_begin. */
 const txc_report_t *txc_tx_report (txc_tx_t *tx);
+
+/* Returns where the transaction's time has gone so far, never NULL.  It is valid until the next call on the
+ * transaction.  With txc_run, call it in the function after_try. */
+const txc_timings_t *txc_tx_timings (txc_tx_t *tx);
 
 /* Makes sure that the transaction never commits, and sends nothing.  Later statements fail, and txc_tx_commit
  * returns TXC_ROLLED_BACK with the reason, unless another error came first.  reason: is copied; can be NULL.

@@ -380,6 +380,10 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->outcome.query = s_u64();
         m->outcome.code = s_i32();
         m->outcome.hurry = s_bool();
+        m->outcome.has_times = s_bool();
+        m->outcome.prepare_ms = s_u32();
+        m->outcome.last_voter = s_u64();
+        m->outcome.commit_ms = s_u32();
         m->outcome.presumed_set = s_u64();
         m->error = s_error (self);
     }
@@ -429,6 +433,10 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         wire_sample_epoch (&m->epoch);
         m->branch_ended.code = s_i32();
         m->branch_ended.unmarked = s_bool();
+        m->branch_ended.has_times = s_bool();
+        m->branch_ended.prepare_ms = s_u32();
+        m->branch_ended.last_voter = s_u64();
+        m->branch_ended.commit_ms = s_u32();
         m->error = s_error (self);
         break;
     default: /* BRANCH_ROLLBACK */
@@ -515,6 +523,9 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->phase2.tell_client = s_bool();
         m->phase2.session_closed = s_bool();
         m->phase2.hurry = s_bool();
+        m->phase2.has_times = s_bool();
+        m->phase2.prepare_ms = s_u32();
+        m->phase2.last_voter = s_u64();
         m->phase2.is_first = s_bool();
         break;
     case MSG_PHASE2_DONE:

@@ -26,6 +26,12 @@ static bool s_is_decision (int code)
     return code == TXC_OK || code == TXC_ROLLED_BACK;
 }
 
+static void s_note_times (client_tx_t *tx, const msg_outcome_t *outcome)
+{
+    if (outcome->has_times)
+        stopwatch_report (&tx->stopwatch, outcome->prepare_ms, outcome->last_voter, outcome->commit_ms);
+}
+
 void answers_decision (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DECISION);
@@ -35,6 +41,9 @@ void answers_decision (client_parts_t *self, const msg_t *message)
         return;
     if (!s_is_decision (code) || (code == TXC_OK && tx->state == CLIENT_TX_ROLLING_BACK))
         return;
+
+    s_note_times (tx, &message->outcome);
+    stopwatch_decide (&tx->stopwatch, self->context->now_ms);
 
     if (tx->decision == TXC_PENDING)
         tx->decision = code;
@@ -133,6 +142,10 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
             tx->error = *message->error;
         return;
     }
+
+    s_note_times (tx, &message->outcome);
+    if (enlisted_holds (tx))
+        stopwatch_decide (&tx->stopwatch, self->context->now_ms);
 
     tx->outcome = code;
     tx->presumed_set = message->outcome.presumed_set;
@@ -262,6 +275,11 @@ void answers_branch_ended (client_parts_t *self, const msg_t *message)
         branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
     if (!is_with_agent && branch->enlisted.state != ENLISTED_DETACHED)
         return;
+
+    const msg_branch_ended_t *ended = &message->branch_ended;
+    if (ended->has_times)
+        stopwatch_report (&tx->stopwatch, ended->prepare_ms, ended->last_voter, ended->commit_ms);
+    tx->stopwatch.last_to_end = branch->ref.token;
 
     if (tx->state == CLIENT_TX_COMMITTING && message->branch_ended.code == TXC_OK)
         branch->phase = BRANCH_ENDED;

@@ -98,6 +98,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
 {
     ASSERT (!enlisted_holds (tx));
 
+    tx->stopwatch.ended_ms = self->context->now_ms;
     tx->code = enlisted_outcome (tx, code, &tx->error);
     mixed_take_from_callees (tx);
 
@@ -375,6 +376,23 @@ static void s_blame_failed_call (client_tx_t *tx)
     }
 }
 
+/* Moves to a state that follows the votes of the library's own branches. */
+static void s_move_after_votes (client_parts_t *self, client_tx_t *tx, client_tx_state_t to)
+{
+    stopwatch_t *stopwatch = &tx->stopwatch;
+    if (!stopwatch->voted_ms)
+        stopwatch->voted_ms = self->context->now_ms;
+
+    if (to == CLIENT_TX_COMMITTING)
+        stopwatch->needs_report = client_tx_has_enlisted (tx, ENLISTED_NONE);
+    else
+        stopwatch_decide (stopwatch, self->context->now_ms);
+    if (to == CLIENT_TX_ONE_PHASE)
+        stopwatch->last_to_end = client_tx_writer (tx)->ref.token;
+
+    client_tx_move (tx, to);
+}
+
 void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
 {
     s_blame_failed_call (tx);
@@ -397,7 +415,7 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
             tx->by_leader = true;
     }
 
-    client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
+    s_move_after_votes (self, tx, CLIENT_TX_ROLLING_BACK);
 
     /* The agents grant an enlisted branch ENLISTED_GRACE_MS after the decision.  Only half of that time is
      * counted here, because the leader may have decided earlier. */
@@ -422,6 +440,7 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
     tx->waits.code = TXC_OK;
+    tx->stopwatch.requested_ms = self->context->now_ms;
 
     s_blame_failed_call (tx);
     if (tx->calls.size > 0)
@@ -433,9 +452,9 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
         client_tx_move (tx, CLIENT_TX_PREPARING);
         callee_doubt_if_slow (self, tx);
     } else if (s_fits_one_phase (tx))
-        client_tx_move (tx, CLIENT_TX_ONE_PHASE);
+        s_move_after_votes (self, tx, CLIENT_TX_ONE_PHASE);
     else if (!enlisted_holds (tx))
-        client_tx_move (tx, CLIENT_TX_COMMITTING);
+        s_move_after_votes (self, tx, CLIENT_TX_COMMITTING);
     else {
         /* The votes get the epoch that is known before they are cast.  If the leader changes during the
          * prepare, the new one may have had the branch rolled back.  With its own epoch on the vote, it would
@@ -498,9 +517,9 @@ static void s_follow_votes (client_parts_t *self, client_tx_t *tx)
     if (is_refused || tx->rollback_only || (tx->joined && client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT)))
         client_commit_enter_rollback (self, tx);
     else if (is_deferred && client_tx_others_have_read (tx, writer))
-        client_tx_move (tx, CLIENT_TX_ONE_PHASE);
+        s_move_after_votes (self, tx, CLIENT_TX_ONE_PHASE);
     else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
-        client_tx_move (tx, tx->joined ? CLIENT_TX_DETACHING : CLIENT_TX_COMMITTING);
+        s_move_after_votes (self, tx, tx->joined ? CLIENT_TX_DETACHING : CLIENT_TX_COMMITTING);
 
     if (tx->state == CLIENT_TX_DETACHING)
         enlisted_detach (tx);

@@ -252,6 +252,7 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
 
+    tx->stopwatch.waiting_ms += self->context->now_ms - branch->enlisted.since_ms;
     client_tx_hold (tx, self->context->now_ms, self->context->now_ms);
     s_move (branch, ENLISTED_OPEN);
     context_complete (self->context, branch->enlisted.operation, TXC_OK, NULL);
@@ -672,6 +673,11 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
 
     if (!s_is_requested (tx, branch, (work_op_t) done->op))
         return false;
+
+    if (done->op == WORK_PREPARE)
+        tx->stopwatch.own_voter = branch->ref.token;
+    else
+        tx->stopwatch.last_to_end = branch->ref.token;
 
     enlisted_state_t to =
         branch->enlisted.state == ENLISTED_OPEN ? s_after_open (done) : s_after_vote (branch, done);

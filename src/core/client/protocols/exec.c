@@ -291,6 +291,8 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
+    if (!branch->wanted_ms)
+        branch->wanted_ms = self->context->now_ms;
     if (!s_locate (self, tx, branch))
         return;
 
@@ -468,6 +470,9 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     bool has_begun = message->token != 0 || message->exec_reply.code == TXC_OK;
     if (!branch->ref.token && has_begun && message->exec_reply.incarnation != branch->incarnation)
         return NULL; /* an earlier branch at another agent, which is no longer needed */
+
+    if (!branch->ref.token)
+        tx->stopwatch.waiting_ms += branch->sent_ms - branch->wanted_ms + message->exec_reply.waited_ms;
 
     if (message->exec_reply.code == TXC_OK) {
         branch->ref.token = message->token;

@@ -313,3 +313,13 @@ rm_names_t client_tx_unapplied (const client_tx_t *tx)
     }
     return names;
 }
+
+timings_t client_tx_timings (const client_tx_t *tx, uint64_t now_ms)
+{
+    timings_t timings = {0};
+    uint64_t slowest = tx ? stopwatch_read (&tx->stopwatch, now_ms, &timings) : 0;
+    for (uint32_t i = 0; slowest && i < tx->n_branches; i++)
+        if (tx->branches[i].ref.token == slowest)
+            copy_text (timings.slowest_rm, sizeof timings.slowest_rm, tx->branches[i].ref.rm);
+    return timings;
+}

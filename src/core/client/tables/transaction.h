@@ -12,6 +12,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "core/client/events.h"
+#include "core/client/tables/stopwatch.h"
 #include "core/client/tables/ticket.h"
 #include "core/protocol/retry.h"
 #include "core/protocol/transitions.h"
@@ -104,15 +105,16 @@ typedef struct client_branch {
     bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
 
     /* Statements */
-    list_t statements; /* the first one is running, the others wait */
-    uint64_t sent_ms;  /* when the running one was first sent to this agent */
-    uint32_t seq;      /* number of the last statement that this process has sent */
-    uint32_t acked;    /* number of the last statement with a reply */
-    uint32_t stale;    /* copies of the first statement that were sent to an earlier incarnation */
-    bool last;         /* the last statement was marked as such, so the branch may be prepared */
-    bool sent;         /* the first statement in the queue was sent at least once */
-    bool not_ready;    /* the agent or the directory says that the branch cannot begin yet */
-    bool refused;      /* the agent does not serve the resource manager, so another one is looked for */
+    list_t statements;  /* the first one is running, the others wait */
+    uint64_t wanted_ms; /* when the first one was due */
+    uint64_t sent_ms;   /* when the running one was first sent to this agent */
+    uint32_t seq;       /* number of the last statement that this process has sent */
+    uint32_t acked;     /* number of the last statement with a reply */
+    uint32_t stale;     /* copies of the first statement that were sent to an earlier incarnation */
+    bool last;          /* the last statement was marked as such, so the branch may be prepared */
+    bool sent;          /* the first statement in the queue was sent at least once */
+    bool not_ready;     /* the agent or the directory says that the branch cannot begin yet */
+    bool refused;       /* the agent does not serve the resource manager, so another one is looked for */
 } client_branch_t;
 
 /* After either of these, another try is not known to be safe, because a service that has ignored the ticket
@@ -162,6 +164,7 @@ typedef struct client_tx {
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
+    stopwatch_t stopwatch;
 
     /* Calls between services (handlers/join.h) */
     ticket_t *joined;           /* the ticket with which this callee has joined; NULL: this is the root */
@@ -251,6 +254,9 @@ bool client_tx_is_busy (const client_tx_t *tx);
 
 /* Returns the time until the transaction's time-out; at least 1. */
 uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms);
+
+/* See client_timings.  tx may be NULL. */
+timings_t client_tx_timings (const client_tx_t *tx, uint64_t now_ms);
 
 /* See client_unapplied.  tx may be NULL. */
 rm_names_t client_tx_unapplied (const client_tx_t *tx);

@@ -409,6 +409,7 @@ void commit_request (leadership_t *self, const msg_t *message)
         return;
     }
     gtx_move (gtx, GTX_PREPARING);
+    gtx->times.is_known = true;
 
     if (vouched.code != TXC_OK) {
         s_abort_unvouched (self, gtx, &vouched);

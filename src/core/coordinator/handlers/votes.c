@@ -122,6 +122,7 @@ void votes_receive (leadership_t *self, const msg_t *message)
         return;
     }
 
+    gtx_time_vote (gtx, branch, self->context->now_ms);
     branch->vote = message->vote.vote;
     switch (message->vote.vote) {
     case VOTE_YES:

@@ -116,6 +116,7 @@ void last_vote (leadership_t *self, gtx_t *gtx, const msg_t *message)
     ASSERT (message->type == MSG_VOTE);
     ASSERT (gtx->state == GTX_LAST_ASKED);
     gtx_branch_t *branch = &gtx->branches[gtx->last];
+    gtx_time_vote (gtx, branch, self->context->now_ms);
     switch (message->vote.vote) {
     case VOTE_YES:
     case VOTE_READ_ONLY:

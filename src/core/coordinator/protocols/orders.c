@@ -60,6 +60,11 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
         message->phase2.marked = ref->marked;
         message->phase2.is_first = branch->retry.tries == 1 && !ref->with_library && !gtx->recovered;
         message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
+        if (message->phase2.tell_client) {
+            message->phase2.has_times = gtx->times.is_known;
+            message->phase2.prepare_ms = gtx->times.prepare_ms;
+            message->phase2.last_voter = gtx->times.last_voter;
+        }
         return;
     }
 

@@ -94,6 +94,7 @@ void phase2_rolled_back (leadership_t *self, gtx_t *gtx)
     gtx_move (gtx, GTX_ABORTING);
     gtx_stop_running (gtx);
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
+    gtx->times.decided_ms = self->context->now_ms;
 
     if (state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
         s_leave_to_library (self, gtx);
@@ -235,6 +236,7 @@ static void s_committed (leadership_t *self, gtx_t *gtx)
     gtx_table_pass_snapshots (self->table, gtx);
     gtx_move (gtx, GTX_COMMITTING);
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
+    gtx->times.decided_ms = self->context->now_ms;
     s_leave_to_library (self, gtx);
 
     if (gtx->decision_logged)

@@ -14,6 +14,16 @@ msg_t *replies_answer (leadership_t *self, uint64_t route, const gtrid_t *gtrid,
     return reply;
 }
 
+static void s_add_times (const leadership_t *self, const gtx_t *gtx, msg_t *answer)
+{
+    const gtx_times_t *times = &gtx->times;
+    answer->outcome.has_times = times->is_known;
+    answer->outcome.prepare_ms = times->prepare_ms;
+    answer->outcome.last_voter = times->last_voter;
+    answer->outcome.commit_ms =
+        times->decided_ms ? (uint32_t) (self->context->now_ms - times->decided_ms) : 0;
+}
+
 /* True if this answer is final in the transaction's state. */
 static bool s_is_true (const gtx_t *gtx, int code)
 {
@@ -36,6 +46,8 @@ void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code)
     gtx->answer = code;
 
     msg_t *answer = replies_answer (self, gtx->route, &gtx->gtrid, code, code == TXC_OK ? NULL : gtx->error);
+    if (answer)
+        s_add_times (self, gtx, answer);
     for (uint32_t i = 0; answer && i < gtx->n_branches; i++)
         if (gtx->branches[i].presumed)
             answer->outcome.presumed_set |= token_bit (gtx->branches[i].ref.token);
@@ -50,6 +62,7 @@ void replies_tell_decision (leadership_t *self, const gtx_t *gtx)
     int code = gtx->state == GTX_ABORTING ? TXC_ROLLED_BACK : TXC_OK;
     msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, code, NULL);
     message->type = MSG_DECISION;
+    s_add_times (self, gtx, message);
 }
 
 void replies_tell_branch_ended (leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)

@@ -196,6 +196,12 @@ void gtx_move (gtx_t *self, gtx_state_t to)
     s_check (self);
 }
 
+void gtx_time_vote (gtx_t *self, const gtx_branch_t *branch, uint64_t now_ms)
+{
+    self->times.prepare_ms = (uint32_t) (now_ms - self->began_ms);
+    self->times.last_voter = branch->ref.token;
+}
+
 void gtx_set_reason (gtx_t *self, const errinfo_t *error)
 {
     if (self->error || !error || (error->code == TXC_OK && !error->text[0]))

@@ -55,6 +55,14 @@ typedef struct gtx_branch {
     snapshots_branch_t running;
 } gtx_branch_t;
 
+/* Where the time of a commit went; see Outcome in txcoord.proto. */
+typedef struct gtx_times {
+    bool is_known;
+    uint32_t prepare_ms;
+    uint64_t last_voter;
+    uint64_t decided_ms; /* 0: not yet */
+} gtx_times_t;
+
 typedef struct gtx {
     uint32_t magic;
     uint8_t state; /* gtx_state_t */
@@ -72,6 +80,7 @@ typedef struct gtx {
     bool multi_branch;
     uint64_t route; /* of the client that waits; 0: none */
     uint64_t began_ms, deadline_ms;
+    gtx_times_t times;
     uint32_t extended;     /* how often the deadline has passed without the right to roll back */
     int answer;            /* TXC_PENDING until the client may be told */
     errinfo_t *error;      /* the reason for the rollback; NULL: not known */
@@ -94,6 +103,9 @@ void gtx_destroy (gtx_t **self_p);
 
 /* Changes the state.  Asserts that the table allows this, and that the new state's invariant holds. */
 void gtx_move (gtx_t *self, gtx_state_t to);
+
+/* Notes the time of a vote that an agent has sent. */
+void gtx_time_vote (gtx_t *self, const gtx_branch_t *branch, uint64_t now_ms);
 
 /* Keeps the reason of the failure.  The first reason counts. */
 void gtx_set_reason (gtx_t *self, const errinfo_t *error);

@@ -67,7 +67,8 @@ def test_calls_between_services(version, rm, server, tmp_path):
         print(re.findall(r"Tests run: [1-9].*", said)[-1])
 
 
-def test_the_starter(version, artemis, tmp_path):
+@pytest.mark.parametrize("version, proxy", [("3.5.16", ""), ("4.2.0", "p6spy:")])
+def test_the_starter(version, proxy, artemis, tmp_path):
     project = project_for(version, "starter", tmp_path)
     with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
         # Flyway finds only txcoord's tables.
@@ -76,11 +77,17 @@ def test_the_starter(version, artemis, tmp_path):
                               "CREATE TABLE item (id int UNIQUE INITIALLY DEFERRED); GRANT ALL ON note, item TO app")
         broker = add_broker(cluster, artemis)
         cluster.start_daemons()
+        variables = {server.upper(): cluster.properties[f"test.{server}"].replace("jdbc:", f"jdbc:{proxy}")
+                     for server in ("postgres", "mariadb")}
+        if proxy:
+            variables["SPRING_DATASOURCE_DRIVER_CLASS_NAME"] = "com.p6spy.engine.spy.P6SpyDriver"
         said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,
-                             BROKER=broker,
-                             POSTGRES=cluster.properties["test.postgres"], MARIADB=cluster.properties["test.mariadb"],
-                             COORDINATOR_PID=str(cluster.processes["txcoord"].pid))
+                             BROKER=broker, COORDINATOR_PID=str(cluster.processes["txcoord"].pid), **variables)
         print(re.findall(r"Tests run: [1-9].*", said)[-1])
+        if proxy:
+            logged = (project / "spy.log").read_text()
+            assert "INSERT INTO item" in logged and not re.search("txcoord[._]mark", logged)
+
         only_jdbc = [jar for jar in ecosystem.class_path(project) if not re.search(OPTIONAL, os.path.basename(jar))]
         properties = {"txcoord.endpoint": cluster.endpoint, "txcoord.data-sources.dataSource": "bank_pg",
                       "spring.datasource.url": cluster.properties["test.postgres"]}

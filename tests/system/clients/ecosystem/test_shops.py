@@ -167,7 +167,7 @@ def behind_nginx(cluster):
     yield {"TXGATE": f"http://127.0.0.1:{port}", "TXGATE_KEY": key,
            "SHOP_URL": f"postgres://app@{cluster.pg_address}/bank",
            "BILLING_URL": f"app@tcp({cluster.my_address})/bank"}
-    assert "/commit" in cluster.tail("access", 100), "the commits have passed nginx"
+    assert "/commit" in cluster.tail("access", 10000), "the commits have passed nginx"
 
 
 def test_the_go_shop(cluster, behind_nginx, tmp_path):
@@ -180,7 +180,9 @@ def test_gorm_sqlx_sqlc_and_pgx(cluster, behind_nginx, tmp_path):
     table = (TESTS / "adapters/schema.sql").read_text()
     cluster.postgres.psql("-c", f"{table} GRANT ALL ON items TO app")
     cluster.mariadb.sql(table)
-    print(ecosystem.go(ecosystem.go_project(TESTS / "adapters", tmp_path), "test", "-count=1", **behind_nginx))
+    project = ecosystem.go_project(TESTS / "adapters", tmp_path)
+    for wrapper in "", "on":
+        print(ecosystem.go(project, "test", "-count=1", OTELSQL=wrapper, **behind_nginx))
 
 
 def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
@@ -196,7 +198,7 @@ def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
 
 def test_the_go_modules_build_under_another_path(tmp_path):
     call(f"{ecosystem.TOP}/clients/go/export", tmp_path, "example.com/team/txcoord")
-    for module in "", "/txgorm", "/txpgx":
+    for module in "", "/txgorm", "/txotel", "/txpgx":
         assert ecosystem.go(f"{tmp_path}{module}", "list", "-m").strip() == f"example.com/team/txcoord{module}"
         ecosystem.go(f"{tmp_path}{module}", "build")
 

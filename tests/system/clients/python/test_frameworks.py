@@ -34,6 +34,7 @@ from python_steps import before_step
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
 from txcoord.django import atomic, atomic_request
+from txcoord.saga import Saga, Step
 from txcoord.sqlalchemy import GlobalSession
 
 pytestmark = pytest.mark.damages
@@ -94,6 +95,11 @@ def create_tables(cluster):
                               "name_id_seq TO app", database=database)
         cluster.mariadb.sql("CREATE TABLE name (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(30) UNIQUE);"
                             f"GRANT SELECT, INSERT, UPDATE ON {database}.* TO app@localhost", database=database)
+
+    cluster.postgres.psql("-v", "agent=txagent", "-f", f"{TOP}/sql/postgresql/saga.sql", "-c",
+                          "GRANT ALL ON txcoord_saga TO app")
+    with open(f"{TOP}/sql/mariadb/saga.sql", encoding="utf-8") as file:
+        cluster.mariadb.sql(file.read())
 
 
 def aliases(cluster):
@@ -1594,3 +1600,44 @@ def test_a_session_gives_its_connections_back_if_it_gets_no_snapshot(cluster, cl
         with pytest.raises(txcoord.Error, match="another database"), session.snapshot():
             pass
         assert not session.in_transaction()
+
+
+# --- sagas
+
+
+@pytest.mark.parametrize("rm, dialect", [("bank_pg", "postgresql"), ("bank_my", "mariadb")])
+@pytest.mark.parametrize("way", ["django", "session", "transaction of a session", "connection"])
+def test_a_saga_starts_on_the_connection_of_the_application(cluster, client, way, rm, dialect):
+    def in_django(work):
+        with atomic(client, GLOBAL):
+            work(None)
+            move(1)
+
+    def in_session(work):
+        with new_session(cluster, client) as session, session.begin():
+            work(session if way == "session" else session.global_transaction())
+            for engine in engines(cluster):
+                session.execute(sqlalchemy.text("UPDATE acct SET bal = bal"), bind_arguments={"bind": engine})
+
+    def on_connection(work):
+        with engines(cluster)[rm == "bank_my"].connect() as connection, client.begin() as tx:
+            tx.enlist(rm, connection)
+            work(tx)
+
+    def start_and_fail(tx):
+        assert saga.start(tx, "lost", {})
+        raise Mine
+
+    def start_twice_and_cancel(tx):
+        assert saga.start(tx, "kept", {"text": "100% :of it?"}) and not saga.start(tx, "kept", {})
+        assert saga.cancel(tx, "kept") and not saga.cancel(tx, "lost")
+
+    saga = Saga(way, [Step("only", lambda tx, data: None)], rm=rm, dialect=dialect)
+    within = {"django": in_django, "connection": on_connection}.get(way, in_session)
+    with pytest.raises(Mine):
+        within(start_and_fail)
+    within(start_twice_and_cancel)
+
+    assert saga.get(client, "lost") is None
+    assert (saga.get(client, "kept").input, saga.get(client, "kept").reason) == \
+        ({"text": "100% :of it?"}, "it was cancelled")

@@ -34,8 +34,8 @@ def account(cluster):
     return {"unix_socket": cluster.mariadb.socket, "user": "app", "database": "bank", "collation": "utf8mb4_general_ci"}
 
 
-def connect(cluster):
-    return contextlib.closing(connector.connect(**account(cluster)))
+def connect(cluster, **options):
+    return contextlib.closing(connector.connect(**account(cluster), **options))
 
 
 def transfer(client, connection, then=lambda: None):
@@ -87,10 +87,10 @@ def test_it_commits_and_rolls_back(cluster, client, autocommit):
 
 def test_only_the_statement_that_has_failed_is_undone(cluster, client):
     def swallow():
-        with pytest.raises(connector.IntegrityError):
+        with pytest.raises(connector.Error, match="Duplicate entry"):
             fail()
 
-    with connect(cluster) as my, moves(cluster, 15):
+    with connect(cluster, use_pure=True) as my, moves(cluster, 15):  # The extension in C lacks cmd_query_iter.
         for fail in (lambda: my.cursor().execute(DUPLICATE), lambda: my.cursor(prepared=True).execute(DUPLICATE),
                      lambda: list(my.cmd_query_iter(f"DO 1; {DUPLICATE}"))):
             transfer(client, my, swallow)

@@ -31,8 +31,8 @@ var (
 	errProgram = errors.New("the program gives up")
 	client     = txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY")}
 	pools      = map[string]*sqlx.DB{
-		"shop":    sqlx.MustOpen("pgx", os.Getenv("SHOP_URL")),
-		"billing": sqlx.MustOpen("mysql", os.Getenv("BILLING_URL")),
+		"shop":    open("pgx", "SHOP_URL"),
+		"billing": open("mysql", "BILLING_URL"),
 	}
 	nativePool = must(pgxpool.New(ctx, os.Getenv("SHOP_URL")+"?pool_max_conns=1"))
 	native     = txpgx.New("shop", nativePool)

@@ -5,6 +5,7 @@ import java.io.PrintWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.time.Instant;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
@@ -20,6 +21,9 @@ final class EnlistingDataSource implements DataSource {
     /** One connection in so many stays free for local work; see {@link #takeGlobalShare}. */
     private static final int RESERVE_ONE_IN = 5;
 
+    /** What the program has said about the access mode of a connection, before its branch begins. */
+    private enum Access { UNKNOWN, OF_POOL, WRITABLE }
+
     /** The other pools whose connections can stand in for those of this pool. */
     private final Set<DataSource> alikePools =
             Collections.synchronizedSet(Collections.newSetFromMap(new IdentityHashMap<>()));
@@ -27,6 +31,8 @@ final class EnlistingDataSource implements DataSource {
     private final String rm;
     private final DataSource pool;
     private final boolean isReplica, setsReadOnly;
+    /** The pool has given a read-only connection; see {@link DeferredConnection}. */
+    private volatile boolean isReadOnlyPool;
     /** The connections that global transactions may still take. Null until the pool serves a local transaction. */
     private volatile Semaphore globalShare;
     /** The transaction with which the thread has last taken a part of that share. */
@@ -54,7 +60,19 @@ final class EnlistingDataSource implements DataSource {
 
         if (tx == null) return new ConnectionHandle(manager, pool.getConnection(), null, isReplica).proxy;
         if (tx.isOver()) throw tx.over();
-        HeldConnection held = tx.isLocal() || isReplica ? localConnection(tx) : branch(tx);
+        if (tx.isLocal() || isReplica) return handleOf(localConnection(tx), call);
+
+        JdbcBranch branch = isReadOnlyPool && !tx.options.readOnly() ? existingBranch(tx) : branch(tx, Access.UNKNOWN);
+        if (branch != null) return handleOf(branch, call);
+
+        TxcTransaction owner = tx;
+        return DeferredConnection.of(isReadOnly -> {
+            if (owner.isOver()) throw owner.over();
+            return handleOf(branch(owner, isReadOnly ? Access.OF_POOL : Access.WRITABLE), call);
+        });
+    }
+
+    private Connection handleOf(HeldConnection held, JoinedCall call) throws SQLException {
         if (held.pool != pool && !alikePools.contains(held.pool)) checkAlike(held);
         if (call != null && !isReplica) checkIsolation(call, held);
         return held.newHandle();
@@ -95,11 +113,23 @@ final class EnlistingDataSource implements DataSource {
         return local;
     }
 
-    private JdbcBranch branch(TxcTransaction tx) throws SQLException {
+    private JdbcBranch existingBranch(TxcTransaction tx) throws SQLException {
         Branch branch = tx.branch(rm);
-        if (branch == null) branch = enlist(tx);
-        if (branch instanceof JdbcBranch jdbc) return jdbc;
+        if (branch == null || branch instanceof JdbcBranch) return (JdbcBranch) branch;
         throw new SQLException(tx + " already uses " + rm + " through an XA resource: use only one", "25000");
+    }
+
+    /** Returns null if the access is UNKNOWN, and the pool turns out to be read-only. */
+    private JdbcBranch branch(TxcTransaction tx, Access access) throws SQLException {
+        if (tx.branch(rm) == null) {
+            Instant start = Instant.now();
+            try {
+                enlist(tx, access);
+            } finally {
+                tx.noteEnlistment(rm, start);
+            }
+        }
+        return existingBranch(tx);
     }
 
     /** A transaction has one connection for each database. Statements must mean the same there as in this pool. */
@@ -137,17 +167,26 @@ final class EnlistingDataSource implements DataSource {
     }
 
     /** The wait for the pool does not hold the transaction's lock, because that would delay a time-out. */
-    private Branch enlist(TxcTransaction tx) throws SQLException {
+    private void enlist(TxcTransaction tx, Access access) throws SQLException {
         takeGlobalShare(tx);
         Connection connection = pool.getConnection();
         JdbcBranch branch;
         try {
+            if (access == Access.WRITABLE) connection.setReadOnly(false);
             branch = newBranch(tx, connection);
+            branch.wasReadOnly = access == Access.WRITABLE;
         } catch (SQLException | RuntimeException | Error e) {
             tx.setRollbackOnly(e);
             HeldConnection.discard(connection);
             throw e;
         }
+
+        if (access == Access.UNKNOWN && branch.facts().readOnly() && !tx.options.readOnly()) {
+            isReadOnlyPool = true;
+            connection.close();
+            return;
+        }
+
         tx.lock.lock();
         try {
             if (tx.branch(rm) == null) {
@@ -155,7 +194,6 @@ final class EnlistingDataSource implements DataSource {
             } else {
                 branch.release(true); // Another thread of this transaction was faster.
             }
-            return tx.branch(rm);
         } finally {
             tx.lock.unlock();
         }

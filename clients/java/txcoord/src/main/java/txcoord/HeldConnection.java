@@ -28,6 +28,8 @@ abstract class HeldConnection {
     final List<ConnectionHandle> handles = new ArrayList<>();
     /** The mode in which the pool has given the connection. */
     final boolean hadAutoCommit;
+    /** The pool has given the connection as read-only, and the program has made it writable. */
+    boolean wasReadOnly;
     /** The statement that the program is executing, or null. */
     volatile Statement running;
 
@@ -81,6 +83,7 @@ abstract class HeldConnection {
             boolean endedFromOutside = tx.manager.current() != tx;
             if (reusable && !endedFromOutside) {
                 restore();
+                if (wasReadOnly) connection.setReadOnly(true);
                 connection.close();
             } else {
                 discard(connection);

@@ -32,6 +32,7 @@ public final class JoinedCall {
     private final List<Own> open = new ArrayList<>();
     /** Why one of them was rolled back, or null. */
     private Throwable failure;
+    private boolean isPrepared;
 
     private static final class Own {
         final TxcTransaction tx;
@@ -49,6 +50,21 @@ public final class JoinedCall {
     /** {@return the text for the caller after the end, also after a failure; null before} */
     public String receipt() {
         return receipt;
+    }
+
+    /** {@return the gtrid of the caller's transaction} */
+    public String gtrid() {
+        return part.toString();
+    }
+
+    /** {@return true if the work is prepared, and so commits if the caller does} */
+    public boolean isPrepared() {
+        return isPrepared;
+    }
+
+    /** {@return where the time of the call's work has gone; null before the end} */
+    public Timings timings() {
+        return part.timings();
     }
 
     /** {@return true if one of the service's own transactions was rolled back} */
@@ -69,6 +85,7 @@ public final class JoinedCall {
         if (failure != null) part.setRollbackOnly(failure);
         leave();
         part.commit();
+        isPrepared = true;
     }
 
     /**

@@ -18,6 +18,8 @@ import java.nio.charset.CodingErrorAction;
 import java.sql.SQLException;
 import java.sql.SQLNonTransientException;
 import java.sql.SQLTransientException;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -27,6 +29,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import javax.transaction.xa.Xid;
@@ -36,8 +39,8 @@ final class Libtxcoord {
     /** Some values of txc_codes.h. */
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
     private static final int ENOTA = -5;
-    /** The place of independent_calls in txc_tx_options_t, counted in integers. */
-    private static final int INDEPENDENT_CALLS = 17;
+    /** The places of some fields in txc_tx_options_t, counted in integers. */
+    private static final int NAME = 6, TRACEPARENT = 8, INDEPENDENT_CALLS = 17;
     /** TXC_DEFAULT_WAIT, as a signed number. */
     private static final int DEFAULT_WAIT = -2;
     private static final String SONAME = "libtxcoord.so.3";
@@ -99,6 +102,7 @@ final class Libtxcoord {
     private static native int txc_tx_forbid_writes(Pointer tx, String reason);
     private static native int txc_tx_is_rollback_only(Pointer tx);
     private static native int txc_tx_isolation(Pointer tx);
+    private static native Pointer txc_tx_timings(Pointer tx);
     private static native int txc_tx_enlist_failed(Pointer tx, String rm, Pointer cause);
     private static native int txc_tx_detach_start(Pointer tx);
     private static native int txc_tx_detach(Pointer tx, long[] receipt);
@@ -116,15 +120,31 @@ final class Libtxcoord {
             poller = new Poller(txc_client_fd(client), () -> txc_client_ready(client));
         }
 
+        @SuppressWarnings("try") // The texts are used through their addresses.
         Tx begin(int timeoutMs, TransactionOptions wanted) throws SQLException {
             int[] options = new int[INDEPENDENT_CALLS + 1]; // In txc_tx_options_t, 0 is each field's default.
             options[INDEPENDENT_CALLS] = wanted.independentCalls() ? 1 : 0;
             options[0] = timeoutMs;
             options[1] = wanted.isolation().inLibrary;
             options[4] = wanted.recorded() ? 1 : 0;
-            Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
-            if (tx == null) throw txc_last_error().toException();
-            return new Tx(tx, poller, null);
+
+            try (Memory name = putText(options, NAME, wanted.name());
+                    Memory traceparent = putText(options, TRACEPARENT, wanted.traceparent())) {
+                Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
+                if (tx == null) throw txc_last_error().toException();
+                return new Tx(tx, poller, null);
+            }
+        }
+
+        /** Lets a field point to a copy of the text, and returns that copy. A null text leaves the field as it is. */
+        private static Memory putText(int[] struct, int place, String text) {
+            if (text == null) return null;
+            Memory copy = new Memory(text.getBytes(UTF_8).length + 1);
+            copy.setString(0, text, "UTF-8");
+
+            ByteBuffer address = ByteBuffer.allocate(Long.BYTES).order(ByteOrder.nativeOrder());
+            address.putLong(0, Pointer.nativeValue(copy)).asIntBuffer().get(struct, place, 2);
+            return copy;
         }
 
         /** The call waits for the coordinator, which must not pin a virtual thread. */
@@ -178,6 +198,9 @@ final class Libtxcoord {
         private final Poller poller;
         /** Null unless this is the part of a called service. */
         final JoinedCall joined;
+        final List<Timings.Enlistment> enlistments = new CopyOnWriteArrayList<>();
+        /** Null before the end. */
+        volatile Timings timings;
         private Pointer tx;
 
         private Tx(Pointer tx, Poller poller, JoinedCall joined) {
@@ -248,6 +271,7 @@ final class Libtxcoord {
         private Outcome end(int started) {
             try {
                 int code = operate(started);
+                timings = readTimings();
                 branches.forEach((rm, branch) -> {
                     if (txc_tx_must_discard(tx, rm) == 0) reusable.add(branch);
                 });
@@ -261,6 +285,14 @@ final class Libtxcoord {
                 txc_tx_destroy(new long[] {Pointer.nativeValue(tx)});
                 tx = null;
             }
+        }
+
+        private Timings readTimings() {
+            final int prepare = 8, decision = 12, commit = 16, slowestRm = 24; // the offsets in txc_timings_t
+            Pointer at = txc_tx_timings(tx);
+            return new Timings(List.copyOf(enlistments), Duration.ofMillis(at.getInt(prepare)),
+                    Duration.ofMillis(at.getInt(decision)), Duration.ofMillis(at.getInt(commit)), Instant.now(),
+                    string(at.getPointer(slowestRm)));
         }
 
         /** Runs the steps of an operation, and returns its result. The argument is the result of its start. */

@@ -17,8 +17,12 @@ import javax.sql.DataSource;
 
 /** A branch on a connection to MariaDB or MySQL. The connection keeps its autocommit mode, which XA START overrides. */
 final class MariaDbBranch extends JdbcBranch {
-    /** A mode such as "sequential:" or "loadbalance:", or a list of hosts, among which MySQL's driver fails over. */
-    private static final Pattern FAILS_OVER = Pattern.compile("jdbc:[^:]+:[a-z-]+:|jdbc:mysql(\\+srv:|://[^/?]*,)");
+    /**
+     * A mode such as "sequential:" or "loadbalance:", or a list of hosts, among which MySQL's driver fails over.
+     * A proxy such as p6spy puts its own name before the driver's.
+     */
+    private static final Pattern FAILS_OVER =
+            Pattern.compile("jdbc:([a-z0-9-]+:)*?((mariadb|mysql):[a-z-]+:|mysql(\\+srv:|://[^/?]*,))");
 
     /** The connections that do not reconnect. The check is slow, because MariaDB's driver builds its URL anew. */
     private static final Set<Connection> CHECKED =
@@ -30,17 +34,21 @@ final class MariaDbBranch extends JdbcBranch {
     MariaDbBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
         super(tx, pool, connection);
         driver = driverOf(connection);
-        refuseReconnects();
+        if (!CHECKED.contains(driver)) refuseReconnects(connection);
+        CHECKED.add(driver);
         facts = new Facts(MARIADB, tx.options.readOnly() || connection.isReadOnly(), false, 0);
     }
 
-    private void refuseReconnects() throws SQLException {
-        if (CHECKED.contains(driver)) return;
+    /** The settings begin with the pool's URL. */
+    static boolean mayReconnect(String settings) {
+        return FAILS_OVER.matcher(settings).lookingAt() || settings.contains("autoReconnect");
+    }
+
+    static void refuseReconnects(Connection connection) throws SQLException {
         if (FAILS_OVER.matcher(connection.getMetaData().getURL()).lookingAt() || hasAutoReconnect(connection)) {
             throw new SQLFeatureNotSupportedException("this driver reconnects by itself, and would then commit outside "
                     + "the transaction: remove autoReconnect and the failover mode, and name one host");
         }
-        CHECKED.add(driver);
     }
 
     /**

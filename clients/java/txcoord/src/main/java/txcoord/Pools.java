@@ -46,6 +46,12 @@ final class Pools {
         return property(pool, "getMaximumPoolSize", "getMaxTotal", "getMaxActive") instanceof Integer size ? size : 0;
     }
 
+    /** Returns the pool's URL and the properties for its driver, as far as they are known. */
+    static String settings(DataSource pool) {
+        return property(pool, "getJdbcUrl", "getUrl", "getURL") + " "
+                + property(pool, "getDataSourceProperties", "getConnectProperties", "getConnectionProperties");
+    }
+
     /** True for the routers of Spring and of dynamic-datasource, whose base classes have the same name. */
     static boolean isRouter(DataSource pool) {
         for (Class<?> type = pool.getClass(); type != null; type = type.getSuperclass()) {

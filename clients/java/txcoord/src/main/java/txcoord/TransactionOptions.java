@@ -12,8 +12,11 @@ import java.util.Objects;
  * @param readOnly these databases refuse writes, and the commit costs no marker, no prepare and no fsync
  * @param recorded the coordinator logs the outcome also if at most one database has written
  * @param independentCalls called services may work in the same database, where no call sees the changes of another one
+ * @param name says what the transaction is for, in logs and in the console: at most 32 characters of ASCII, or null
+ * @param traceparent the caller's span, as W3C Trace Context writes it, or null; the daemons' logs show it
  */
-public record TransactionOptions(Isolation isolation, boolean readOnly, boolean recorded, boolean independentCalls) {
+public record TransactionOptions(Isolation isolation, boolean readOnly, boolean recorded, boolean independentCalls,
+        String name, String traceparent) {
     /** The options of a plain {@code begin()}. */
     public static final TransactionOptions DEFAULT = new TransactionOptions(Isolation.DEFAULT, false, false);
 
@@ -37,6 +40,11 @@ public record TransactionOptions(Isolation isolation, boolean readOnly, boolean 
 
     public TransactionOptions {
         Objects.requireNonNull(isolation);
+    }
+
+    /** Makes options without a name and a trace. */
+    public TransactionOptions(Isolation isolation, boolean readOnly, boolean recorded, boolean independentCalls) {
+        this(isolation, readOnly, recorded, independentCalls, null, null);
     }
 
     /** Makes options without independent calls. */

@@ -16,8 +16,10 @@ import jakarta.transaction.SystemException;
 import jakarta.transaction.Transaction;
 import java.lang.ref.Cleaner;
 import java.sql.SQLException;
+import java.sql.SQLTimeoutException;
 import java.sql.SQLTransactionRollbackException;
 import java.sql.SQLTransientException;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -122,6 +124,15 @@ final class TxcTransaction implements Transaction {
 
     boolean isLocal() {
         return tx == null;
+    }
+
+    /** Returns null for a local transaction, and before the end. */
+    Timings timings() {
+        return tx == null ? null : tx.timings;
+    }
+
+    void noteEnlistment(String rm, Instant start) {
+        tx.enlistments.add(new Timings.Enlistment(rm, start, Instant.now()));
     }
 
     boolean isSerializable() {
@@ -635,6 +646,10 @@ final class TxcTransaction implements Transaction {
 
     /** The error for work that comes too late. */
     SQLException over() {
+        getStatus(); // This call notes a time-out as the cause.
+        if (!completed && rollbackCause.get() instanceof TimeoutException cause) {
+            return new SQLTimeoutException(this + " has timed out: roll it back", "25000", cause);
+        }
         String what = completed ? " has ended: call getConnection again" : " has timed out or ended: roll it back";
         return new SQLException(this + what, "25000", rollbackCause.get());
     }

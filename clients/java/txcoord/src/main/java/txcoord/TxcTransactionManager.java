@@ -12,7 +12,9 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Objects;
@@ -450,6 +452,36 @@ public final class TxcTransactionManager
             isTemporary |= cause instanceof SQLException e && Libtxcoord.isRetryable(e);
         }
         return isTemporary;
+    }
+
+    /**
+     * Tells where the time of a transaction has gone, for a log of slow commits or for spans.
+     *
+     * @param transaction the result of {@link #getTransaction}, from before the commit or the rollback
+     * @return null if the transaction is local, or has not ended
+     */
+    public static Timings timings(Transaction transaction) {
+        return transaction instanceof TxcTransaction own ? own.timings() : null;
+    }
+
+    /**
+     * Finds at the start of a program what would otherwise fail each of its global transactions. It takes a connection
+     * only if the pool's settings name a mode that reconnects, and accepts a pool whose server does not answer.
+     *
+     * @param pool as for {@link #dataSource}
+     * @throws SQLFeatureNotSupportedException if the pool's driver reconnects by itself
+     */
+    public static void checkPool(DataSource pool) throws SQLFeatureNotSupportedException {
+        if (!MariaDbBranch.mayReconnect(Pools.settings(pool))) return;
+        try (Connection connection = pool.getConnection()) {
+            if (!connection.getMetaData().getDatabaseProductName().equals("PostgreSQL")) {
+                MariaDbBranch.refuseReconnects(connection);
+            }
+        } catch (SQLFeatureNotSupportedException refusal) {
+            throw refusal;
+        } catch (SQLException e) {
+            // Each transaction makes the same check.
+        }
     }
 
     /** Returns the thread's transaction, or null. Another thread, or the time-out, may have ended it. */

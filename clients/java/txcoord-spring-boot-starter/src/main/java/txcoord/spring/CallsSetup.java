@@ -85,8 +85,8 @@ class CallsSetup {
     static class ForServlets {
         /** A filter without an order comes last, so Spring Security checks a request before it joins. */
         @Bean
-        JoinFilter txcoordJoinFilter(TxcTransactionManager txcoord, TxcoordProperties properties) {
-            return new JoinFilter(txcoord, properties.calls());
+        JoinFilter txcoordJoinFilter(TxcTransactionManager txcoord, TxcoordProperties properties, Resources resources) {
+            return new JoinFilter(txcoord, properties.calls(), resources);
         }
     }
 }

@@ -14,6 +14,7 @@ import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.List;
 import java.util.Set;
 import org.springframework.http.HttpStatus;
@@ -34,10 +35,12 @@ final class JoinFilter extends OncePerRequestFilter {
     private static final String HANDLED_EXCEPTION = "org.springframework.web.servlet.DispatcherServlet.EXCEPTION";
 
     private final TxcTransactionManager txcoord;
+    private final Resources resources;
     private final List<PathPattern> required, optional;
 
-    JoinFilter(TxcTransactionManager txcoord, TxcoordProperties.Calls calls) {
+    JoinFilter(TxcTransactionManager txcoord, TxcoordProperties.Calls calls, Resources resources) {
         this.txcoord = txcoord;
+        this.resources = resources;
         required = parse(calls.join());
         optional = parse(calls.mayJoin());
     }
@@ -79,21 +82,24 @@ final class JoinFilter extends OncePerRequestFilter {
         }
 
         var buffer = new HeldResponse(response);
+        TransactionSpan span = resources.spans.apply(null);
         boolean isKept;
         try {
             chain.doFilter(new Synchronous(request), buffer);
-            isKept = end(call, request, response);
+            isKept = end(call, span, request, response);
         } catch (ServletException | IOException | RuntimeException | Error e) {
-            fail(call, e instanceof ServletException && e.getCause() != null ? e.getCause() : e);
+            fail(call, span, e instanceof ServletException && e.getCause() != null ? e.getCause() : e);
             throw e;
         } finally {
             if (call.receipt() != null) response.setHeader(JoinedCall.RECEIPT_HEADER, call.receipt());
+            span.end(call.gtrid(), call.isPrepared() ? "prepared" : "rolled_back", null);
         }
         if (isKept) buffer.release();
     }
 
     /** Returns false if an error has replaced the program's response. */
-    private boolean end(JoinedCall call, HttpServletRequest request, HttpServletResponse response) throws IOException {
+    private boolean end(JoinedCall call, TransactionSpan span, HttpServletRequest request, HttpServletResponse response)
+            throws IOException {
         int status = response.getStatus();
         boolean isNotFound = OutgoingCalls.isNotFound(request.getMethod(), status);
 
@@ -101,19 +107,22 @@ final class JoinFilter extends OncePerRequestFilter {
         Throwable handled = (Throwable) request.getAttribute(HANDLED_EXCEPTION);
         boolean hasFailed = handled != null || call.hasFailed() || OutgoingCalls.isFailure(status);
         if (!isNotFound && (hasFailed || response.isCommitted())) {
-            fail(call, handled != null ? handled : new IOException("it has answered with the status " + status
+            fail(call, span, handled != null ? handled : new IOException("it has answered with the status " + status
                     + (call.hasFailed() ? ", and has rolled back a transaction" : "")));
             return true;
         }
 
+        Instant start = Instant.now();
         try {
             if (isNotFound) {
                 call.prepareUnlessWritten();
             } else {
                 call.prepare();
             }
+            span.addEnding("PREPARE", start, call.timings(), null);
             return true;
         } catch (RollbackException | HeuristicMixedException | SystemException e) {
+            span.addEnding("PREPARE", start, call.timings(), e);
             logger.warn("a call has failed", e);
             if (response.isCommitted()) return true;
             response.reset();
@@ -122,12 +131,14 @@ final class JoinFilter extends OncePerRequestFilter {
         }
     }
 
-    private void fail(JoinedCall call, Throwable cause) {
+    private void fail(JoinedCall call, TransactionSpan span, Throwable cause) {
+        Instant start = Instant.now();
         try {
             call.fail(cause);
         } catch (SystemException e) {
             logger.error("a failed call may have committed a part of its work", e);
         }
+        span.addEnding("ROLLBACK", start, call.timings(), null);
     }
 
     private static HttpStatus statusOf(Throwable failureOfJoin) {

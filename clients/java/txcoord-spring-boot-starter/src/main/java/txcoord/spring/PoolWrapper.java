@@ -7,6 +7,8 @@ import java.lang.reflect.Modifier;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.sql.SQLTimeoutException;
+import java.util.concurrent.TimeoutException;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.ProxyMethodInvocation;
@@ -16,6 +18,7 @@ import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.transaction.TransactionTimedOutException;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import txcoord.TxcTransactionManager;
@@ -31,7 +34,13 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
     record Pool(Source wrapped, String database, boolean isReplica) implements Source {
         @Override
         public Connection getConnection() throws SQLException {
-            return wrapped.getConnection();
+            try {
+                return wrapped.getConnection();
+            } catch (SQLTimeoutException e) {
+                // Spring would report a pool that has failed, and not the time-out of the transaction.
+                if (e.getCause() instanceof TimeoutException) throw new TransactionTimedOutException(e.getMessage(), e);
+                throw e;
+            }
         }
     }
 
@@ -81,9 +90,18 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
         }
         if (database == null) return source;
         boolean isReplica = properties.getObject().isReplica(name);
+        if (!isReplica) check(name, source);
         Source wrapped = isReplica ? replica(database, source)
                 : txcoord.getObject().dataSource(database, source)::getConnection;
         return proxy(source, new Pool(wrapped, database, isReplica));
+    }
+
+    private static void check(String name, DataSource pool) {
+        try {
+            TxcTransactionManager.checkPool(pool);
+        } catch (SQLFeatureNotSupportedException e) {
+            throw new IllegalStateException("The pool '" + name + "' cannot be used: " + e.getMessage(), e);
+        }
     }
 
     /** Spring does not call setReadOnly on the connections of a readOnlyDataSource, and so neither does txcoord. */

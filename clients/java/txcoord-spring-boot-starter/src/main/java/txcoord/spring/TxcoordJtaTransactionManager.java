@@ -4,13 +4,16 @@ package txcoord.spring;
 import jakarta.transaction.NotSupportedException;
 import jakarta.transaction.Status;
 import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
 import jakarta.transaction.UserTransaction;
 import java.sql.SQLException;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
 import org.springframework.transaction.CannotCreateTransactionException;
+import org.springframework.transaction.HeuristicCompletionException;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.SavepointManager;
 import org.springframework.transaction.TransactionDefinition;
@@ -71,20 +74,45 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     @Override
     protected void doJtaBegin(JtaTransactionObject transaction, TransactionDefinition definition)
             throws NotSupportedException, SystemException {
-        boolean isIndependent = hasIndependentCalls || definition instanceof TransactionAttribute attribute
-                && attribute.getLabels().contains(GlobalAttributes.INDEPENDENT_CALLS);
-        var options = new TransactionOptions(isolationOf(definition), definition.isReadOnly(), false, isIndependent);
         boolean isGlobal = global == Global.WRITING ? !definition.isReadOnly() : global == Global.ALL;
         txcoord.setTransactionTimeout(Math.max(0, determineTimeout(definition)));
         try {
-            if (isGlobal) {
-                txcoord.begin(options);
+            if (isGlobal && !txcoord.isServing()) {
+                beginGlobal((TransactionObject) transaction, definition);
             } else {
-                txcoord.beginLocal(options);
+                txcoord.beginLocal(new TransactionOptions(isolationOf(definition), definition.isReadOnly(), false));
             }
         } finally {
             txcoord.setTransactionTimeout(0);
         }
+    }
+
+    private void beginGlobal(TransactionObject object, TransactionDefinition definition)
+            throws NotSupportedException, SystemException {
+        boolean isIndependent = hasIndependentCalls || definition instanceof TransactionAttribute attribute
+                && attribute.getLabels().contains(GlobalAttributes.INDEPENDENT_CALLS);
+        String name = shortName(definition.getName());
+        TransactionSpan span = resources.spans.apply(name);
+        try {
+            txcoord.begin(new TransactionOptions(isolationOf(definition), definition.isReadOnly(), false, isIndependent,
+                    name, span.traceparent()));
+        } catch (NotSupportedException | SystemException | RuntimeException e) {
+            span.end("", "rolled_back", e);
+            throw e;
+        }
+        object.span = span;
+        object.traced = span == TransactionSpan.NONE ? null : txcoord.getTransaction();
+    }
+
+    /** Spring names a transaction after its method, with the package. txcoord takes 32 characters of ASCII. */
+    private static String shortName(String name) {
+        if (name == null) return null;
+        int start = name.lastIndexOf('.', name.lastIndexOf('.') - 1) + 1;
+        char[] letters = name.substring(Math.max(start, name.length() - 32)).toCharArray();
+        for (int i = 0; i < letters.length; i++) {
+            if (letters[i] < ' ' || letters[i] > '~') letters[i] = '?';
+        }
+        return new String(letters);
     }
 
     @Override
@@ -123,12 +151,17 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         if (hasJoined) AfterCommit.refuse(txcoord);
         boolean isLocal = txcoord.isLocal(), couldCommit = txcoord.getStatus() == Status.STATUS_ACTIVE;
         try {
-            super.doCommit(status);
+            ((TransactionObject) status.getTransaction()).end("COMMIT", () -> super.doCommit(status));
             if (hasJoined) AfterCommit.reportUnknownOutcome();
         } catch (UnexpectedRollbackException e) {
             DataAccessException known = couldCommit ? translate(e, isLocal) : null;
             throw known == null ? e : known;
         }
+    }
+
+    @Override
+    protected void doRollback(DefaultTransactionStatus status) {
+        ((TransactionObject) status.getTransaction()).end("ROLLBACK", () -> super.doRollback(status));
     }
 
     private DataAccessException translate(UnexpectedRollbackException rollback, boolean isLocal) {
@@ -143,6 +176,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
 
     @Override
     protected void doCleanupAfterCompletion(Object transaction) {
+        ((TransactionObject) transaction).endSpan();
         ((TransactionObject) transaction).cleanups.forEach(Runnable::run);
     }
 
@@ -160,8 +194,45 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         /** These actions run after all synchronizations. */
         final List<Runnable> cleanups = new ArrayList<>();
 
+        TransactionSpan span = TransactionSpan.NONE;
+        /** The global transaction, if it has a span. */
+        Transaction traced;
+        private RuntimeException failure;
+
         TransactionObject() {
             super(txcoord);
+        }
+
+        /** Runs the commit or the rollback. Spring also calls the rollback after a commit that has failed. */
+        void end(String operation, Runnable ending) {
+            if (traced == null || failure != null) {
+                ending.run();
+                return;
+            }
+            Instant start = Instant.now();
+            try {
+                ending.run();
+            } catch (RuntimeException e) {
+                failure = e;
+                throw e;
+            } finally {
+                span.addEnding(operation, start, TxcTransactionManager.timings(traced), failure);
+            }
+        }
+
+        void endSpan() {
+            if (traced != null) span.end(traced.toString(), outcome(), failure);
+        }
+
+        private String outcome() {
+            if (failure instanceof HeuristicCompletionException) return "mixed";
+            try {
+                int status = traced.getStatus();
+                if (status == Status.STATUS_COMMITTED) return "committed";
+                return status == Status.STATUS_ROLLEDBACK ? "rolled_back" : "unknown";
+            } catch (SystemException e) {
+                return "unknown";
+            }
         }
 
         @Override

@@ -6,7 +6,9 @@ import static org.assertj.core.api.Assertions.*;
 import com.alibaba.druid.pool.DruidDataSource;
 import com.baomidou.dynamic.datasource.DynamicRoutingDataSource;
 import com.baomidou.dynamic.datasource.toolkit.DynamicDataSourceContextHolder;
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManagerFactory;
+import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -25,6 +27,8 @@ import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.ApplicationContext;
 import org.springframework.dao.DataIntegrityViolationException;
+import org.springframework.dao.QueryTimeoutException;
+import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.*;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
@@ -135,11 +139,64 @@ class AdoptionTest {
     }
 
     private void local(Runnable work) {
-        new TransactionTemplate(context.getBean(PlatformTransactionManager.class)).executeWithoutResult(s -> work.run());
+        var template = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
+        template.executeWithoutResult(status -> work.run());
     }
 
     private void global(Runnable work) {
         new TransactionTemplate(context.getBean(JtaTransactionManager.class)).executeWithoutResult(s -> work.run());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"in the URL", "as a property", "failover"})
+    void aPoolThatReconnectsStopsTheStart(String how) {
+        String url = MY.replace("p6spy:", "");
+        try (var pool = new HikariDataSource()) {
+            pool.setJdbcUrl(url.replace("mariadb:", how.equals("failover") ? "mariadb:sequential:" : "mysql:")
+                    + (how.equals("in the URL") ? "&autoReconnect=true" : ""));
+            if (how.equals("as a property")) pool.addDataSourceProperty("autoReconnect", "true");
+            pool("db", pool, "data-sources.db=bank_my");
+            assertStartFails("remove autoReconnect");
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"pg", "my"})
+    void aConnectionOfAReadOnlyPoolCanBeMadeWritable(String server) {
+        var pool = new HikariDataSource();
+        pool.setJdbcUrl(server.equals("pg") ? PG : MY);
+        pool.setReadOnly(true);
+        pool.setMaximumPoolSize(1);
+        pool("db", pool, "data-sources.db=bank_" + server);
+        run(() -> {
+            for (int id : List.of(1, 2)) {
+                global(() -> {
+                    db().execute((ConnectionCallback<Void>) connection -> {
+                        connection.setReadOnly(false);
+                        return null;
+                    });
+                    db().update(INSERT, id);
+                });
+                assertThatThrownBy(() -> global(() -> db().update(INSERT, 3)))
+                        .hasRootCauseInstanceOf(SQLException.class);
+            }
+            assertThat(stored()).contains("[1, 2]");
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"pg", "my"})
+    void theTimeOutRaisesSpringsExceptions(String server) {
+        pool("db", plain(server.equals("pg") ? PG : MY), "data-sources.db=bank_" + server);
+        run(() -> {
+            var template = new TransactionTemplate(context.getBean(JtaTransactionManager.class));
+            template.setTimeout(1);
+            assertThatThrownBy(() -> template.executeWithoutResult(status -> {
+                assertThatThrownBy(() -> db().execute(server.equals("pg") ? "SELECT pg_sleep(100)"
+                        : "SELECT 1 FROM (SELECT SLEEP(100)) waiting")).isInstanceOf(QueryTimeoutException.class);
+                new JdbcTemplate(new DelegatingDataSource(source("db"))).execute("SELECT 1");
+            })).isInstanceOf(TransactionTimedOutException.class).matches(e -> !TxcTransactionManager.isRetryable(e));
+        });
     }
 
     private String sessionName(boolean readOnly) {
@@ -293,7 +350,8 @@ class AdoptionTest {
         router("lazy");
         runner = runner.withBean(LocalContainerEntityManagerFactoryBean.class, () -> Application.unit(source("db")));
         run(() -> {
-            var notes = SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
+            var factory = context.getBean(EntityManagerFactory.class);
+            var notes = SharedEntityManagerCreator.createSharedEntityManager(factory);
             local(() -> notes.merge(new Application.Note("kept")));
             assertThatThrownBy(() -> global(() -> withKey("my", () -> notes.persist(new Application.Note("late")))))
                     .hasStackTraceContaining("has used db.my");
@@ -330,6 +388,8 @@ class AdoptionTest {
         wall.getConfig().setWrapAllow(allowsUnwrap);
         DruidDataSource druid = new DruidDataSource();
         druid.setUrl(MY);
+        druid.setDbType("mariadb");
+        if (MY.contains("p6spy")) druid.setDriverClassName("com.p6spy.engine.spy.P6SpyDriver");
         druid.setProxyFilters(List.of(wall));
         pool("db", druid, "data-sources.db=bank_my");
         run(() -> {

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package txcoord
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"io"
+)
+
+// belowWrappers returns the driver's own connection, if the wrappers around it have a method for that. otelsql calls
+// this method Raw.
+func belowWrappers(conn any) (own any, isWrapped bool) {
+	for ; ; isWrapped = true {
+		switch wrapper := conn.(type) {
+		case interface{ Raw() driver.Conn }:
+			conn = wrapper.Raw()
+		case interface{ Unwrap() driver.Conn }:
+			conn = wrapper.Unwrap()
+		default:
+			return conn, isWrapped
+		}
+	}
+}
+
+// A bareConn is a driver's connection that runs statements without preparing them.
+type bareConn interface {
+	driver.ExecerContext
+	driver.QueryerContext
+}
+
+// runOwn runs one of txcoord's own statements. It bypasses the wrappers of the driver, which would log or export the
+// proof of the branch's marker.
+func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bool) (row []string, err error) {
+	hasRun := false
+	err = conn.Raw(func(raw any) (err error) {
+		own, isWrapped := belowWrappers(raw)
+		if bare, ok := own.(bareConn); ok && isWrapped {
+			hasRun = true
+			row, err = runBare(ctx, bare, statement, returnsRow)
+		}
+		return err
+	})
+
+	switch {
+	case hasRun || err != nil:
+		return row, err
+	case returnsRow:
+		return firstRow(conn.QueryContext(ctx, statement))
+	}
+	_, err = conn.ExecContext(ctx, statement)
+	return nil, err
+}
+
+func runBare(ctx context.Context, conn bareConn, statement string, returnsRow bool) ([]string, error) {
+	if !returnsRow {
+		_, err := conn.ExecContext(ctx, statement, nil)
+		return nil, err
+	}
+
+	rows, err := conn.QueryContext(ctx, statement, nil)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]driver.Value, len(rows.Columns()))
+	if err = rows.Next(values); err != nil {
+		rows.Close()
+		if err == io.EOF {
+			err = nil
+		}
+		return nil, err
+	}
+
+	row := make([]string, len(values))
+	for i, value := range values {
+		if bytes, ok := value.([]byte); ok {
+			row[i] = string(bytes)
+		} else if value != nil {
+			row[i] = fmt.Sprint(value)
+		}
+	}
+	return row, rows.Close()
+}
