@@ -4,7 +4,7 @@ go 1.19
 
 require (
 	gorm.io/gorm v1.31.2
-	txcoord v0.5.0
+	txcoord v0.6.0
 )
 
 require (

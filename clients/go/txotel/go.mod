@@ -5,7 +5,7 @@ go 1.25.0
 require (
 	go.opentelemetry.io/otel v1.44.0
 	go.opentelemetry.io/otel/trace v1.44.0
-	txcoord v0.5.0
+	txcoord v0.6.0
 )
 
 require (
