@@ -130,7 +130,9 @@ func (call *servedCall) end(method string, status int, failure error) error {
 		failure = call.failureOf(status)
 	}
 	if failure != nil {
-		part.rollBack(failure)
+		if _, err := part.rollBack(failure); isMixed(err) {
+			return fmt.Errorf("%w, after %v", err, failure)
+		}
 		return failure
 	}
 

@@ -96,13 +96,19 @@ func (b *branch) run(ctx context.Context, statements []string) (result reply) {
 		return result
 	}
 	result = replyOf(err)
-	// txgate takes an error without a code for a lost connection. Unless the error is a known sign of that, a wrapper of
-	// the driver has rejected the statement, or the driver hides its codes. Another attempt would fail in the same way.
-	isLost := ctx.Err() != nil || isUnreachable(err) || errors.Is(err, sql.ErrConnDone)
-	if result.SQLState == "" && result.Number == 0 && !isLost {
+	// txgate takes an error without a code for a lost connection. If the connection lives, a wrapper of the driver has
+	// rejected the statement, or the driver hides its codes. Another attempt would fail in the same way.
+	if result.SQLState == "" && result.Number == 0 && ctx.Err() == nil && !b.isLost(ctx, err) {
 		b.tx.rejection.CompareAndSwap(nil, &err)
 	}
 	return result
+}
+
+// isLost also tries the connection, because each driver has its own errors for a loss, but must then answer the next
+// statement with driver.ErrBadConn. Any other error of that statement proves nothing: the transaction may have failed.
+func (b *branch) isLost(ctx context.Context, err error) bool {
+	tellsOfLoss := func(err error) bool { return err != nil && (isUnreachable(err) || errors.Is(err, sql.ErrConnDone)) }
+	return tellsOfLoss(err) || tellsOfLoss(b.conn.QueryRowContext(ctx, "SELECT 1").Scan(new(int)))
 }
 
 func firstRow(rows *sql.Rows, err error) ([]string, error) {

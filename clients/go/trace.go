@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"sync/atomic"
 	"time"
 )
@@ -92,6 +93,7 @@ func (t *trace) call(name string, start time.Time, phases *timings, err error) {
 	if t == nil {
 		return
 	}
+	defer logPanic()
 	span := t.tracer.Start(t.context(context.Background()), name, true, start)
 	span.Set("db.system.name", "txcoord")
 	end := time.Now()
@@ -127,13 +129,14 @@ func (t *trace) end(id, success string, err error) {
 	if t == nil {
 		return
 	}
+	defer logPanic()
 	outcome := "rolled_back"
 	switch {
 	case err == nil:
 		outcome = success
 	case errors.As(err, new(*UnknownError)):
 		outcome = "unknown"
-	case errors.Is(err, ErrMixed):
+	case errors.Is(err, ErrMixed) || isMixed(err):
 		outcome = "mixed"
 	}
 	t.span.Set("txcoord.gtrid", id)
@@ -150,4 +153,11 @@ func endSpan(span Span, at time.Time, err error) {
 		}
 	}
 	span.End(at, err != nil)
+}
+
+// logPanic stops the panic of a span processor, which after a commit would look like a failed commit.
+func logPanic() {
+	if failure := recover(); failure != nil {
+		log.Print("txcoord: the tracer has failed: ", failure)
+	}
 }

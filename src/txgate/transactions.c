@@ -1164,9 +1164,11 @@ static answer_t s_commit (transaction_t *self, bool waits)
 {
     self->committing = true;
     int rc = self->is_part ? s_continue_detach (self) : s_await_commit (self, waits);
-    if (rc == TXC_PENDING) { /* After the last steps, the program need not ask again. */
+    if (rc == TXC_PENDING) {
         answer_t steps = s_steps (self);
-        json_object_set_new (steps.body, "timings", answer_timings (self->tx));
+        /* After the last steps, the program need not ask again. */
+        if (json_is_true (json_object_get (steps.body, "last")))
+            json_object_set_new (steps.body, "timings", answer_timings (self->tx));
         return steps;
     }
     if (rc == TXC_OK && self->is_part)

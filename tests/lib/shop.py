@@ -18,7 +18,8 @@ from enlisted import accounts
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 EXAMPLES = os.path.join(TOP, "doc", "examples", "http")
 TOKEN = "token-of-the-tests"
-Answer = collections.namedtuple("Answer", "status body headers")
+# The timings are taken out of the body, because they differ from answer to answer.
+Answer = collections.namedtuple("Answer", "status body headers timings", defaults=[None])
 
 
 def example(name):
@@ -38,8 +39,8 @@ def send(port, method, path, body=None, headers=None, source="127.0.0.1"):
                            {name: value for name, value in (headers or {}).items() if value is not None})
         answer = connection.getresponse()
         text = answer.read()
-        return Answer(answer.status, json.loads(text) if "json" in answer.getheader("Content-Type", "") else text,
-                      answer.headers)
+        got = json.loads(text) if "json" in answer.getheader("Content-Type", "") else text
+        return Answer(answer.status, got, answer.headers, got.pop("timings", None) if isinstance(got, dict) else None)
     finally:
         connection.close()
 

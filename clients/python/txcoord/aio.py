@@ -80,8 +80,8 @@ class Client:
     `async with` opens and closes it; or await open and close.
     """
 
-    def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None,
+    def __init__(self, endpoints: Optional[str] = None, *, connect_timeout: Optional[float] = None,
+                 max_transactions: int = 0, key: Optional[str] = None, keyring: Optional[str] = None,
                  request_timeout: Optional[float] = None) -> None:
         self._connect = functools.partial(blocking.Client, endpoints, connect_timeout=connect_timeout,
                                           max_transactions=max_transactions, key=key, keyring=keyring,

@@ -112,6 +112,7 @@ class Block:
         tx.block = weakref.ref(self)
         self.isolation = strength(options.get("isolation"))  # 0: each connection has its own level
         self.branches: list[Branch] = []
+        self.in_test_case: dict[str, Any] = {}  # by resource manager: connections that a TestCase of Django rolls back
         self.has_ended = False  # the transaction has ended, but the program may still be inside of the block
         self._owner: Optional[tuple[int, int]] = None  # the process and the thread, while the block is open
         self._enters_trace = False
@@ -169,10 +170,8 @@ class Block:
 
     def query(self, rm: str, sql: str, params: Sequence[Any]) -> Optional[Rows]:
         """Runs a statement as Adapter.query does, on the block's connection to rm.  None: the block has none."""
-        for branch in self.branches:
-            if branch.rm == rm:
-                return adapter_for(branch.link.connection).query(sql, params)
-        return None
+        connection = {**self.in_test_case, **{branch.rm: branch.link.connection for branch in self.branches}}.get(rm)
+        return None if connection is None else adapter_for(connection).query(sql, params)
 
     def set_rollback_only(self, reason: str) -> None:
         """Makes sure that the transaction never commits, unless it has already ended."""

@@ -6,6 +6,7 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import os
 import random
 import time
 import weakref
@@ -42,10 +43,11 @@ class Client:
     parent's: it gets a session of its own; transactions stay the parent's.
     """
 
-    def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None,
+    def __init__(self, endpoints: Optional[str] = None, *, connect_timeout: Optional[float] = None,
+                 max_transactions: int = 0, key: Optional[str] = None, keyring: Optional[str] = None,
                  request_timeout: Optional[float] = None) -> None:
-        """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
+        """endpoints: of the coordinator, separated by commas [$TXCOORD].
+        connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
         default.
         key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
         [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about an entry or a lock
@@ -54,6 +56,8 @@ class Client:
                                 count(max_transactions, "max_transactions"),
                                 encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
                                 milliseconds(request_timeout, "request_timeout"))
+        if endpoints is None and not (endpoints := os.environ.get("TXCOORD")):
+            raise plain_error(Code.EINVAL, "no coordinator is named: pass its endpoints, or set the variable TXCOORD")
         self.shared_handle = SharedHandle(encode(endpoints, "endpoints"), options)
 
     def __enter__(self) -> "Client":
@@ -105,7 +109,7 @@ class Client:
         options.parent = begun[-1].gtrid.encode() if begun else b""
 
         trace = begin_trace(options.name and options.name.decode())
-        if not options.traceparent and not options.batch:  # Calls with different traces could not share a batch.
+        if options.traceparent is None and not options.batch:  # Calls with different traces could not share a batch.
             options.traceparent = trace.traceparent
         try:
             transaction = self._new_transaction(tx_begin, byref(options), make)

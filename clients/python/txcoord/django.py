@@ -252,6 +252,9 @@ def _in_test_case(block: Block, databases: Mapping[str, str], guard: Optional[Ac
         for alias in databases:
             connections[alias].txcoord_block = block
             stack.callback(setattr, connections[alias], "txcoord_block", None)
+            block.in_test_case[databases[alias]] = connections[alias].connection
+        stack.callback(block.close)
+        block.open()
         yield
         for alias in databases:
             _pass_on_rollback(connections[alias], block)

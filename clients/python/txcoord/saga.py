@@ -39,12 +39,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal, Optional, Union, cast
 
+from .block import Block, open_blocks
 from .client import Client, run
 from .codes import Code, CommitReturn, Isolation, Mode
 from .drivers import Rows
 from .errors import Error, Hazard, Mixed, OutcomeUnknown
 from .propagation import PRESENT, transaction_of
 from .retryable import is_retryable
+from .tracing import without_spans
 from .transaction import Transaction
 
 __all__ = ["Abort", "Later", "Progress", "Record", "Saga", "Step"]
@@ -139,6 +141,19 @@ class Record:
         return _merged(self.input, self.steps)
 
 
+_Within = Union[Transaction, Block]
+
+
+def _block_or_transaction(within: Any) -> _Within:
+    """The sessions of a called service share one transaction, so only the block tells whose savepoint is meant."""
+    if within is None and (blocks := open_blocks()):
+        return blocks[-1]
+    session = getattr(within, "sync_session", within)
+    if hasattr(session, "global_block"):
+        return cast(Block, session.global_block())
+    return transaction_of(PRESENT if within is None else within)
+
+
 class Saga:
     """A kind of saga.  Any number of threads and processes may use it at once.
 
@@ -180,7 +195,7 @@ class Saga:
         tx: a Transaction; a GlobalSession; or None inside of Django's block.
         deadline: after so many seconds no further step begins, and the saga is undone.
         """
-        tx = transaction_of(PRESENT if tx is None else tx)
+        tx = _block_or_transaction(tx)
         row = ("INTO txcoord_saga (name, id, state, step, input, steps, due, deadline, reason, error, failures, was, "
                "gtrid, claim) VALUES (?, ?, 'running', ?, ?, ?, NOW, NOW + ?, '', '', 0, '', '', '')")
         sql = f"INSERT {row} ON CONFLICT DO NOTHING" if self._is_postgresql else f"INSERT IGNORE {row}"
@@ -194,7 +209,7 @@ class Saga:
         such saga.  A saga that is stuck must still be resumed.  Raises ValueError if the row cannot be read.
         tx: as for start.
         """
-        tx = transaction_of(PRESENT if tx is None else tx)
+        tx = _block_or_transaction(tx)
         record = self._lock_readable(tx, id)
         if record is None:
             return False
@@ -217,7 +232,8 @@ class Saga:
         A step that fails is noted in the row and logged.  This method raises Error if it cannot reach the coordinator
         or the table.  It can then be called again.
         """
-        record = run(client, self._claim, isolation="read committed")
+        with without_spans():  # An idle worker asks several times a second.
+            record = run(client, self._claim, isolation="read committed")
         if record is None:
             return False
         if not record.claim:
@@ -324,6 +340,8 @@ class Saga:
     def _try(self, client: Client, record: Record) -> None:
         # The decision is not enough, because a service can still fail to confirm this step.
         with contextlib.closing(client.begin(commit_return=CommitReturn.ONLY_COMPLETED, **self._options)) as tx:
+            tx.trace.note("txcoord.saga", self.name)
+            tx.trace.note("txcoord.saga.step", _action_name(record))
             try:
                 locked = self._select(tx, "id = ? FOR UPDATE", record.id)
                 if locked is None or locked != record or _is_past_deadline(locked):
@@ -331,6 +349,8 @@ class Saga:
                     raise Later(0)
                 self._run_step(tx, record)
             except Exception as error:
+                if not isinstance(error, Later):
+                    tx.trace.note_error(error)
                 self._end_failed_try(client, tx, record, error)
                 return
             try:
@@ -432,14 +452,15 @@ class Saga:
 
     # --- the table
 
-    def _execute(self, tx: Transaction, sql: str, *params: _Parameter) -> Rows:
+    def _execute(self, tx: _Within, sql: str, *params: _Parameter) -> Rows:
         """Runs a statement in the transaction's branch at the table's database, on whichever connection that is.
 
         sql: has ? for each parameter, and NOW for the database's time.
         """
         sql = sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB)
-        if (block := tx.block()) and (rows := block.query(self._rm, sql, params)):
-            return cast(Rows, rows)
+        block, tx = (tx, tx.tx) if isinstance(tx, Block) else (tx.block(), tx)
+        if block and not block.has_ended and (rows := block.query(self._rm, sql, params)):
+            return rows
         for enlisted in tx.enlisted:
             if enlisted.rm == self._rm and enlisted.is_held:
                 return enlisted.driver.query(sql, params)
@@ -450,18 +471,18 @@ class Saga:
         result = tx.execute(self._rm, sql, params)
         return Rows(result.affected, result.dicts())
 
-    def _select(self, tx: Transaction, condition: str, *params: _Parameter) -> Optional[Record]:
+    def _select(self, tx: _Within, condition: str, *params: _Parameter) -> Optional[Record]:
         rows = self._execute(tx, f"SELECT {_COLUMNS} FROM txcoord_saga WHERE name = ? AND {condition}", self.name,
                              *params).dicts
         return _decoded(rows[0]) if rows else None
 
-    def _lock_readable(self, tx: Transaction, id: str) -> Optional[Record]:
+    def _lock_readable(self, tx: _Within, id: str) -> Optional[Record]:
         record = self._select(tx, "id = ? FOR UPDATE", _checked(id))
         if record and record.damage:
             raise ValueError(f"saga {self.name} {id}: {record.damage}; repair its row first")
         return record
 
-    def _write(self, tx: Transaction, record: Record, due_ms: Optional[int]) -> Record:
+    def _write(self, tx: _Within, record: Record, due_ms: Optional[int]) -> Record:
         """Writes the state of a row that tx has locked.  due_ms: the time until a worker takes the row; None: never."""
         ended = "NOW" if record.state in ("done", "undone") else "NULL"
         self._execute(tx, "UPDATE txcoord_saga SET state = ?, step = ?, reason = ?, error = ?, failures = ?, was = ?, "

@@ -23,6 +23,11 @@ from .uninterrupted import in_callers_hub, interruptible, uninterrupted
 # This savepoint exists for as long as the connection's transaction is the one that has the snapshot.
 _SAVEPOINT = "txcoord_snapshot"
 _MYSQL_IN_TRANSACTION = 1568
+# After TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows a table as empty.  Its file is then another one.
+_REWRITTEN = """SELECT coalesce(min(c.relname::text), '') FROM pg_catalog.pg_locks l
+    JOIN pg_catalog.pg_class c ON c.oid = l.relation
+    WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'm') AND c.relfilenode <> 0
+    AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)"""
 
 
 class Request(NamedTuple):
@@ -99,6 +104,10 @@ class Reader(Enlisted):
     @in_callers_hub
     def check(self) -> None:
         """Raises RolledBack unless the connection is still in the transaction that has the snapshot."""
+        # This question fails after an error that the program has caught, and such a program may still go on.
+        if self.server == Server.POSTGRESQL and (table := "".join(self.driver.run(_REWRITTEN).values or ())):
+            raise RolledBack(Code.ROLLED_BACK, f"the table {table} was truncated or rewritten after the snapshot "
+                             "began: discard what was read", rm=self.rm, gtrid=self._gtrid, retryable=True)
         try:
             self._execute(f"ROLLBACK TO SAVEPOINT {_SAVEPOINT}")
         except Error as error:

@@ -135,9 +135,13 @@ class GlobalSession(Session):
     def global_transaction(self) -> Transaction:
         """Returns the present transaction for a call of a service, and begins one if there is none.  This can wait for
         the first connection to the coordinator."""
+        return self.global_block().tx
+
+    def global_block(self) -> SessionBlock:
+        """As global_transaction, for the other modules of this package."""
         if not self.in_transaction():
             super().begin()
-        return self._present_block(self.connected_client).tx
+        return self._present_block(self.connected_client)
 
     def guard(self, lock: Acquisition) -> None:
         """The present transaction, or else the next one, commits only if the lock is still held."""
@@ -590,6 +594,8 @@ class _CallBlock(SessionBlock):
         if strength(session.default_options.get("isolation")) > strength(call.options.get("isolation")):
             call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
         super().__init__(call.part, session, call.options)
+        call.part.block = functools.partial(
+            call.refuse, "the sessions of a called service share their transaction: pass the session instead")
         self._call = call
         self._handled = sys.exc_info()[1]
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import re
 import sys
 import time
@@ -20,11 +21,21 @@ from .codes import Code
 from .native import Timings, text
 
 _OUTCOMES = {Code.OK: "committed", Code.ROLLED_BACK: "rolled_back", Code.MIXED: "mixed", Code.HAZARD: "hazard"}
-_FIRST_WORD = re.compile(r"\s*([A-Za-z]{1,20})\b")
+_FIRST_WORD = re.compile(r"(?:[\s(]|--[^\n]*\n|/\*(?:(?!\*/).)*\*/)*([A-Za-z]{1,20})\b", re.DOTALL)
 _NANOSECONDS_IN_MS = 1_000_000
 _NOTHING = contextlib.nullcontext()
+_ENTERED = "txcoord.trace"  # the key in OpenTelemetry's context for the Trace that was entered last
 
 ReadTimings = Callable[[], Optional[Timings]]
+
+
+@contextlib.contextmanager
+def _logging_errors() -> Iterator[None]:
+    """The SDK passes on the exception of a span processor.  After a commit, it would look like a failed commit."""
+    try:
+        yield
+    except Exception:
+        logging.getLogger("txcoord").exception("the tracer has failed")
 
 
 class NoTrace:
@@ -77,9 +88,12 @@ class Trace(NoTrace):
     def __init__(self, api: Any, tracer: Any, name: Optional[str], is_part: bool) -> None:
         self._api, self._tracer, self._is_part = api, tracer, is_part
         self._contexts = sys.modules["opentelemetry.context"]
-        self._span = tracer.start_span(f"transaction {name}" if name else "transaction")
+        self._span = tracer.start_span(f"transaction {name}" if name else "transaction",
+                                       api.set_span_in_context(self._present_span()))
         self._context = api.set_span_in_context(self._span)
-        self._outer: Any = None
+        self._outer: Any = None  # the span that was current before enter
+        self._outer_trace: Optional[Trace] = None
+        self._has_left = False
 
         ids = self._span.get_span_context()
         if ids.is_valid:
@@ -96,14 +110,34 @@ class Trace(NoTrace):
         return self._api.get_current_span() is self._span
 
     def enter(self) -> None:
+        if not self.is_entered() and self._outer is None:
+            self._outer, self._outer_trace = self._present_span(), self._present_trace()
         if not self.is_entered():
-            self._outer = self._api.get_current_span()
-            self._contexts.attach(self._api.set_span_in_context(self._span))
+            self._has_left = False
+            context = self._api.set_span_in_context(self._span)
+            self._contexts.attach(self._contexts.set_value(_ENTERED, self, context))
 
     def leave(self) -> None:
         """FastAPI can end a block in a copy of the context that began it, where `detach` would log an error."""
+        self._has_left = True
         if self._outer is not None and self.is_entered():
-            self._contexts.attach(self._api.set_span_in_context(self._outer))
+            context = self._api.set_span_in_context(self._present_span())
+            self._contexts.attach(self._contexts.set_value(_ENTERED, self._present_trace(), context))
+
+    def _present_trace(self) -> Optional[Trace]:
+        """Returns the innermost Trace that the caller has entered, and has not left."""
+        trace: Optional[Trace] = self._contexts.get_value(_ENTERED)
+        while trace is not None and trace._has_left:
+            trace = trace._outer_trace
+        return trace
+
+    def _present_span(self) -> Any:
+        """Returns the caller's current span.  A transaction that has ended below another span cannot take its own span
+        out of the context, so such spans are skipped here."""
+        span, trace = self._api.get_current_span(), self._contexts.get_value(_ENTERED)
+        while trace is not None and trace._has_left and span is trace._span:
+            span, trace = trace._outer, trace._outer_trace
+        return span
 
     def statement(self, timings: ReadTimings, rm: str, sql: str = "", has_parameters: bool = False) -> Any:
         word = _FIRST_WORD.match(sql) if isinstance(sql, str) else None
@@ -121,8 +155,7 @@ class Trace(NoTrace):
         return self._client_span(timings, operation, {"db.operation.name": operation}, has_phases=True)
 
     def untraced(self) -> Any:
-        """The SDK's usual samplers drop the children of a span that is not sampled."""
-        return self._api.use_span(self._api.NonRecordingSpan(self._api.SpanContext(1, 1, is_remote=False)))
+        return without_spans()
 
     def end(self, gtrid: str, outcome: Optional[Code]) -> None:
         if not self._span.is_recording():
@@ -132,7 +165,8 @@ class Trace(NoTrace):
         name = "rolled_back" if outcome is None else _OUTCOMES.get(outcome, "unknown")
         self._span.set_attributes({"txcoord.gtrid": gtrid,
                                    "txcoord.outcome": "prepared" if self._is_part and outcome == Code.OK else name})
-        self._span.end()
+        with _logging_errors():
+            self._span.end()
 
     @contextlib.contextmanager
     def _client_span(self, timings: ReadTimings, name: str, attributes: dict[str, Any],
@@ -154,12 +188,13 @@ class Trace(NoTrace):
             raise
         finally:
             ended, after = time.time_ns(), timings() or before
-            if after.waiting_ms > waited_ms:
-                waited = (after.waiting_ms - waited_ms) * _NANOSECONDS_IN_MS
-                self._add_child(span, "wait", began, min(ended, began + waited))
-            if has_phases and after.has_phases:
-                self._add_phases(span, after, began, ended)
-            span.end(ended)
+            with _logging_errors():
+                if after.waiting_ms > waited_ms:
+                    waited = (after.waiting_ms - waited_ms) * _NANOSECONDS_IN_MS
+                    self._add_child(span, "wait", began, min(ended, began + waited))
+                if has_phases and after.has_phases:
+                    self._add_phases(span, after, began, ended)
+                span.end(ended)
 
     def _add_phases(self, span: Any, timings: Timings, began: int, ended: int) -> None:
         """The phases are laid out backwards, because a commit may first run the transaction's last statements."""
@@ -180,7 +215,9 @@ class Trace(NoTrace):
             return
         span.set_status(self._api.Status(self._api.StatusCode.ERROR))
         span.set_attribute("error.type", type(error).__qualname__)
-        if sqlstate := getattr(error, "sqlstate", None) or getattr(error, "pgcode", None):
+        cause = getattr(error, "orig", None) or error.__cause__  # SQLAlchemy and Django wrap the driver's error.
+        codes = (getattr(one, name, None) for one in (error, cause) for name in ("sqlstate", "pgcode"))
+        if sqlstate := next(filter(None, codes), None):
             span.set_attribute("db.response.status_code", sqlstate)
 
 
@@ -188,6 +225,12 @@ class Trace(NoTrace):
 def _tracer_of(api: Any, provider: Any) -> Any:
     is_unset = isinstance(provider, (api.ProxyTracerProvider, api.NoOpTracerProvider))
     return None if is_unset else provider.get_tracer("txcoord")
+
+
+def without_spans() -> Any:
+    """Returns a block below a span that is not sampled.  The SDK's usual samplers drop the children of such a span."""
+    api = sys.modules.get("opentelemetry.trace")
+    return _NOTHING if api is None else api.use_span(api.NonRecordingSpan(api.SpanContext(1, 1, is_remote=False)))
 
 
 def begin_trace(name: Optional[str] = None, is_part: bool = False) -> NoTrace:

@@ -68,6 +68,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->lock_timeout_ms = options->lock_timeout_ms;
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->has_untried_sql = conn->has_savepoint = false;
+    conn->is_snapshot = false;
     conn->branch++;
     conn->phase = PG_BEGIN_PENDING;
     return TXC_RM_OK;
@@ -591,6 +592,14 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
     for (*n_done = 0; *n_done < n && outcome.status == TXC_RM_OK; *n_done += outcome.n_done)
         outcome = s_run_some (conn, n - *n_done, statements + *n_done, sinks ? sinks + *n_done : NULL,
                               prepare_status != NULL, error);
+
+    if (conn->is_snapshot && outcome.status == TXC_RM_OK && n > 0) {
+        outcome.status = pg_check_snapshot (conn, error);
+        if (outcome.status != TXC_RM_OK) {
+            outcome.vote = TXC_RM_ERROR;
+            *n_done = n - 1;
+        }
+    }
 
     if (prepare_status == NULL && outcome.status == TXC_RM_ERROR && error)
         error->is_recoverable = s_can_roll_back_to_savepoint (conn, error);

@@ -165,6 +165,7 @@ struct txc_rm_conn {
     int refuses_writes; /* the option read_only of the branch */
     bool keeps_order;   /* see txc_rm_branch_options_t */
     uint32_t lock_timeout_ms;
+    bool is_snapshot;
     bool doomed; /* a result was refused, or data was incomplete, so the branch can only be rolled back */
     bool has_savepoint; /* the branch has sent a SAVEPOINT */
     char gid[PG_GID_SIZE];

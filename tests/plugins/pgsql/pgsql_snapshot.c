@@ -79,8 +79,8 @@ static void test_a_snapshot_cannot_be_reset (void **state)
     s_finish (&b);
 }
 
-/* The manual warns of this. */
-static void test_a_table_that_is_rewritten_after_the_snapshot_looks_empty (void **state)
+/* The server itself would answer that the table is empty. */
+static void test_a_table_that_is_rewritten_after_the_snapshot_is_an_error (void **state)
 {
     (void) state;
     static const char *const sqls[] = {"TRUNCATE rewritten", "ALTER TABLE rewritten ALTER n TYPE int8"};
@@ -90,8 +90,8 @@ static void test_a_table_that_is_rewritten_after_the_snapshot_looks_empty (void 
         s_connect (&b);
         s_take (&b, TXC_RM_TAKE);
         admin (sqls[i], NULL);
-        assert_status (run (&b, "SELECT count(*) FROM rewritten"), TXC_RM_OK);
-        assert_string_equal (b.output.cells, "0");
+        assert_status (run (&b, "SELECT count(*) FROM rewritten"), TXC_RM_ERROR);
+        assert_string_equal (b.error.sqlstate, "40001");
         s_finish (&b);
         admin ("DROP TABLE rewritten", NULL);
     }
@@ -143,7 +143,7 @@ const struct CMUnitTest pgsql_snapshot_tests[] = {
     TEST (test_a_stale_statement_does_not_begin_another_snapshot),
     TEST (test_a_snapshot_cannot_be_changed_or_lock_rows),
     TEST (test_a_snapshot_cannot_be_reset),
-    TEST (test_a_table_that_is_rewritten_after_the_snapshot_looks_empty),
+    TEST (test_a_table_that_is_rewritten_after_the_snapshot_is_an_error),
     TEST (test_a_snapshot_gets_a_clean_session_and_leaves_one),
     TEST (test_the_snapshots_position_is_on_disk_and_behind_all_commits),
 };

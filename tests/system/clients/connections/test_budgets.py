@@ -45,8 +45,9 @@ TRIPS = {
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
 # The statements that PostgreSQL and MariaDB get in these round trips.
-STATEMENTS = {"libpq_libmariadb": (12, 7), "jdbc": (12, 7), "psycopg_mysqlclient": (12, 7), "psycopg_aiomysql": (12, 7),
-              "go_pq": (10, 7), "go_pgx": (10, 7), "sqlalchemy": (15, 9), "django": (15, 7)}
+STATEMENTS = {"libpq_libmariadb": (12, 6), "jdbc": (12, 6), "psycopg_mysqlclient": (12, 6), "psycopg_aiomysql": (12, 6),
+              "go_pq": (10, 6), "go_pgx": (10, 6), "sqlalchemy": (15, 8), "django": (15, 6)}
+HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
@@ -171,7 +172,7 @@ def test_statements(cluster, puppet, client):
             commit(puppet, LOADS["both"])
         logged = [line for line in lines if re.match(r"app LOG: +(statement|execute)", line)]
         counts.append((sum(1 + line.rstrip("; \n").count(";") for line in logged),
-                       sum(request.count(b";") or 1 for request in my.requests)))
+                       sum(request[HEADER:].count(b";") or 1 for request in my.requests)))
     in_pg, in_my = STATEMENTS[client]
     assert statistics.median_low(counts) == (in_pg, in_my + bool(MYSQLD)), "a gain must lower the budget, too"
 

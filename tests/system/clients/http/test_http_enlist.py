@@ -135,7 +135,7 @@ def ask_list(shop):
 
 
 def test_own_connections_commit_beside_a_service(shop):
-    for isolation in ("default", "serializable"):
+    for isolation in ("default", "repeatable read"):
         with moves(shop, 1, 5), Own(shop, isolation=isolation).transfer() as own:
             ok(own.send("PUT", "/statements/1", rm="payment", call="charge", body={"card": 1, "amount": "1.00"}))
             assert not own.decide().body["last"], "the service can still change the outcome"

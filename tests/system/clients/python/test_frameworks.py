@@ -1641,3 +1641,22 @@ def test_a_saga_starts_on_the_connection_of_the_application(cluster, client, way
     assert saga.get(client, "lost") is None
     assert (saga.get(client, "kept").input, saga.get(client, "kept").reason) == \
         ({"text": "100% :of it?"}, "it was cancelled")
+
+
+def test_a_saga_does_not_start_in_the_next_transaction_of_a_session(cluster, client):
+    saga = Saga("late", [Step("only", lambda tx, data: None)], rm="bank_pg", dialect="postgresql")
+    with new_session(cluster, client) as session:
+        block = session.global_block()
+        session.rollback()
+        with pytest.raises(txcoord.Error):
+            saga.start(block.tx, "late", {})
+
+
+def test_a_saga_of_a_test_case_is_rolled_back_with_it(client, monkeypatch):
+    saga = Saga("tested", [Step("only", lambda tx, data: None)], rm="bank_pg", dialect="postgresql")
+    with transaction.atomic():
+        monkeypatch.setattr(txcoord.django, "_is_in_test_case", lambda _connection: True)  # Django 3.2 has no mark.
+        with atomic(client, {"default": "bank_pg"}):
+            assert saga.start(None, "tested", {}) and not saga.start(None, "tested", {})
+        transaction.set_rollback(True)
+    assert saga.get(client, "tested") is None

@@ -563,8 +563,14 @@ def test_a_connection_comes_back_as_it_was(cluster, client, connect, rm, autocom
         with pytest.raises(txcoord.Error), client.begin() as tx:
             tx.enlist("nobody", connection)
         assert state(connection, rm) == before, "a failed enlist"
+        isolation = "serializable"
+        if read_only and rm == "bank_my":
+            with pytest.raises(txcoord.Error, match="READ ONLY"), client.begin(isolation=isolation) as tx:
+                tx.enlist(rm, connection)
+            assert state(connection, rm) == before, "a refused level"
+            isolation = "read committed"
         for name, end in endings.items():
-            tx = client.begin(timeout=60, isolation="serializable")
+            tx = client.begin(timeout=60, isolation=isolation)
             tx.enlist(rm, connection)
             rows(connection, "SELECT bal FROM acct WHERE id = 9" if read_only
                  else "UPDATE acct SET bal = bal + 1 WHERE id = 9")

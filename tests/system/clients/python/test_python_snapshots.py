@@ -190,6 +190,19 @@ def test_a_block_whose_connection_has_left_the_snapshot_raises(cluster, client, 
     await_no_snapshot(cluster)
 
 
+@pytest.mark.parametrize("driver", [None, "psycopg2", "psycopg"])
+def test_a_table_that_is_truncated_meanwhile_does_not_look_empty(cluster, client, driver):
+    cluster.postgres.psql("-c", "DROP TABLE IF EXISTS cut; CREATE TABLE cut AS SELECT 1; GRANT SELECT ON cut TO PUBLIC")
+    with connect(cluster, driver or "psycopg") as own, pytest.raises(txcoord.Error, match="cut was trunc") as caught:
+        with client.snapshot("bank_pg", connections={"bank_pg": own} if driver else {}) as tx:
+            cluster.postgres.psql("-c", "TRUNCATE cut")
+            if driver:
+                ask(own, "SELECT count(*) FROM cut")
+            else:
+                tx.execute("bank_pg", "SELECT count(*) FROM cut")
+    assert caught.value.retryable
+
+
 def test_an_exception_in_during_ends_everything(cluster, client):
     def fail():
         raise Mine

@@ -20,7 +20,8 @@ SECRET = re.compile(r"txcoord[._](mark|one_phase)\w*\(.*\d{10}|txc-ticket|txc-re
 
 exporter = InMemorySpanExporter()
 provider = TracerProvider()
-provider.add_span_processor(SimpleSpanProcessor(exporter))
+processor = SimpleSpanProcessor(exporter)
+provider.add_span_processor(processor)
 trace.set_tracer_provider(provider)
 
 for instrumentor in (AsyncPGInstrumentor, MySQLInstrumentor, MySQLClientInstrumentor, PsycopgInstrumentor,

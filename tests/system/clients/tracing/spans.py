@@ -12,7 +12,7 @@ from opentelemetry import trace
 import txcoord
 import txcoord.aio
 from delays import DELAY_MS, WRITE, DelayingCluster, work
-from instrumented import exporter, secrets
+from instrumented import exporter, processor, secrets
 from txcoord.sqlalchemy import GlobalSession
 
 tracer = trace.get_tracer("test")
@@ -146,3 +146,35 @@ def test_a_secret_would_be_found():
     tracer.start_span("SELECT", attributes={"db.statement": "CALL x.txcoord_mark(1,12345678901)"}).end()
     assert secrets()
     exporter.clear()
+
+
+def test_a_tracer_that_fails_does_not_change_the_outcome(client, monkeypatch):
+    def fail(_spans):
+        raise RuntimeError("the processor is broken")
+
+    monkeypatch.setattr(processor, "on_end", fail)
+    with client.begin() as tx:
+        tx.execute("bank_pg", WRITE)
+    assert tx.outcome == txcoord.Code.OK
+
+
+def test_a_transaction_that_has_ended_is_never_a_parent(client):
+    first, second = (GlobalSession(engines={}, client=client, future=True, options={"name": name}) for name in "ab")
+    first.begin()
+    second.begin()
+    first.commit()
+    second.commit()
+    assert trace.get_current_span() is trace.INVALID_SPAN
+
+    first.begin()
+    with tracer.start_as_current_span("inner"):
+        first.commit()
+    with client.begin(name="later"):
+        pass
+    assert "transaction later" in spans() and trace.get_current_span() is trace.INVALID_SPAN
+
+
+def test_a_comment_does_not_hide_the_operation(client):
+    with client.begin() as tx:
+        tx.execute("bank_pg", "/* a * b */ -- name: One\n(select 1)")
+    assert "transaction/SELECT bank_pg" in spans()

@@ -104,7 +104,7 @@ def test_txgate_tells_the_timings_and_logs_json(cluster):
     for number, statement in enumerate(statements, 1):
         assert send(gate.port, "PUT", f"{path}/statements/{number}", statement, headers).status == 200
 
-    timings = send(gate.port, "POST", f"{path}/commit", {}, headers).body["timings"]
+    timings = send(gate.port, "POST", f"{path}/commit", {}, headers).timings
     assert timings["slowest_rm"] == "bank_pg" and timings["prepare_ms"] >= DELAY_MS - 1
     assert {json.loads(line)["daemon"] for line in cluster.tail("txgate").splitlines()} == {"txgate"}
 

@@ -8,11 +8,14 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/XSAM/otelsql"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	"github.com/uptrace/bun/driver/pgdriver"
 	"go.opentelemetry.io/otel"
@@ -126,5 +129,28 @@ func TestOnlyAKnownTemporaryErrorIsRetried(t *testing.T) {
 	got := fmt.Sprint(attemptsOf(t, bun, "23505"), attemptsOf(t, bun, "40001"), attemptsOf(t, muteConnector{bun}, "23505"))
 	if got != "1 10 1" {
 		t.Errorf("a duplicate key, a conflict and an unreadable error were tried %s times", got)
+	}
+}
+
+func TestAConnectionThatIsCutBeforeTheCommitIsRetried(t *testing.T) {
+	var latest *net.TCPConn
+	config := must(pgx.ParseConfig(os.Getenv("SHOP_URL")))
+	config.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) {
+		latest = must(net.Dial(network, address)).(*net.TCPConn)
+		return latest, nil
+	}
+	pool := stdlib.OpenDB(*config)
+	defer pool.Close()
+
+	attempts := 0
+	err := client.Run(ctx, func(tx *txcoord.Tx) error {
+		_, err := must(tx.Conn(ctx, "shop", pool)).Exec("SELECT 1")
+		if attempts++; attempts == 1 {
+			latest.CloseRead()
+		}
+		return err
+	})
+	if err != nil || attempts != 2 {
+		t.Errorf("after %d attempts: %v", attempts, err)
 	}
 }

@@ -172,9 +172,12 @@ final class EnlistingDataSource implements DataSource {
         Connection connection = pool.getConnection();
         JdbcBranch branch;
         try {
-            if (access == Access.WRITABLE) connection.setReadOnly(false);
+            boolean wasReadOnly = access == Access.WRITABLE && connection.isReadOnly();
+            if (wasReadOnly) connection.setReadOnly(false);
             branch = newBranch(tx, connection);
-            branch.wasReadOnly = access == Access.WRITABLE;
+            branch.wasReadOnly = wasReadOnly;
+            // One read-only connection can also be a leftover of other code, in a writable pool.
+            if (access != Access.UNKNOWN && !wasReadOnly && !branch.facts().readOnly()) isReadOnlyPool = false;
         } catch (SQLException | RuntimeException | Error e) {
             tx.setRollbackOnly(e);
             HeldConnection.discard(connection);

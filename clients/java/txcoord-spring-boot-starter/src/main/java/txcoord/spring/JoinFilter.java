@@ -82,7 +82,7 @@ final class JoinFilter extends OncePerRequestFilter {
         }
 
         var buffer = new HeldResponse(response);
-        TransactionSpan span = resources.spans.apply(null);
+        var span = new CallSpan(call, resources.spans.apply(null));
         boolean isKept;
         try {
             chain.doFilter(new Synchronous(request), buffer);
@@ -92,13 +92,13 @@ final class JoinFilter extends OncePerRequestFilter {
             throw e;
         } finally {
             if (call.receipt() != null) response.setHeader(JoinedCall.RECEIPT_HEADER, call.receipt());
-            span.end(call.gtrid(), call.isPrepared() ? "prepared" : "rolled_back", null);
+            span.end();
         }
         if (isKept) buffer.release();
     }
 
     /** Returns false if an error has replaced the program's response. */
-    private boolean end(JoinedCall call, TransactionSpan span, HttpServletRequest request, HttpServletResponse response)
+    private boolean end(JoinedCall call, CallSpan span, HttpServletRequest request, HttpServletResponse response)
             throws IOException {
         int status = response.getStatus();
         boolean isNotFound = OutgoingCalls.isNotFound(request.getMethod(), status);
@@ -119,10 +119,10 @@ final class JoinFilter extends OncePerRequestFilter {
             } else {
                 call.prepare();
             }
-            span.addEnding("PREPARE", start, call.timings(), null);
+            span.addEnding("PREPARE", start, null);
             return true;
         } catch (RollbackException | HeuristicMixedException | SystemException e) {
-            span.addEnding("PREPARE", start, call.timings(), e);
+            span.addEnding("PREPARE", start, e);
             logger.warn("a call has failed", e);
             if (response.isCommitted()) return true;
             response.reset();
@@ -131,14 +131,44 @@ final class JoinFilter extends OncePerRequestFilter {
         }
     }
 
-    private void fail(JoinedCall call, TransactionSpan span, Throwable cause) {
+    private void fail(JoinedCall call, CallSpan span, Throwable cause) {
         Instant start = Instant.now();
         try {
             call.fail(cause);
+            span.addEnding("ROLLBACK", start, null);
         } catch (SystemException e) {
+            span.addEnding("ROLLBACK", start, e);
             logger.error("a failed call may have committed a part of its work", e);
         }
-        span.addEnding("ROLLBACK", start, call.timings(), null);
+    }
+
+    /** The span of a call's part. The exception of the prepare or of the rollback tells its outcome. */
+    private static final class CallSpan {
+        private final JoinedCall call;
+        private final TransactionSpan span;
+        private Exception failure;
+
+        CallSpan(JoinedCall call, TransactionSpan span) {
+            this.call = call;
+            this.span = span;
+        }
+
+        void addEnding(String operation, Instant start, Exception thrown) {
+            span.addEnding(operation, start, call.timings(), thrown);
+            if (thrown != null) failure = thrown;
+        }
+
+        void end() {
+            span.end(call.gtrid(), outcome(), failure);
+        }
+
+        private String outcome() {
+            if (failure == null) return call.isPrepared() ? "prepared" : "rolled_back";
+            if (failure instanceof RollbackException) return "rolled_back";
+            boolean isMixed = failure instanceof HeuristicMixedException
+                    || failure.getCause() instanceof HeuristicMixedException;
+            return isMixed ? "mixed" : "unknown";
+        }
     }
 
     private static HttpStatus statusOf(Throwable failureOfJoin) {

@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.concurrent.TimeUnit;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -26,7 +27,21 @@ import txcoord.Timings;
 class TracingSetup {
     @Bean
     SmartInitializingSingleton txcoordTracing(ObjectProvider<Tracer> tracers, Resources resources) {
-        return () -> tracers.ifUnique(tracer -> resources.spans = name -> new MicrometerSpan(tracer, name));
+        return () -> tracers.ifUnique(tracer -> resources.spans = name -> begin(tracer, name));
+    }
+
+    private static TransactionSpan begin(Tracer tracer, String name) {
+        try {
+            return new MicrometerSpan(tracer, name);
+        } catch (RuntimeException e) {
+            logFailure(e);
+            return TransactionSpan.NONE;
+        }
+    }
+
+    /** The exception of a tracer must not reach Spring, where after a commit it would look like a failed commit. */
+    private static void logFailure(RuntimeException failure) {
+        LogFactory.getLog(TracingSetup.class).warn("the tracer has failed", failure);
     }
 
     private static final class MicrometerSpan implements TransactionSpan {
@@ -51,7 +66,14 @@ class TracingSetup {
 
         @Override
         public void addEnding(String operation, Instant start, Timings timings, Throwable failure) {
-            if (span.isNoop()) return;
+            try {
+                if (!span.isNoop()) addSpans(operation, start, timings, failure);
+            } catch (RuntimeException e) {
+                logFailure(e);
+            }
+        }
+
+        private void addSpans(String operation, Instant start, Timings timings, Throwable failure) {
             Span ending = call(operation, start).tag("db.operation.name", operation);
             if (timings != null) {
                 for (Timings.Enlistment one : timings.enlistments()) {
@@ -68,9 +90,13 @@ class TracingSetup {
 
         @Override
         public void end(String gtrid, String outcome, Throwable failure) {
-            scope.close();
-            markFailed(span, failure);
-            span.tag("txcoord.gtrid", gtrid).tag("txcoord.outcome", outcome).end();
+            try {
+                scope.close();
+                markFailed(span, failure);
+                span.tag("txcoord.gtrid", gtrid).tag("txcoord.outcome", outcome).end();
+            } catch (RuntimeException e) {
+                logFailure(e);
+            }
         }
 
         /** Returns the phase's start. The phases are laid out backwards, because a flush can come before them. */
