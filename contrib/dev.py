@@ -37,12 +37,12 @@ def start_databases(stack, directory):
         os.chmod(server.folder, 0o700)
         stack.callback(server.stop)
         server.start(**as_child(stop_signal))
-    postgres.psql("-c", "CREATE DATABASE shop", database="postgres")
-    mariadb.sql("CREATE DATABASE billing", database=None)
+    postgres.psql("-c", "CREATE DATABASE bank", database="postgres")
+    mariadb.sql("CREATE DATABASE bank", database=None)
     print(f"Two private databases run until Ctrl-C. Their shells:\n"
-          f"  psql -h {postgres.folder} -U postgres shop\n"
-          f"  mariadb --no-defaults -S {mariadb.socket} -u root billing\n", flush=True)
-    return postgres.url(database="shop"), mariadb.url(database="billing")
+          f"  psql -h {postgres.folder} -U postgres bank\n"
+          f"  mariadb --no-defaults -S {mariadb.socket} -u root bank\n", flush=True)
+    return f"bank_pg={postgres.url(database='bank')}", f"bank_my={mariadb.url(database='bank')}"
 
 
 def main(txcoord):

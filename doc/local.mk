@@ -10,7 +10,10 @@ dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
-	doc/guide/tracing.md \
+	doc/guide/tracing.md doc/guide/guarantees.md doc/guide/retrying.md \
+	doc/internals/two-phase-commit.md doc/internals/three-phase-commit.md doc/internals/recovery.md \
+	doc/internals/replicated-log.md doc/internals/serializable.md doc/internals/snapshot-protocol.md \
+	doc/internals/key-value-store.md doc/internals/waits-and-deadlocks.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \
 	doc/guide/lists.md doc/guide/sql.md doc/guide/propagation.md doc/guide/python-reference.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
@@ -58,4 +61,4 @@ clean-site:
 imagesdir = $(docdir)/doc/images
 dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg doc/images/lock-waits.png doc/images/overview.png \
 	doc/images/overload.svg
-dist_images_DATA += doc/images/soak.png doc/images/trace.png
+dist_images_DATA += doc/images/soak.png doc/images/trace.png doc/images/ways.svg doc/images/cluster.svg

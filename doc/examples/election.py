@@ -48,7 +48,7 @@ async def campaign(client, address):
             await asyncio.sleep(1)
 
 
-async def main(address, endpoints="tcp://127.0.0.1:7400"):
+async def main(address, endpoints=None):
     async with txcoord.aio.Client(endpoints) as client:
         await asyncio.gather(follow(client), campaign(client, address))
 

@@ -1,4 +1,4 @@
-/* What the examples enlisted.c, join.c, last_resource.c and mixed.c share. */
+/* What the examples enlisted.c, last_resource.c and mixed.c share. */
 #ifndef EXAMPLE_H
 #define EXAMPLE_H
 

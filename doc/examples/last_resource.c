@@ -11,7 +11,7 @@
 
 int main (int argc, char **argv)
 {
-    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : "tcp://127.0.0.1:7400", NULL);
+    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : NULL, NULL); /* NULL: $TXCOORD */
     txc_tx_t *tx = begin (client);
     change_one_row (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1");
     change_one_row (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1");

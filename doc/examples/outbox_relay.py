@@ -42,7 +42,7 @@ def relay(client, broker):
                 time.sleep(IDLE_SECONDS)
 
 
-def main(url, endpoints="tcp://127.0.0.1:7400"):
+def main(url, endpoints=None):
     # Without a time limit, a relay that cannot reach the broker would keep the lock for ever.
     broker = redis.Redis.from_url(url, socket_timeout=10)
     with txcoord.Client(endpoints) as client:

@@ -6,7 +6,6 @@ usage: saga_order.py ORDER ITEM CARD AMOUNT ADDRESS      starts an order, and wo
 It needs the tables of http/shop.sql and sql/postgresql/saga.sql, and http/payment_service.py as the resource manager
 "payment".
 """
-import os
 import sys
 import time
 
@@ -44,7 +43,7 @@ ORDER = Saga("order", STEPS, rm="bank_pg", dialect="postgresql")
 
 def main(number, item, card, amount, address):
     order = {"item": int(item), "card": int(card), "amount": amount, "address": address}
-    with txcoord.Client(os.environ.get("TXCOORD", "tcp://127.0.0.1:7400")) as client:
+    with txcoord.Client() as client:
         try:
             txcoord.run(client, lambda tx: ORDER.start(tx, number, order))
         except txcoord.OutcomeUnknown:  # A second start with the same number changes nothing.

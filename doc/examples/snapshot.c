@@ -21,7 +21,7 @@ static int add_up (txc_tx_t *tx, long long *total)
 
 int main (int argc, char **argv)
 {
-    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : "tcp://127.0.0.1:7400", NULL);
+    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : NULL, NULL); /* NULL: $TXCOORD */
     txc_tx_t *tx = client ? txc_tx_begin (client, NULL) : NULL;
     long long total = 0;
     int rc = tx ? add_up (tx, &total) : txc_last_error().code;

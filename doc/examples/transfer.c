@@ -25,7 +25,7 @@ static int transfer (txc_tx_t *tx, void *account)
 
 int main (int argc, char **argv)
 {
-    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : "tcp://127.0.0.1:7400", NULL);
+    txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : NULL, NULL); /* NULL: $TXCOORD */
     if (!client)
         errx (1, "%s", txc_last_error().text);
     int account = 1;

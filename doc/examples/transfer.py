@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Moves 5 from an account in PostgreSQL to one in MariaDB, wholly or not at all.
 
-usage: transfer.py [ENDPOINTS]      with clients/python in PYTHONPATH, or installed
+usage: transfer.py [ENDPOINTS]      the default is $TXCOORD
 """
 import sys
 
@@ -17,7 +17,7 @@ def transfer(tx):
 
 
 def main():
-    with txcoord.Client(sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7400") as client:
+    with txcoord.Client(sys.argv[1] if len(sys.argv) > 1 else None) as client:
         try:
             print(f"{txcoord.run(client, transfer, timeout=10)}: committed")  # again after a deadlock, say
         except LookupError as error:

@@ -41,7 +41,7 @@ def transfer(payer, payee, amount):
 
 
 def main():
-    with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
+    with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else None) as client:
         try:
             # After a deadlock or a lost connection, run calls the function again, in a new transaction.
             txcoord.django.run(client, GLOBAL, lambda: transfer(payer=1, payee=1, amount=5), timeout=10)

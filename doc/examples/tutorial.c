@@ -8,14 +8,10 @@ static int transfer (txc_tx_t *tx, const char *from, const char *to)
 {
     /* If a statement does not find exactly one row, both databases roll back. */
     txc_statement_t statements[] = {
-        {.rm = from,
-         .sql = "UPDATE tutorial_account SET balance = balance - 100 WHERE id = 1",
-         .rows = TXC_ROWS (1)},
-        {.rm = to,
-         .sql = "UPDATE tutorial_account SET balance = balance + 100 WHERE id = 1",
-         .rows = TXC_ROWS (1)},
-        {.rm = from, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"},
-        {.rm = to, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"}};
+        {.rm = from, .sql = "UPDATE acct SET bal = bal - 100 WHERE id = 1", .rows = TXC_ROWS (1)},
+        {.rm = to, .sql = "UPDATE acct SET bal = bal + 100 WHERE id = 1", .rows = TXC_ROWS (1)},
+        {.rm = from, .sql = "SELECT bal FROM acct WHERE id = 1"},
+        {.rm = to, .sql = "SELECT bal FROM acct WHERE id = 1"}};
     txc_result_t *results[4];
     txc_tx_exec_list (tx, 4, statements, results); /* After an error, the commit rolls back, and says why. */
     int rc = txc_tx_commit (tx);

@@ -18,9 +18,9 @@ from txcoord.sqlalchemy import GlobalSession
 
 
 class Account:
-    __tablename__ = "tutorial_account"
+    __tablename__ = "acct"
     id = Column(Integer, primary_key=True)
-    balance = Column(Integer)
+    bal = Column(Integer)
 
 
 class Payer(Account, declarative_base()):
@@ -42,9 +42,9 @@ def account(session, model):
 def transfer(client, names, amount):
     """Changes both accounts or neither.  names has the two engines, each with its name in txcoord."""
     def move(session):
-        account(session, Payee).balance += amount
+        account(session, Payee).bal += amount
         session.flush()
-        account(session, Payer).balance -= amount
+        account(session, Payer).bal -= amount
         return session.gtrid()
 
     first, second = names
@@ -60,7 +60,7 @@ def read(path):
 
 def balance(engine, model):
     with Session(engine, future=True) as session:
-        return account(session, model).balance
+        return account(session, model).bal
 
 
 def crash_between_the_commits(engine, commits):

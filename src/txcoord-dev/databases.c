@@ -270,18 +270,21 @@ static const char *s_login_advice (const database_t *database, const txc_rm_erro
                     s_is_postgresql (database) ? "postgresql" : "mysql");
 }
 
-#define S_TUTORIAL_COLUMNS "(id integer PRIMARY KEY, balance integer NOT NULL CHECK (balance >= 0))"
+/* All examples of the guide use this table, with the accounts 0 to 999.  contrib/demo has the same. */
+#define S_TUTORIAL_COLUMNS "(id integer PRIMARY KEY, bal bigint NOT NULL CHECK (bal >= 0))"
 
-/* Neither statement touches a table that exists.  Its row may be locked by a prepared transaction, which can
+/* Neither statement touches a table that exists.  Its rows may be locked by a prepared transaction, which can
  * end only after the setup. */
 static const char *s_tutorial_sql (const database_t *database)
 {
     if (!s_is_postgresql (database))
-        return "CREATE TABLE IF NOT EXISTS tutorial_account " S_TUTORIAL_COLUMNS
-               " ENGINE=InnoDB SELECT 1 AS id, 1000 AS balance";
+        return "CREATE TABLE IF NOT EXISTS acct " S_TUTORIAL_COLUMNS
+               " ENGINE=InnoDB WITH RECURSIVE n (id) AS (SELECT 0 UNION ALL SELECT id + 1 FROM n WHERE id < "
+               "999)"
+               " SELECT id, 1000 AS bal FROM n";
     return "DO $$ BEGIN\n"
-           "    CREATE TABLE public.tutorial_account " S_TUTORIAL_COLUMNS ";\n"
-           "    INSERT INTO public.tutorial_account VALUES (1, 1000);\n"
+           "    CREATE TABLE public.acct " S_TUTORIAL_COLUMNS ";\n"
+           "    INSERT INTO public.acct SELECT id, 1000 FROM generate_series(0, 999) AS id;\n"
            "EXCEPTION WHEN duplicate_table THEN NULL;\n"
            "END $$";
 }
@@ -490,8 +493,7 @@ static bool s_print_plan (const instance_t *self)
             "sessions;\n"
             "  - a role (txcoord_DATABASE), whose members may use txcoord on their own connections.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
-            self->tutorial ? "  - the table tutorial_account with one row, for the examples;\n" : "",
-            self->shown);
+            self->tutorial ? "  - the table acct with 1,000 rows, for the examples;\n" : "", self->shown);
     return true;
 }
 

@@ -26,7 +26,7 @@ static const char s_usage[] =
     "                        later starts need no URLs, because the directory remembers the databases\n"
     "  NAME                  what programs call this database [DATABASE]\n"
     "  -d, --directory DIR   where the log and all other state are kept [.txcoord]\n"
-    "  -t, --tutorial        also create the table tutorial_account, and say how to run the examples\n"
+    "  -t, --tutorial        also create the table acct, and say how to run the examples\n"
     "  -y, --yes             set new databases up without asking\n"
     "  -T, --temporary       for tests: stop at the end of the input, and leave nothing behind\n"
     "  -h, --help            print this text\n"

@@ -102,10 +102,9 @@ def conflicts(runs):
 
 
 def application(options):
-    """Each further case differs from the first one in one condition."""
+    """The first case is that of production.  The others have one replica and no binary log."""
     usual = vars(options) | {"clients": (min(CLIENTS, options.clients[-1]),), "replicas": 1, "cross": [10]}
-    cases = [{"cross": options.cross}, {"binlog": True}, {"round_trip": 1},
-             *({"replicas": n} for n in options.groups if n > 1)]
+    cases = [{"replicas": max(options.groups), "binlog": True}, {"cross": options.cross}, {"round_trip": 1}]
     return [row for case in cases for row in orders(types.SimpleNamespace(**usual | case))]
 
 

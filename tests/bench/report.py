@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The benchmark behind the documentation: one run writes two pages, and the README's plot and figures.
+"""The benchmark behind the documentation: one run writes two pages, their plots, and the README's figures.
 
 parts.py measures.  This file has the text, and needs nothing but the rows of the JSON file.
 """
@@ -40,9 +40,13 @@ LOADS = {
                         "transfers by hand gains in the same way."),
 }
 
-WAYS = {"plain": "Plain commits", "plain_lists": "Plain commits, lists", "by_hand": "Two-phase commit by hand",
-        "crossing": "txcoord only if it crosses", "enlisted": "txcoord, own connections",
-        "lists": "txcoord, agents, lists", "agents": "txcoord, agents, no lists"}
+# Each way is compared with plain commits that send their statements in the same way.
+WAYS = {"by_hand": ("Two-phase commit by hand, without recovery", "plain"),
+        "crossing": ("Own connections, txcoord only where two databases change", "plain"),
+        "enlisted": ("Own connections, txcoord for every transaction", "plain"),
+        "lists": ("Agents run the SQL in lists (against plain SQL in lists)", "plain_lists"),
+        "agents": ("Agents run the SQL statement by statement", "plain")}
+OUR_WAYS = ("crossing", "enlisted", "lists", "agents")
 PROCESSOR_TIMES = ("Program's CPU time", "Agent's CPU time", "Coordinator's CPU time")
 
 
@@ -73,9 +77,9 @@ class Figures:
         """Returns the rows of the order-entry load, one for each case."""
         return [row for row in self.rows if row["name"] == f"orders/{way}"]
 
-    def usual_ratios(self, way):
-        """Returns the median, lowest and highest ratio to plain commits, in the first case in which a tenth crosses."""
-        return next(row for row in self.orders(way) if row["cross_percent"] == 10)["ratios"]["plain"]
+    def shares(self, way):
+        """Returns the median, lowest and highest throughput of each case, in per cent of the way's baseline."""
+        return [[100 * ratio for ratio in row["ratios"][WAYS[way][1]]] for row in self.orders(way)]
 
     def counts(self, name):
         return sorted(row["clients"] for row in self.rows if row["name"] == name)
@@ -104,6 +108,10 @@ def rate(row):
     return f"{row['ours']:,.0f}"
 
 
+def per_cent(shares):
+    return "{:.0f} % ({:.0f} to {:.0f})".format(*shares)
+
+
 def times(row):
     return [f"{row['p50_ms']:.2f} ms", f"{row['p99_ms']:.2f} ms"]
 
@@ -122,45 +130,48 @@ def mebibytes(row):
 def application(figures):
     def case(row):
         if row["binlog"]:
-            return "Binary log"
+            return "Production"
         if row["round_trip_ms"]:
             return f"Round trip of {row['round_trip_ms']:g} ms"
-        return f"{row['replicas']} replicas" if row["replicas"] > 1 else f"{min(row['cross_percent'], 88)} % cross"
+        return "Minimal" if row["cross_percent"] == 10 else f"{min(row['cross_percent'], 88)} % span both"
 
-    def ratios(label, way, baseline="plain"):
-        return [label, *("{:.2f} ({:.2f} to {:.2f})".format(*row["ratios"][baseline]) for row in figures.orders(way))]
+    def rates(label, way):
+        return [label, *(f"{row['tps']:,.0f}" for row in figures.orders(way))]
 
     plain, killed = figures.orders("plain"), figures.row("kills/plain")
-    return [wrap(f"What does an atomic commit cost? All figures were measured on {figures.date}, on {figures.machine}. "
-                 "[Sizing](sizing.md) says how the cost grows. The rounds are short, so a difference of 20 % can "
-                 "be noise."),
+    return [wrap("This page shows what an atomic commit costs, first for a whole application and then for the smallest "
+                 f"transaction. All figures were measured on {figures.date}, on {figures.machine}. The rounds are "
+                 "short, so a difference of a fifth can be noise. [Sizing](sizing.md) says how the cost grows."),
             "## An application",
-            wrap("This is an order-entry load after the five transactions of TPC-C, with "
-                 f"{counted(plain[0]['clients'])}. Half of the warehouses are in PostgreSQL, and "
-                 "half in MariaDB. A transaction *crosses* if it changes both databases. Only new orders and payments "
-                 "can, which are 88 % of all. These are not TPC results: the tables are smaller, and no client pauses. "
-                 "The ratios are rates relative to plain commits: the median and the range of the rounds. Unless a "
-                 "column says otherwise, 10 % cross, there is one replica, and MariaDB has no binary log."),
+            wrap("The application is an order-entry load after the five transactions of TPC-C, with "
+                 f"{counted(plain[0]['clients'])}. Half of its warehouses are in PostgreSQL and half in MariaDB, and "
+                 "10 % of its transactions span both databases. These are not TPC results: the tables are smaller, and "
+                 "the clients never pause."),
+            "![The throughput of each way, in per cent of plain commits](../images/benchmarks.svg)",
+            wrap("The table gives the throughput in per cent of plain commits, which are not atomic: the median of the "
+                 "rounds, and their range. In the column **Production**, the coordinator has "
+                 f"{plain[0]['replicas']} replicas, and MariaDB a binary log with `sync_binlog = 1`. **Minimal** has "
+                 "one replica and no binary log. Each further column differs from that one in the condition that it "
+                 "names."),
             table(["How it commits", *map(case, plain)],
-                  [["Plain commits a second", *(f"{row['tps']:,.0f}" for row in plain)],
-                   *(ratios(label, way) for way, label in WAYS.items() if way != "plain"),
-                   ratios(f"{WAYS['lists']}, **relative to plain commits with lists**", "lists", "plain_lists")]),
-            bullets(["**The cheapest way** is to use txcoord [only for transactions that cross]"
-                     "(../guide/connections.md#use-txcoord-only-where-a-transaction-crosses), on the program's own "
-                     "connections. In txcoord's other rows, every transaction is global.",
+                  [rates("Plain commits a second", "plain"), rates("Plain commits a second, in lists", "plain_lists"),
+                   *([label, *map(per_cent, figures.shares(way))] for way, (label, _) in WAYS.items())]),
+            bullets(["**The cheapest way** is to keep your own connections, and to use txcoord [only for transactions "
+                     "that span databases](../guide/connections.md#use-txcoord-only-where-a-transaction-spans-"
+                     "databases).",
                      "**Through agents, use [lists](../guide/lists.md).** A new order has 45 statements on average, "
                      "and needs two lists. For plain commits, a list is a pipeline of libpq, or one request to MariaDB "
                      "with several statements.",
-                     "Two-phase commit by hand prepares only the transactions that cross. It has no log, so it cannot "
-                     "recover.",
+                     "Two-phase commit by hand prepares only the transactions that span both databases. It has no log, "
+                     "so it cannot recover.",
+                     "All processes share the cores, so txcoord's processor time is taken from the databases. With the "
+                     "round trip between the program, the coordinator and each database, waiting counts for more.",
                      "The agents delete the markers of a round's last second during the next round, which favours "
-                     "txcoord a little.",
-                     "The binary log has `sync_binlog = 1`. The round trip is between the program, the coordinator, "
-                     "and each database with its agent."]),
-            wrap(f"With 88 % crossing, the program was killed {killed['kills']} times in each way. "
-                 f"After plain commits, the databases disagreed on {killed['wrong']} customers and items of the stock. "
-                 "With txcoord, all consistency conditions held. `test_order_entry.py` also kills the agents, "
-                 "the leader and the databases.")]
+                     "txcoord a little."]),
+            wrap(f"To show what the cost buys, the program was killed {killed['kills']} times in each way, while 88 % "
+                 f"of its transactions spanned both databases. After plain commits, the databases disagreed on "
+                 f"{killed['wrong']} customers and items of the stock. With txcoord, all consistency conditions held. "
+                 "`test_order_entry.py` also kills the agents, the leader and the databases.")]
 
 
 def overview(figures):
@@ -418,46 +429,38 @@ def sizing_page(figures):
 
 
 def readme_lines(figures):
+    production = figures.orders("plain")[0]
     few = figures.counts("plain")[0]
-    own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
-    crossing, lowest, highest = figures.usual_ratios("crossing")
-    return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}, on {figures.machine} "
-                    "([benchmarks](doc/operations/benchmarks.md)). Keep your own connections, and use txcoord only "
-                    "where two databases change: a shop with a tenth of such transactions keeps "
-                    f"{crossing:.2f} of its rate (single rounds: {lowest:.2f} to {highest:.2f}). "
-                    "If txcoord's agents run all its SQL, it needs "
-                    f"no database driver, and keeps {figures.usual_ratios('lists')[0]:.2f}."]) + "\n"
+    own, plain = (times(figures.row(name, few))[0] for name in ("enlisted/3", "plain"))
+    return "\n\n".join([
+        wrap("The table gives the throughput of a shop in per cent of plain commits, which are not atomic. 10 % of its "
+             f"transactions span both databases. The coordinator has {production['replicas']} replicas and MariaDB a "
+             f"binary log, and everything shares {figures.machine}."),
+        table(["How the shop uses txcoord", "Throughput (range of the rounds)"],
+              ([WAYS[way][0], per_cent(figures.shares(way)[0])] for way in OUR_WAYS)),
+        wrap(f"A transfer of only two statements takes {own} on own connections, instead of {plain} with two plain "
+             "commits (3 replicas, no binary log). [Benchmarks](doc/operations/benchmarks.md) has the conditions.")
+    ]) + "\n"
 
 
 def plot(figures):
-    """Returns an SVG with two panels of bars: the rate of the order-entry load, and what kills have torn."""
-    ways, width, height, top, step = ("plain", "crossing", "lists"), 800, 190, 58, 32
+    """Returns an SVG with a bar for each way to run the order-entry load, in the case of production."""
+    bars = [("Plain commits (not atomic)", 100), *((WAYS[way][0], figures.shares(way)[0][0]) for way in OUR_WAYS)]
+    width, height, left, top, step = 800, 220, 390, 44, 32
 
-    def text(x, y, words, style=""):
-        return f'<text x="{x:.0f}" y="{y}" {style}>{html.escape(words)}</text>'
-
-    def panel(x, title, subtitle, values, unit, colour):
-        yield text(x, 26, title, 'font-weight="bold" font-size="15"')
-        yield text(x, 46, subtitle, 'fill="#59636e" font-size="12"')
-        for row, value in enumerate(values):
-            length, y = 220 * value / (max(values) or 1), top + step * row
-            yield f'<rect x="{x}" y="{y + 6}" width="{length:.1f}" height="20" fill="{colour}"/>'
-            yield text(x + length + 6, y + 21, f"{value:.0f}{unit}")
-        yield f'<path d="M{x} {top}v{step * len(values)}" stroke="#8c959f"/>'
+    def bar(row, label, share):
+        length, y = 3.4 * min(share, 105), top + step * row
+        return (f'<text x="{left - 10}" y="{y + 21}" text-anchor="end">{html.escape(label)}</text>'
+                f'<rect x="{left}" y="{y + 6}" width="{length:.1f}" height="20" fill="#4c8fd6"/>'
+                f'<text x="{left + length + 6:.0f}" y="{y + 21}">{share:.0f} %</text>')
 
     return "\n".join([
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}" '
         'font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">',
         f'<rect width="{width}" height="{height}" fill="#fff"/>',
-        *(text(180, top + step * row + 21, WAYS[way], 'text-anchor="end"') for row, way in enumerate(ways)),
-        *panel(190, "Rate of transactions", "10 % of them change both databases",
-               [100 * figures.usual_ratios(way)[0] for way in ways], " %", "#4c8fd6"),
-        *panel(500, f"Wrong balances after {figures.row('kills/plain')['kills']} kills",
-               "of the program; 88 % change both databases",
-               [figures.row(f"kills/{way}")["wrong"] for way in ways], "", "#cf222e"),
-        text(12, height - 12, f"Order entry in PostgreSQL and MariaDB, on {figures.machine}, {figures.date}.",
-             'fill="#59636e" font-size="12"'),
-        "</svg>\n"])
+        f'<text x="{left}" y="28" font-weight="bold" font-size="15">Throughput, as production runs</text>',
+        *(bar(row, *one) for row, one in enumerate(bars)),
+        f'<path d="M{left} {top}v{step * len(bars)}" stroke="#8c959f"/>', "</svg>\n"])
 
 
 def write(figures, output):
@@ -477,7 +480,7 @@ def write(figures, output):
 
 
 def report(options):
-    """writes the pages on benchmarks and sizing, and the README's plot and figures"""
+    """writes the pages on benchmarks and sizing, and the README's figures"""
     options.clients = options.clients or parts.CLIENTS
     path = options.json or os.path.join(options.build, "report.json")
     rows = []

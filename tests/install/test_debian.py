@@ -63,7 +63,8 @@ class EachRelease:
     def test_the_tutorial_on_the_services_of_the_system(self, system):
         """The servers have Debian's configuration, except for their ports."""
         pg_port, my_port = free_port(), free_port()
-        accounts, _, in_c, in_python, *_ = blocks("doc/guide/tutorial.md", "sh")
+        _, in_c, in_python, *_, accounts, start = blocks("doc/guide/tutorial.md", "sh")
+        start = start.replace("/bank ", f":{pg_port}/bank ").replace("/bank\n", f":{my_port}/bank")
         said = inside(system, f"""
             printf '[mysqld]\\nport = {my_port}\\n' | sudo tee /etc/mysql/conf.d/port.cnf
             sudo pg_conftool set port {pg_port}
@@ -73,13 +74,12 @@ class EachRelease:
             sudo service postgresql restart
             cd txcoord
             mkfifo ../output
-            contrib/dev --yes postgresql://dev:SECRET@127.0.0.1:{pg_port}/shop \\
-                mysql://dev:SECRET@127.0.0.1:{my_port}/billing >../output &
+            {start.strip()} --yes >../output &
             exec <../output
             sed '/Press Ctrl-C/q'
             {in_c}
             {in_python}""")
-        assert said.count("\ncommitted txc-") == 2 and "shop has 800, billing has 1200" in said
+        assert said.count("\ncommitted txc-") == 2 and "bank_pg has 800, bank_my has 1200" in said
 
 
 @pytest.mark.xdist_group("debian_12")

@@ -108,7 +108,7 @@ def test_no_code_searches_a_sentence_of_txcoord():
 def test_wrong_documentation_is_found(copy):
     faults = {"shows another": ("doc/examples/transfer.c", "bal - 5", "bal - 6"),
               "there is no doc/absent.md": ("README.md", "(doc/guide/c.md)", "(doc/absent.md)"),
-              "no heading for": ("README.md", "#tested-databases", "#absent"),
+              "no heading for": ("doc/guide/guarantees.md", "#threat-model", "#absent"),
               "names src/absent": ("doc/internals/architecture.md", "`src/base`", "`src/absent`"),
               "lacks absent_key": ("plugins/mysql/switch.c", '"connect_timeout",', '"absent_key",'),
               "pom.xml lacks": ("configure.ac", "[txcoord], [", "[txcoord], [9"),

@@ -3,7 +3,7 @@
 
     import txcoord
 
-    with txcoord.Client("tcp://127.0.0.1:7400") as client:
+    with txcoord.Client() as client:  # finds the coordinator at $TXCOORD
         with client.begin(timeout=5) as tx:
             debit = tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1))
             credit = tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))

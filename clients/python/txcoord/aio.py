@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The same for asyncio: the classes of txcoord, with coroutines for methods.
 
-    async with txcoord.aio.Client("tcp://127.0.0.1:7400") as client:
+    async with txcoord.aio.Client() as client:  # finds the coordinator at $TXCOORD
         async with client.begin(timeout=5) as tx:
             await tx.execute("bank_my", "INSERT INTO invoices VALUES (?, ?)", (17, 1290))
             await tx.enlist("bank_pg", connection)  # of asyncpg, say

@@ -6,7 +6,7 @@
  * learner in one deterministic state machine.  Phase 1 (prepare, promise) runs
  * once for each leadership, for all slots that are not known to be chosen.
  * Phase 2 (accept, accepted) runs for each batch of values, without waiting for
- * the previous batch.  doc/internals/protocols.md has the rules and their reasons.
+ * the previous batch.  doc/internals/replicated-log.md has the rules and their reasons.
  *
  * A ballot is an epoch: (round, replica).
  *

@@ -4,7 +4,7 @@
  *
  * A branch that writes also inserts a row into its database: its marker.  So a
  * copy of the database has the marker exactly if it has the branch's work.  The
- * sweep deletes the markers of commits that have ended (doc/internals/protocols.md).
+ * sweep deletes the markers of commits that have ended (doc/internals/recovery.md).
  *
  * A list of markers is a blob with 26 bytes for each: session, n and token,
  * little-endian, then the gtrid's letter and the kind.

@@ -18,6 +18,7 @@ def running_cluster():
 
 def test_the_plain_jta_of_the_guide(cluster, tmp_path):
     block, = [block for block in examples.blocks("doc/guide/java.md", "java") if "UPDATE acct" in block]
+    block = block.replace('System.getenv("TXCOORD")', f'"{cluster.endpoint}"')
     (tmp_path / "Guide.java").write_text(f"""
         import java.sql.*; import javax.sql.DataSource; import txcoord.*;
         public class Guide {{
@@ -25,7 +26,7 @@ def test_the_plain_jta_of_the_guide(cluster, tmp_path):
                 var postgresPool = new org.postgresql.ds.PGSimpleDataSource();
                 postgresPool.setUrl(System.getProperty("test.postgres"));
                 var mariadbPool = new org.mariadb.jdbc.MariaDbDataSource(System.getProperty("test.mariadb"));
-                {block.replace("ipc:///run/txcoord/socket", cluster.endpoint)}
+                {block}
             }}
         }}""")
     path = jvm.javac(tmp_path, [tmp_path / "Guide.java"], *jvm.JDBC)

@@ -64,11 +64,12 @@ def test_one_run_writes_page_plot_and_readme(written):
             rate = f"{rows[name, clients]['ours']:,.0f}"
             assert f"| {rate} (" in page
     ratio = rows["orders/crossing", 2]["ratios"]["plain"][0]
-    assert f"| {ratio:.2f} (" in page and f"{100 * ratio:.0f} %" in plotted
+    assert f"| {100 * ratio:.0f} % (" in page and f"{100 * ratio:.0f} %" in plotted
     sizing = (written / "doc/operations/sizing.md").read_text(encoding="utf-8")
     for key in ("served/4", 2), ("databases/4", 2), ("clients/batch", 3):
         assert f"| {rows[key]['ours']:,.0f} |" in sizing
-    assert figures_of_readme(written)[:2] == [f"{rows[name, 1]['p50_ms']:.2f}" for name in ("enlisted", "plain")]
+    assert {f"{100 * ratio:.0f}", *(f"{rows[name, 1]['p50_ms']:.2f}" for name in ("enlisted/3", "plain"))} <= \
+        set(figures_of_readme(written))
     assert_readme_agrees_with_page(written)
 
 

@@ -38,8 +38,9 @@ PROGRAMS = {
 def transfers_of(language):
     """Returns the code blocks of all pages that add to an account or take from it, by page and number."""
     pages = [Path(TOP, "clients/python/README.md"), *sorted(Path(TOP, "doc").glob("*/*.md"))]
+    pages.remove(Path(TOP, "doc/guide/retrying.md"))  # test_retrying.py runs its examples.
     return {f"{page.name}-{number}": block for page in pages for number, block in enumerate(blocks(page, language))
-            if re.search(r"UPDATE (acct|tutorial_account)(?! SET bal = \$)|update\(bal", block)}
+            if re.search(r"UPDATE acct(?! SET bal = \$)|update\(bal", block)}
 
 
 @pytest.fixture(scope="module")
@@ -47,10 +48,7 @@ def cluster():
     with Cluster(settings={"lease": "60s"}) as cluster:
         cluster.start_databases(rows=10)
         accounts(cluster)
-        view = "CREATE VIEW tutorial_account AS SELECT id, bal AS balance FROM acct"
-        cluster.mariadb.sql(view)
-        cluster.postgres.psql("-c", f"{view}; CREATE TABLE outbox (topic text, body text);"
-                                    "GRANT ALL ON tutorial_account, outbox TO txagent")
+        cluster.postgres.psql("-c", "CREATE TABLE outbox (topic text, body text); GRANT ALL ON outbox TO txagent")
         cluster.start_daemons()
         cluster.variables |= configuration(cluster, outcome_wait="2s") | {"TXCOORD": cluster.endpoint}
         yield cluster
@@ -87,12 +85,12 @@ def test_the_c_of_a_page_is_a_part_of_a_program(name):
 
 def completed(cluster, block):
     """Returns a runner for a page's Python, with what the page leaves to its reader."""
-    block = block.replace("tcp://127.0.0.1:7400", cluster.endpoint).replace("transfer(1, 2, 5)", "transfer(1, 1, 5)")
+    block = block.replace("transfer(1, 2, 5)", "transfer(1, 1, 5)")
     if "async with" in block:
         body = block.replace("create_pool(...)", f"create_pool({cluster.postgres.url('app')!r}, min_size=1)")
         block = f"import asyncio, asyncpg\nasync def main():\n{textwrap.indent(body, '    ')}asyncio.run(main())"
     if "Client(" not in block:
-        block = f"import txcoord\nclient = txcoord.Client({cluster.endpoint!r})\n{block}"
+        block = f"import txcoord\nclient = txcoord.Client()\n{block}"
     if "django" in block:
         block = (EXAMPLES / "transfer_django.py").read_text().partition("def transfer")[0] + block
     return runner(cluster, sys.executable, "-c", block, *arguments_of(cluster, "transfer_django.py"))

@@ -20,8 +20,7 @@ ALONE = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 README = Path(TOP, "README.md").read_text(encoding="utf-8")
 PROGRAMS = [block for block in re.findall(r"^```python\n(.*?)^```$",
                                           Path(TOP, "doc/guide/python.md").read_text(encoding="utf-8"),
-                                          re.MULTILINE | re.DOTALL) if "tcp://127.0.0.1:7400" in block and
-            "..." not in block]
+                                          re.MULTILINE | re.DOTALL) if "with txcoord.Client() as" in block]
 
 
 def shape(line):

@@ -20,22 +20,7 @@ from processes import poll
 pytestmark = pytest.mark.slow
 
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
-MODELS = """
-import txcoord.sqlalchemy
-from sqlalchemy import Column, Integer, Text, create_engine
-from sqlalchemy.orm import Session, declarative_base
-
-shop, billing = create_engine("postgresql+psycopg2://"), create_engine("mysql+pymysql://")
-client = txcoord.Client(open(".txcoord/endpoint").read().strip())
-
-class Order(declarative_base()):
-    __tablename__ = "orders"
-    id, item = Column(Integer, primary_key=True), Column(Text)
-
-class Invoice(declarative_base()):
-    __tablename__ = "invoices"
-    order_id, cents = Column(Integer, primary_key=True), Column(Integer)
-"""
+BALANCE = "SELECT bal FROM acct WHERE id = 1"
 
 
 def blocks(heading, language):
@@ -56,8 +41,8 @@ class Reader:
         self.dev = self.first_output = None
 
     def command(self, text):
-        text = text.replace("postgresql://postgres:secret@127.0.0.1/shop", shlex.quote(self.servers.pg_url))
-        return text.replace("mysql://root:secret@127.0.0.1/billing", shlex.quote(self.servers.my_url))
+        text = text.replace("postgresql://dev:SECRET@127.0.0.1/bank", shlex.quote(self.servers.pg_url))
+        return text.replace("mysql://dev:SECRET@127.0.0.1/bank", shlex.quote(self.servers.my_url))
 
     def run(self, text):
         return subprocess.run(["sh", "-c", self.command(text)], cwd=self.directory, env=self.environment, text=True,
@@ -70,24 +55,20 @@ class Reader:
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def python(self, program):
-        """Runs a program with the models and the engines that the README's example needs."""
-        program = MODELS + program
-        for driver, url in (("postgresql+psycopg2", self.servers.pg_url), ("mysql+pymysql", self.servers.my_url)):
-            program = re.sub(re.escape(driver) + r'://[^"]*', f"{driver}://{url.partition('://')[2]}", program)
         (self.directory / "program.py").write_text(program)
-        done = self.run(self.dev.field(r"^  Python +(.*?)$"))
+        done = self.run('TXCOORD="$(cat .txcoord/endpoint)" ' + self.dev.field(r"^  Python +(.*?)$"))
         assert done.returncode == 0, done.stdout
         return done.stdout
 
 
 @pytest.fixture(scope="module")
 def reader(tmp_path_factory):
-    """A reader who has run the commands of the first section.  contrib/dev still runs."""
+    """A reader who has started contrib/dev with two own databases, and has made the first commit."""
     checkout = tmp_path_factory.mktemp("tutorial") / "txcoord"
     copy_sources(checkout)
     with two_servers() as servers:
         reader = Reader(checkout, ENVIRONMENT, servers)
-        first, others = blocks("Commit in both databases", "sh")
+        first, (others,) = blocks("Use your own databases", "sh")[-1], blocks("Commit in both databases", "sh")
         with Dev(["sh", "-c", f"exec {reader.command(first)}"], checkout, env=ENVIRONMENT, typed="y\n") as reader.dev:
             reader.dev.await_text("building in")
             assert "sesame" not in Path(f"/proc/{reader.dev.child.pid}/cmdline").read_text(), "ps shows no password"
@@ -99,17 +80,16 @@ def reader(tmp_path_factory):
 
 @pytest.mark.timeout(1800)  # The fixture builds txcoord.
 def test_three_commands_in_the_checkout_lead_to_a_commit(reader):
-    commands = "".join(blocks("Commit in both databases", "sh")).splitlines()
+    commands = "".join(blocks("Start txcoord", "sh") + blocks("Commit in both databases", "sh")).splitlines()
     assert len(commands) == 3
     assert not any(re.search(r"[;&|<>]", command) for command in commands), "no line has two commands, or writes a file"
     assert without_ids(reader.first_output) == without_ids(blocks("Commit in both databases", "text")[0])
-    balance = "SELECT balance FROM tutorial_account"
-    assert (reader.servers.pg(balance), reader.servers.my(balance)) == ("900", "1100")
+    assert (reader.servers.pg(BALANCE), reader.servers.my(BALANCE)) == ("900", "1100")
     assert reader.servers.prepared() == (0, 0)
 
 
 def test_it_prints_the_commands_of_the_tutorial(reader):
-    for command in (blocks("Commit in both databases", "sh")[1] + blocks("The same in Python", "sh")[0]).splitlines():
+    for command in (blocks("Commit in both databases", "sh")[0] + blocks("The same in Python", "sh")[0]).splitlines():
         assert f"\n  {command}\n" in reader.dev.said()
 
 
@@ -122,7 +102,7 @@ def test_without_urls_it_brings_databases_and_deletes_them(reader, tmp_path):
         private = (dev.ready().cwd / ".txcoord").resolve().parent
         printed = re.findall(r"^  (.*tutorial.*)", dev.field("Move 100(.*)"), re.MULTILINE)
         said = Reader(tmp_path, environment, reader.servers).run("\n".join(printed)).stdout
-        assert said.count("committed") == 2 and said.endswith("shop has 800, billing has 1200\n")
+        assert said.count("committed") == 2 and said.endswith("bank_pg has 800, bank_my has 1200\n")
         with Dev(command, tmp_path, env=environment) as second:
             assert second.ended() == 1 and "another contrib/dev runs" in second.said()
         assert dev.stop() == 0 and dev.has_left_nothing()
@@ -161,12 +141,12 @@ def watch_a_lock_wait(reader, function):
             return json.load(answer)[key]
 
     def waits():
-        return [wait for wait in shown("waits") if wait["rm"] == "shop" and wait["waiter"] and wait["blocker"]]
+        return [wait for wait in shown("waits") if wait["rm"] == "bank_pg" and wait["waiter"] and wait["blocker"]]
 
     with reader.start(shell) as txsql:
         txsql.stdin.write(lock)
         txsql.stdin.flush()
-        free_rows = "SELECT count(*) FROM (SELECT FROM tutorial_account FOR UPDATE SKIP LOCKED) AS free"
+        free_rows = "SELECT count(*) FROM (SELECT FROM acct WHERE id = 1 FOR UPDATE SKIP LOCKED) AS free"
         poll(lambda: reader.servers.pg(free_rows) == "0", 120, "txsql has locked the account")
         with reader.start(function + transfer) as waiting:
             try:
@@ -196,55 +176,63 @@ def test_the_other_sections_print_what_the_tutorial_shows(reader):
 
 
 def test_the_program_reports_a_wrong_name_in_one_line(reader):
-    done = reader.run(blocks("The same in Python", "sh")[0].replace("billing", "billing_misspelt"))
-    assert done.returncode == 1 and len(done.stdout.splitlines()) == 1 and "billing_misspelt" in done.stdout
+    done = reader.run(blocks("The same in Python", "sh")[0].replace("bank_my", "bank_misspelt"))
+    assert done.returncode == 1 and len(done.stdout.splitlines()) == 1 and "bank_misspelt" in done.stdout
 
 
 def test_the_python_program_moves_nothing_without_the_payer(reader):
-    before = reader.servers.my("SELECT balance FROM tutorial_account")
-    reader.servers.pg("DELETE FROM tutorial_account")
+    before = reader.servers.my(BALANCE)
+    reader.servers.pg("DELETE FROM acct WHERE id = 1")
     done = reader.run(*blocks("The same in Python", "sh"))
     assert (done.returncode, done.stdout) == (1, "no such account\n")
-    assert reader.servers.my("SELECT balance FROM tutorial_account") == before
+    assert reader.servers.my(BALANCE) == before
+
+
+def balances(reader):
+    return int(reader.servers.pg(BALANCE)), int(reader.servers.my(BALANCE))
 
 
 @pytest.fixture
 def example(reader):
-    """The README's example, and empty tables for it."""
-    reader.servers.pg("DROP TABLE IF EXISTS orders; CREATE TABLE orders (id int PRIMARY KEY, item text)")
-    reader.servers.my("DROP TABLE IF EXISTS invoices; CREATE TABLE invoices (order_id int PRIMARY KEY, cents int)")
-    return examples.blocks("README.md", "python")[0]
+    """The first example of python.md, and 1,000 in both of its accounts."""
+    reset = "DELETE FROM acct WHERE id = 1; INSERT INTO acct VALUES (1, 1000)"
+    reader.servers.pg(reset)
+    reader.servers.my(reset)
+    return examples.blocks("doc/guide/python.md", "python")[0]
 
 
-def test_the_example_of_the_readme_commits(reader, example):
+def test_the_first_example_in_python_commits(reader, example):
     reader.python(example)
-    assert (reader.servers.pg("SELECT * FROM orders"),
-            reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+    assert balances(reader) == (995, 1005)
 
 
-def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
-    program = examples.blocks("README.md", "c")[0]
-    (reader.directory / "program.c").write_text(program)
-    order = reader.dev.field(r"^  C +(.*?)$") + ' && TXCOORD="$(cat .txcoord/endpoint)" ./a.out'
-    reader.servers.pg("CREATE TABLE stock (item text, n int)")
-    assert "not ordered: " in reader.run(f"! ({order} 2>&1)").stdout
-    assert reader.servers.my("SELECT * FROM invoices") == ""
-    reader.servers.pg("INSERT INTO stock VALUES ('book', 1)")
-    assert reader.run(order).stdout == ""
-    assert (reader.servers.pg("SELECT n FROM stock"), reader.servers.my("SELECT * FROM invoices")) == ("0", "17\t1290")
+def test_the_example_of_the_readme_moves_only_money_that_is_there(reader, example):
+    (reader.directory / "transfer.c").write_text(examples.blocks("README.md", "c")[0])
+    commands = examples.blocks("README.md", "sh")[-1]
+    assert reader.run(commands).stdout == "committed\n"
+    assert balances(reader) == (900, 1100)
+
+    reader.servers.pg("UPDATE acct SET bal = 99 WHERE id = 1")
+    assert "not transferred: " in reader.run(commands).stdout
+    assert balances(reader) == (99, 1100)
+
+
+def test_the_quick_start_of_the_readme_is_that_of_the_tutorial():
+    for language in "sh", "text":
+        assert blocks("Commit in both databases", language)[0] in examples.blocks("README.md", language)
 
 
 def test_names_in_place_of_engines_are_explained(reader, example):
     with pytest.raises(AssertionError, match="TypeError: .*each engine"):
-        reader.python(example.replace('{shop: "shop", billing: "billing"}', '{"shop": shop, "billing": billing}'))
+        reader.python(example.replace('{pg: "bank_pg", my: "bank_my"}', '{"bank_pg": pg, "bank_my": my}'))
 
 
-def test_the_example_of_the_readme_tries_again_with_another_gtrid(reader, example):
+def test_the_first_example_in_python_tries_again_with_another_gtrid(reader, example):
     reader.servers.pg("""CREATE SEQUENCE tries;
         CREATE FUNCTION fail_once () RETURNS trigger LANGUAGE plpgsql AS
             $$ BEGIN IF nextval ('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
-        CREATE TRIGGER fail_once BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION fail_once ()""")
-    head = "def place_order(session):\n"
+        CREATE TRIGGER fail_once BEFORE UPDATE ON acct FOR EACH ROW EXECUTE FUNCTION fail_once ()""")
+    head = "def transfer(session):\n"
     example = example.replace(head, f"{head}    print(session.gtrid())\n")
     first, second, afterwards = reader.python(example + """
 try:
@@ -254,5 +242,4 @@ except Exception as error:
 """).splitlines()
     assert first != second and first.startswith("txc-") and "is in no global transaction" in afterwards
     assert "committed" in reader.run(f'TXCOORD=$(cat .txcoord/endpoint) build-dev/bin/txctl show {second}').stdout
-    assert (reader.servers.pg("SELECT * FROM orders"),
-            reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+    assert balances(reader) == (995, 1005)

@@ -39,7 +39,7 @@ final class FlywaySetup implements BeanPostProcessor {
                 ResultSet tables = connection.getMetaData().getTables(connection.getCatalog(), null, "%", null)) {
             int count = 0;
             for (; tables.next(); count++) {
-                if (!tables.getString("TABLE_NAME").matches("txcoord_.*|tutorial_account")) return false;
+                if (!tables.getString("TABLE_NAME").matches("txcoord_.*|acct")) return false;
             }
             List<String> schemas = new ArrayList<>(List.of(flyway.getConfiguration().getSchemas()));
             schemas.add(flyway.getConfiguration().getDefaultSchema());
