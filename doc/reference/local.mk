@@ -35,7 +35,8 @@ TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist
 	doc/man/links/txc_client_two_phase_outcome.3
 TXC_XOPEN_PG_LINKS = doc/man/links/txc_xopen_mysql.3
 TXC_TX_ENLIST_XA_LINKS = doc/man/links/txc_xa_load.3 doc/man/links/ax_reg.3 doc/man/links/ax_unreg.3
-TXC_TX_EXPORT_LINKS = doc/man/links/txc_tx_join.3 doc/man/links/txc_tx_detach.3 doc/man/links/txc_tx_reattach.3
+TXC_TX_EXPORT_LINKS = doc/man/links/txc_tx_join.3 doc/man/links/txc_tx_detach.3 doc/man/links/txc_tx_reattach.3 \
+	doc/man/links/txc_tx_forbid_writes.3 doc/man/links/txc_tx_drop.3
 TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_rollback_only.3 doc/man/links/txc_tx_has_ended.3 \
 	doc/man/links/txc_error_is_retryable.3
 TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3 doc/man/links/txc_version.3

@@ -384,8 +384,7 @@ BEGIN
         RAISE 'txcoord: the transaction is serializable, but its own SQL has lowered the isolation level: '
               'remove that SET TRANSACTION' USING ERRCODE = 'TXC05';
     ELSIF wrote AND read_only THEN
-        RAISE 'txcoord: the transaction was begun as read-only, but has written or locked rows'
-              USING ERRCODE = 'read_only_sql_transaction';
+        RAISE 'txcoord: the transaction was begun as read-only, but has written or locked rows' USING ERRCODE = 'TXC05';
     END IF;
 
     INSERT INTO txcoord.serializable VALUES (pg_current_xact_id()::xid::text::int8) RETURNING ctid INTO place;

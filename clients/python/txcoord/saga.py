@@ -460,7 +460,7 @@ class Saga:
         sql = sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB)
         block, tx = (tx, tx.tx) if isinstance(tx, Block) else (tx.block(), tx)
         if block and not block.has_ended and (rows := block.query(self._rm, sql, params)):
-            return rows
+            return cast(Rows, rows)
         for enlisted in tx.enlisted:
             if enlisted.rm == self._rm and enlisted.is_held:
                 return enlisted.driver.query(sql, params)

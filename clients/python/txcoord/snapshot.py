@@ -104,8 +104,11 @@ class Reader(Enlisted):
     @in_callers_hub
     def check(self) -> None:
         """Raises RolledBack unless the connection is still in the transaction that has the snapshot."""
-        # This question fails after an error that the program has caught, and such a program may still go on.
-        if self.server == Server.POSTGRESQL and (table := "".join(self.driver.run(_REWRITTEN).values or ())):
+        table = ""
+        if self.server == Server.POSTGRESQL:
+            with contextlib.suppress(Error):  # The question fails after an error that the program has caught.
+                table = self._execute(_REWRITTEN)
+        if table:
             raise RolledBack(Code.ROLLED_BACK, f"the table {table} was truncated or rewritten after the snapshot "
                              "began: discard what was read", rm=self.rm, gtrid=self._gtrid, retryable=True)
         try:

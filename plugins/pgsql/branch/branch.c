@@ -583,6 +583,41 @@ static bool s_can_roll_back_to_savepoint (const txc_rm_conn_t *conn, const txc_r
     return has_failed_at_server && conn->has_savepoint && !conn->doomed;
 }
 
+/* Finds a table that the session has read, and whose file is another one than in the snapshot.  After
+ * TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows such a table as empty, and reports no error. */
+#define S_REWRITTEN                                                                                          \
+    "SELECT pg_catalog.min(c.relname::pg_catalog.text) FROM pg_catalog.pg_locks l"                           \
+    " JOIN pg_catalog.pg_class c ON c.oid = l.relation"                                                      \
+    " WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'm') AND c.relfilenode <> 0"          \
+    " AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)"
+
+/* Fails with a retryable error if a snapshot has read a table that has lost its rows. */
+static txc_rm_status_t s_check_snapshot (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    pg_send_query (conn, "1T", S_REWRITTEN, 0, NULL);
+    pg_send_sync (conn);
+    PGresult *table = pg_read (conn);
+
+    txc_rm_status_t status = TXC_RM_OK;
+    if (!pg_read_sync (conn))
+        status = pg_fail_lost (conn, error);
+    else if (!pg_ok (table))
+        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, table);
+    else if (!PQgetisnull (table, 0, 0)) {
+        status = pg_fail (error, TXC_RM_ERROR, TXC_ERM,
+                          "the table %s was truncated or rewritten after the snapshot began, so the result "
+                          "can lack its rows: take a new snapshot",
+                          PQgetvalue (table, 0, 0));
+        if (error)
+            snprintf (error->sqlstate, sizeof error->sqlstate, "40001"); /* serialization_failure */
+    }
+
+    if (status != TXC_RM_OK)
+        conn->doomed = true;
+    PQclear (table);
+    return status;
+}
+
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
                             const txc_rm_sink_t *sinks, int *n_done, txc_rm_status_t *prepare_status,
                             txc_rm_error_t *error)
@@ -594,7 +629,7 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
                               prepare_status != NULL, error);
 
     if (conn->is_snapshot && outcome.status == TXC_RM_OK && n > 0) {
-        outcome.status = pg_check_snapshot (conn, error);
+        outcome.status = s_check_snapshot (conn, error);
         if (outcome.status != TXC_RM_OK) {
             outcome.vote = TXC_RM_ERROR;
             *n_done = n - 1;

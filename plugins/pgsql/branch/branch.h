@@ -60,9 +60,6 @@ txc_rm_status_t pg_snapshot (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_r
                              const txc_rm_branch_options_t *options, const txc_rm_sink_t *sink,
                              txc_rm_error_t *error);
 
-/* Fails with a retryable error if the statements so far have read a table that has lost the snapshot's rows. */
-txc_rm_status_t pg_check_snapshot (txc_rm_conn_t *conn, txc_rm_error_t *error);
-
 /* --- prepare.c ------------------------------------------------------ */
 
 txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);

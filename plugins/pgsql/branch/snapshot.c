@@ -10,7 +10,6 @@
  */
 #include "pgsql/branch/branch.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -23,14 +22,6 @@
 #define S_POSITION                                                                                           \
     "SELECT pg_catalog.current_database(), pg_catalog.left(pg_catalog.pg_walfile_name(lsn), 8), lsn"         \
     " FROM pg_catalog.pg_current_wal_flush_lsn() AS lsn"
-
-/* Finds a table that the session has read, and whose file is another one than in the snapshot.  After
- * TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows such a table as empty, and reports no error. */
-#define S_REWRITTEN                                                                                          \
-    "SELECT pg_catalog.min(c.relname::pg_catalog.text) FROM pg_catalog.pg_locks l"                           \
-    " JOIN pg_catalog.pg_class c ON c.oid = l.relation"                                                      \
-    " WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'm') AND c.relfilenode <> 0"          \
-    " AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)"
 
 static txc_rm_status_t s_fail_not_served (txc_rm_error_t *error)
 {
@@ -104,30 +95,4 @@ txc_rm_status_t pg_snapshot (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_r
     if (status != TXC_RM_OK)
         return status;
     return s_take (conn, step == TXC_RM_TAKE_POSITION ? sink : NULL, error);
-}
-
-txc_rm_status_t pg_check_snapshot (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    pg_send_query (conn, "1T", S_REWRITTEN, 0, NULL);
-    pg_send_sync (conn);
-    PGresult *table = pg_read (conn);
-
-    txc_rm_status_t status = TXC_RM_OK;
-    if (!pg_read_sync (conn))
-        status = pg_fail_lost (conn, error);
-    else if (!pg_ok (table))
-        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, table);
-    else if (!PQgetisnull (table, 0, 0)) {
-        status = pg_fail (error, TXC_RM_ERROR, TXC_ERM,
-                          "the table %s was truncated or rewritten after the snapshot began, so the result "
-                          "can lack its rows: take a new snapshot",
-                          PQgetvalue (table, 0, 0));
-        if (error)
-            snprintf (error->sqlstate, sizeof error->sqlstate, "40001"); /* serialization_failure */
-    }
-
-    if (status != TXC_RM_OK)
-        conn->doomed = true;
-    PQclear (table);
-    return status;
 }

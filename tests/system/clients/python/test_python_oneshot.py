@@ -311,6 +311,8 @@ def test_the_option_read_only_refuses_writes(client, rm, isolation):
         client.oneshot([("bank_pg", BALANCE), ("bank_my", BALANCE), (rm, "SELECT abs(1)")], mode=mode, **options)
     with pytest.raises(txcoord.Error) as single, client.begin(**options) as tx:
         tx.execute(rm, write)
+    # In PostgreSQL this level refuses at the prepare, where 25006 would be the retryable sign of a read-only server.
+    sqlstate = "TXC05" if (rm, isolation) == ("bank_pg", "serializable") else "25006"
     for caught in single, pytest.raises(txcoord.RolledBack, client.oneshot, [(rm, write)], **options):
-        assert caught.value.sqlstate == "25006" and not caught.value.retryable
+        assert caught.value.sqlstate == sqlstate and not caught.value.retryable
     client.oneshot([(rm, write)])  # The agent's connection does not stay read-only.

@@ -159,7 +159,8 @@ def test_a_tracer_that_fails_does_not_change_the_outcome(client, monkeypatch):
 
 
 def test_a_transaction_that_has_ended_is_never_a_parent(client):
-    first, second = (GlobalSession(engines={}, client=client, future=True, options={"name": name}) for name in "ab")
+    engines = {sqlalchemy.create_engine("postgresql+psycopg2://"): "bank_pg"}  # It is never used.
+    first, second = (GlobalSession(engines=engines, client=client, future=True) for _ in range(2))
     first.begin()
     second.begin()
     first.commit()

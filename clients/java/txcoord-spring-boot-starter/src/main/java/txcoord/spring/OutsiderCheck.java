@@ -47,7 +47,8 @@ final class OutsiderCheck implements SmartInitializingSingleton {
         if (ClassUtils.isPresent("org.apache.ibatis.session.SqlSessionFactory", null)) checkMyBatis();
         singletons(beans, PlatformTransactionManager.class).forEach((name, manager) -> {
             if (manager instanceof TxcoordJtaTransactionManager || manager instanceof DefaultTransactionManager) return;
-            note(name, "is another transaction manager: remove it");
+            note(name, "is another transaction manager: remove it. If a @Transactional names it, let it return "
+                    + "the bean transactionManager instead");
         });
         if (problems.isEmpty()) return;
         throw new IllegalStateException("Some work would stay outside of txcoord's transactions:\n  "
