@@ -422,6 +422,7 @@ def test_a_long_transaction_keeps_no_later_results(cluster, client, size):
 
 
 @pytest.mark.slow
+@pytest.mark.timing  # If PostgreSQL gets no processor for 100 ms in the middle of a row, the budget admits another row.
 @pytest.mark.parametrize("rows", [1, 1000])
 @pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
 def test_large_results_stay_within_the_budget(cluster, client, threads, rm, rows):
