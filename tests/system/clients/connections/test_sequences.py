@@ -64,7 +64,7 @@ PG_LEFTOVERS = ("SELECT concat_ws(' ', (SELECT count(*) FROM pg_listening_channe
 
 
 class Difference(NamedTuple):
-    """The patterns match the step, its answer in the branch, and a part of the run's description.
+    """The patterns match the database, the step, its answer in the branch, and a part of the run's description.
 
     The branch must then behave like a local transaction without this step, or like one that begins with `first`.
     """
@@ -77,9 +77,18 @@ class Difference(NamedTuple):
 
 
 USE_INNODB = "SELECT id FROM acct LOCK IN SHARE MODE"  # Like the marker, this statement takes no snapshot.
+
+# These clients tell txcoord the driver's level, so their branch is serializable across databases.
+ACROSS = r"^(?=(psycopg|go)_\w+, \[[^]]*'serializable')"
+REFUSED_LATE = "A write in a read-only transaction"
+SETTINGS_STAY = "Settings after a failed commit"
+
 DIFFERENCES = {
+    REFUSED_LATE: Difference(
+        "pg|my", "(INSERT|UPDATE|DELETE|CREATE|SELECT .* FOR (UPDATE|SHARE)|SHOW transaction_read_only).*", ".*",
+        f"{ACROSS}.*'read_only'"),
     "Work that cannot be prepared": Difference(
-        "pg", "commit", "rolled back 0A000|retry", "two phases.*(NOTIFY|LISTEN|TEMPORARY|WITH HOLD)"),
+        "pg", "commit", "rolled back 0A000|retry", f"(two phases|{ACROSS}).*(NOTIFY|LISTEN|TEMPORARY|WITH HOLD)"),
     "READ ONLY after a write": Difference(
         "pg", "commit", "rolled back 25006", "(INSERT|UPDATE|DELETE|CREATE|FOR SHARE).*SET TRANSACTION READ ONLY"),
     "READ ONLY as SQL": Difference("pg", "the session", "committed", "two phases.*SET TRANSACTION READ ONLY"),
@@ -90,6 +99,9 @@ DIFFERENCES = {
     "Read-only in JDBC": Difference("my", ".*", "error 1792", "jdbc.*read_only"),
     "A late SET TRANSACTION": Difference("my", ".*", ".*", "jdbc.*TRANSACTION", first=USE_INNODB),
     "An early savepoint": Difference("my", ".*", ".*", "SAVEPOINT a;.*ROLLBACK TO", first=USE_INNODB),
+    "More conflicts": Difference("pg", "commit", "retry", f"{ACROSS}.* other "),
+    "A lower level": Difference("pg", "commit", "rolled back TXC05", f"{ACROSS}.*ISOLATION LEVEL (READ|REPEATABLE)"),
+    "SET TRANSACTION READ ONLY": Difference("pg", "commit", "rolled back TXC02", f"{ACROSS}.*TRANSACTION READ ONLY"),
 }
 
 
@@ -196,7 +208,7 @@ class Comparison:
 
     def name_of(self, step, answer, run):
         for name, listed in DIFFERENCES.items():
-            if listed.database == self.database and re.fullmatch(listed.step, step):
+            if re.fullmatch(listed.database, self.database) and re.fullmatch(listed.step, step):
                 if re.fullmatch(listed.answer, answer) and re.search(listed.run, run):
                     return name
         return None
@@ -213,10 +225,17 @@ class Comparison:
                 step = [*steps, "the data", "the session"][i]
                 cause = min(i, len(steps) - 1)  # The commit is the cause of a difference that shows after it.
                 name = self.name_of(step, branch[cause], run)
+                if step == "the session" and skipped.get(cause) == "retry" and branch[i] == whole[i]:
+                    yield SETTINGS_STAY  # The session is as after a local commit.
+                    break
                 if not name or cause in skipped or first and DIFFERENCES[name].first:
                     yield f"{UNLISTED}: {run}\nstep {i}, {step}:\n  local:  {local[i]}\n  branch: {branch[i]}"
                     return
                 yield name
+                if name == REFUSED_LATE:  # No local transaction does this.  Only the second writer's work may stay.
+                    data = " ".join(map(str, branch[len(steps)]))
+                    assert re.fullmatch(r"1=(0|\d+00) 2=(0|\d+00) 3=(0|\d+00)( 1)?", data), run
+                    break
                 if DIFFERENCES[name].first:
                     first = DIFFERENCES[name].first
                 else:
@@ -274,4 +293,4 @@ def test_the_comparison_notices_an_early_snapshot(puppet, database):
 
 def test_the_page_lists_each_difference():
     page = Path(TOP, "doc/guide/differences.md").read_text(encoding="utf-8")
-    assert [name for name in DIFFERENCES if f"**{name}.**" not in page] == []
+    assert [name for name in [*DIFFERENCES, SETTINGS_STAY] if f"**{name}.**" not in page] == []
