@@ -467,6 +467,7 @@ static void s_visit_message (void *arg, const msg_t *message)
     if (sender)
         role_limit (sender, &routed, granted);
     routed.route = self->route;
+    routed.takes_detour = self->is_detour;
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;
     routed.grant = sender ? sender->grant : (key_grant_t){0};

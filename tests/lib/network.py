@@ -152,6 +152,16 @@ class Network:
             rule += f" numgen random mod 100 < {percent}"
         _run(*self.inside(number), "nft", f"{rule} counter drop")
 
+    @contextlib.contextmanager
+    def limited(self, number, megabits):
+        """The host sends at most so many megabits a second during the block."""
+        _run(*self.inside(number), "tc", "qdisc", "add", "dev", "eth", "root", "tbf", "rate", f"{megabits}mbit",
+             "burst", "64k", "latency", "50ms")
+        try:
+            yield
+        finally:
+            _run(*self.inside(number), "tc", "qdisc", "del", "dev", "eth", "root")
+
     def cut_off(self, number):
         for direction in ("in", "out"):
             self.drop(number, direction)

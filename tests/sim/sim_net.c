@@ -78,7 +78,7 @@ static void s_open_envelope (sim_t *sim, sim_proc_t *to, const msg_t *envelope)
     memcpy (&contents, blob_data (envelope->body), sizeof contents);
     msg_t *message = &contents.message;
     message->relay = (relay_t){0};
-    message->takes_detour = false;
+    message->takes_detour = true;
     if (message->error)
         message->error = &contents.error;
     if (message->body)

@@ -168,7 +168,7 @@ typedef struct msg {
     bool denied;       /* the keyring forbids this key a database or an entry that the message names */
     key_grant_t grant; /* the limits of the sender's key */
     bool may_wait;     /* in an update: the message may wait up to 20 ms for others to the same peer */
-    bool takes_detour; /* in a client's update: the message for an agent goes through the leader */
+    bool takes_detour; /* it goes, or came, between a client and an agent through the leader */
     relay_t relay;
     epoch_t epoch; /* the epoch in which the sender leads, campaigns or follows */
     gtrid_t gtrid; /* with rm and token: the branch that it is about */

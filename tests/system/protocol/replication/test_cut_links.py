@@ -104,16 +104,26 @@ def test_a_program_that_reaches_only_one_follower_commits(site):
         check_commits(judge)
 
 
-def test_large_statements_and_results_take_the_detour(site):
-    """Both are larger than the frames that a replica accepts."""
+def reverse_a_large_text(site):
+    """The statement and its result are larger than the frames that a replica accepts."""
     script = """if True:
         import sys, txcoord
         with txcoord.Client(sys.argv[1], connect_timeout=60) as client, client.begin(timeout=60) as tx:
             text = "0123456789" * 800_000
             assert tx.execute("bank_pg", "SELECT reverse($1)", [text]).rows == [(text[::-1],)]"""
-    site.network.drop(AGENT_HOSTS["pg"], "in", HUB)
     subprocess.run([*site.outside(), sys.executable, "-c", script, site.endpoint], check=True, timeout=120,
                    env=site.environment() | {"PYTHONPATH": PYTHONPATH})
+
+
+def test_large_statements_and_results_take_the_detour(site):
+    site.network.drop(AGENT_HOSTS["pg"], "in", HUB)
+    reverse_a_large_text(site)
+
+
+def test_a_large_result_arrives_over_a_slow_link(site):
+    """The result needs 4 s, and holds up the answers to the direct probes.  So the program takes the detour."""
+    with site.network.limited(AGENT_HOSTS["pg"], megabits=16):
+        reverse_a_large_text(site)
 
 
 def test_a_program_starts_while_only_the_other_replicas_reach_the_leader(site):
