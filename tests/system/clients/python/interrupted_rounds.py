@@ -154,6 +154,10 @@ async def a_joined_transaction(r):
         await r.tx.execute("bank_my", GIVE)
         async with await r.second_client.join(await r.tx.export()) as joined:
             await r.tx.reattach(await joined.detach())
+        await r.tx.drop(await r.tx.export())
+        if r.api is txcoord:
+            with txcoord.alone():
+                assert not r.tx.is_rollback_only(), "a dropped call lets the transaction commit"
 
 
 async def a_guarded_commit(r):
@@ -270,7 +274,9 @@ def is_call_of(frame, function):
     """Decorated methods share the code of their wrapper, and differ in the method that it calls."""
     if frame.f_code is not function.__code__:
         return False
-    return not hasattr(function, "__wrapped__") or frame.f_locals["method"] is function.__wrapped__
+    if not hasattr(function, "__wrapped__"):
+        return True
+    return any(frame.f_locals[name] is function.__wrapped__ for name in frame.f_code.co_freevars)
 
 
 class Survey:
