@@ -404,7 +404,9 @@ class SessionBlock(Block):
                        _many: bool) -> None:
         """Lets the session only read from an engine that the block does not name, such as a replica."""
         if _is_change(sql, context):
-            self.refuse(f"the session changes the database '{connection.engine.url.database}', "
+            url = connection.engine.url
+            database = url.database or url.query.get("database") or url.query.get("dbname")
+            self.refuse(f"the session changes the database '{database}', "
                         "which its argument engines does not name, so the change would commit by itself: "
                         "add this engine, or use another session")
 

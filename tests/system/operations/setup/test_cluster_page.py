@@ -265,6 +265,18 @@ for address in 127.0.0.1 ::1; do : </dev/tcp/$address/7400 </dev/tcp/$address/74
     assert "committed" in site.must("unshare --pid --mount-proc --kill-child setpriv --reuid=nobody bash -e by_hand")
 
 
+def test_the_trial_on_one_machine_commits(site):
+    site.postgres.psql("-c", "CREATE DATABASE trial_pg", "-c", "CREATE DATABASE trial_my", database="postgres")
+    trial = re.sub(r"bank_(pg|my)=\S+", rf"bank_\1={SERVER}/trial_\1", *blocks("cluster.md", "A trial on one machine"))
+    trial = trial.replace("--replicas", "--work trial --replicas")  # The other tests have taken the usual accounts.
+    (site.home / "trial").mkdir()
+    (site.home / "trial/commands").write_text(trial + r"""
+TXCOORD_CONFIG=cluster/application/client.cfg txsql -c '\begin' -c '@bank_pg SELECT 1' -c '@bank_my SELECT 1' \
+    -c '\commit'
+""")
+    assert "committed" in site.must("cd trial; unshare --pid --mount-proc --kill-child bash -e commands")
+
+
 def test_a_prepared_database_needs_no_administrator(site):
     site.postgres.psql("-c", "CREATE DATABASE ready", database="postgres")
     for script in "schema", "roles --work ready":
