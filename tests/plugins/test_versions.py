@@ -42,7 +42,8 @@ def test_mysql(version):
 
 def test_every_client_with_mysql():
     # MySQL flushes its log in a thread of its own, so its fsyncs do not belong to single commits.
-    run_tests("system/clients/connections", "-k", "not test_fsyncs",
+    # This test runs beside others, so it leaves out those that need a free processor.
+    run_tests("system/clients/connections", "-k", "not test_fsyncs and not timing",
               TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")
 
 

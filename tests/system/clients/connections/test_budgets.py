@@ -258,6 +258,7 @@ def test_fsyncs(cluster, puppet, load):
     assert cost == FSYNCS[load], tries
 
 
+@pytest.mark.timing  # If a program gets no processor for 500 ms after the decision, the agent commits for it.
 @pytest.mark.parametrize("client", EACH_CLIENT)
 def test_no_commit_leaves_an_error_in_a_log_and_only_go_needs_the_agent(cluster, puppet, client):
     with new_lines(cluster) as lines:
