@@ -64,7 +64,7 @@ PG_LEFTOVERS = ("SELECT concat_ws(' ', (SELECT count(*) FROM pg_listening_channe
 
 
 class Difference(NamedTuple):
-    """The patterns match the database, the step, its answer in the branch, and a part of the run's description.
+    """The patterns match the step, its answer in the branch, and a part of the run's description.
 
     The branch must then behave like a local transaction without this step, or like one that begins with `first`.
     """
@@ -79,14 +79,13 @@ class Difference(NamedTuple):
 USE_INNODB = "SELECT id FROM acct LOCK IN SHARE MODE"  # Like the marker, this statement takes no snapshot.
 
 # These clients tell txcoord the driver's level, so their branch is serializable across databases.
-ACROSS = r"^(?=(psycopg|go)_\w+, \[[^]]*'serializable')"
+ACROSS = r"^(?=(psycopg2?|go)_\w+, \[[^]]*'serializable')"
+
+# After these two differences, no local transaction behaves like the branch.  So `compare` checks them itself.
 REFUSED_LATE = "A write in a read-only transaction"
 SETTINGS_STAY = "Settings after a failed commit"
 
 DIFFERENCES = {
-    REFUSED_LATE: Difference(
-        "pg|my", "(INSERT|UPDATE|DELETE|CREATE|SELECT .* FOR (UPDATE|SHARE)|SHOW transaction_read_only).*", ".*",
-        f"{ACROSS}.*'read_only'"),
     "Work that cannot be prepared": Difference(
         "pg", "commit", "rolled back 0A000|retry", f"(two phases|{ACROSS}).*(NOTIFY|LISTEN|TEMPORARY|WITH HOLD)"),
     "READ ONLY after a write": Difference(
@@ -208,7 +207,7 @@ class Comparison:
 
     def name_of(self, step, answer, run):
         for name, listed in DIFFERENCES.items():
-            if re.fullmatch(listed.database, self.database) and re.fullmatch(listed.step, step):
+            if listed.database == self.database and re.fullmatch(listed.step, step):
                 if re.fullmatch(listed.answer, answer) and re.search(listed.run, run):
                     return name
         return None
@@ -228,14 +227,15 @@ class Comparison:
                 if step == "the session" and skipped.get(cause) == "retry" and branch[i] == whole[i]:
                     yield SETTINGS_STAY  # The session is as after a local commit.
                     break
+                if re.search(f"{ACROSS}.*'read_only'", run) and local[i] in ("error 25006", "error 1792", "ok on"):
+                    data = " ".join(map(str, branch[len(steps)]))  # Only the second writer's work may stay.
+                    assert re.fullmatch(r"1=(0|\d+00) 2=(0|\d+00) 3=(0|\d+00)( 1)?", data), run
+                    yield REFUSED_LATE
+                    break
                 if not name or cause in skipped or first and DIFFERENCES[name].first:
                     yield f"{UNLISTED}: {run}\nstep {i}, {step}:\n  local:  {local[i]}\n  branch: {branch[i]}"
                     return
                 yield name
-                if name == REFUSED_LATE:  # No local transaction does this.  Only the second writer's work may stay.
-                    data = " ".join(map(str, branch[len(steps)]))
-                    assert re.fullmatch(r"1=(0|\d+00) 2=(0|\d+00) 3=(0|\d+00)( 1)?", data), run
-                    break
                 if DIFFERENCES[name].first:
                     first = DIFFERENCES[name].first
                 else:
@@ -293,4 +293,4 @@ def test_the_comparison_notices_an_early_snapshot(puppet, database):
 
 def test_the_page_lists_each_difference():
     page = Path(TOP, "doc/guide/differences.md").read_text(encoding="utf-8")
-    assert [name for name in [*DIFFERENCES, SETTINGS_STAY] if f"**{name}.**" not in page] == []
+    assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY] if f"**{name}.**" not in page] == []
