@@ -493,7 +493,8 @@ static bool s_print_plan (const instance_t *self)
             "sessions;\n"
             "  - a role (txcoord_DATABASE), whose members may use txcoord on their own connections.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
-            self->tutorial ? "  - the table acct with 1,000 rows, for the examples;\n" : "", self->shown);
+            self->tutorial ? "  - the table acct with 1,000 rows for the examples, unless it exists;\n" : "",
+            self->shown);
     return true;
 }
 
