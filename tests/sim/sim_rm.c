@@ -118,7 +118,8 @@ static void s_set_state (sim_server_t *server, sim_branch_t *branch, sim_row_t r
     if (sim_rm_other (server->rm)) { /* the other primary does not get this change */
         bool was_active = branch->rows[server->index].state == SIM_BRANCH_ACTIVE;
         branch->vanished |= was_active;
-        branch->reappeared |= !was_active;
+        if (!was_active)
+            sim_rm_lose_end (branch);
     }
     sim_rm_set_row (server, branch, row, true);
 }

@@ -210,6 +210,9 @@ void sim_rm_lose_participant (sim_branch_t *branch);
 
 /* --- other copies of the data, sim_rm_copy.c */
 
+/* The branch has ended, but a copy of its database still has it prepared. */
+void sim_rm_lose_end (sim_branch_t *branch);
+
 /* Takes the server's latest transactions back, until it has only this number of changes. */
 void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo);
 

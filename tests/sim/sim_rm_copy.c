@@ -16,6 +16,16 @@
 
 enum { LAG_MAX = 12 /* transactions that a standby lacks at most */ };
 
+void sim_rm_lose_end (sim_branch_t *branch)
+{
+    branch->reappeared = true;
+
+    /* The end of its branch is a participant's last promise.  The other participants rely on it when they
+     * delete their rows, and refuse every question afterwards. */
+    if (branch->tx->gtrid.mode == MODE_3PC)
+        sim_rm_lose_participant (branch);
+}
+
 static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo)
 {
     sim_branch_t *branch = undo->branch;
@@ -24,10 +34,9 @@ static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo
         bool is_prepared = undo->row.state == SIM_BRANCH_PREPARED;
         sim_trace (sim, server->rm->proc.name, "server %u %s %s", server->index,
                    is_prepared ? "has prepared again" : "no longer has", sim_branch_name (branch));
-        branch->reappeared |= is_prepared;
         branch->vanished |= !is_prepared;
-        if (is_prepared && branch->tx->gtrid.mode == MODE_3PC)
-            sim_rm_lose_participant (branch); /* The others may have deleted their rows, and then refuse. */
+        if (is_prepared)
+            sim_rm_lose_end (branch);
     }
     *row = undo->row;
 
