@@ -136,6 +136,9 @@ func firstRow(rows *sql.Rows, err error) ([]string, error) {
 // The package imports no driver, so it finds the number of a MySQL error in the text.
 var mysqlError = regexp.MustCompile(`\bError (\d{4,5})(?: \(\w{5}\))?: `)
 
+// PostgreSQL's drivers end their texts with the SQLSTATE, which therefore survives a wrapper that keeps only the text.
+var postgresqlError = regexp.MustCompile(`\(SQLSTATE[ =]([0-9A-Z]{5})\)$`)
+
 const maxErrorSize = 1000
 
 func replyOf(err error) reply {
@@ -149,6 +152,8 @@ func replyOf(err error) reply {
 		result.SQLState = server.SQLState()
 	} else if errors.As(err, &fields) {
 		result.SQLState = fields.Field('C')
+	} else if state := postgresqlError.FindStringSubmatch(result.Error); state != nil {
+		result.SQLState = state[1]
 	} else if number := mysqlError.FindStringSubmatch(result.Error); number != nil {
 		result.Number, _ = strconv.Atoi(number[1])
 	} else if errors.As(err, new(connectError)) && isUnreachable(err) {

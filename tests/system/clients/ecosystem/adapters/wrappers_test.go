@@ -15,6 +15,7 @@ import (
 
 	"github.com/XSAM/otelsql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	"github.com/uptrace/bun/driver/pgdriver"
@@ -82,7 +83,7 @@ func TestEachAttemptHasItsSpansAndNoneHasASecret(t *testing.T) {
 	expect(t, "a")
 }
 
-// A muteConn hides the codes of its driver's errors.
+// A muteConn hides the types of its driver's errors. It keeps the whole text of bun's, and only the message of pgx's.
 type muteConn struct{ driver.Conn }
 
 func (c muteConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
@@ -98,6 +99,9 @@ func (c muteConn) QueryContext(ctx context.Context, query string, args []driver.
 func mute(err error) error {
 	if errors.As(err, new(pgdriver.Error)) {
 		return errors.New(err.Error())
+	}
+	if server := new(pgconn.PgError); errors.As(err, &server) {
+		return errors.New(server.Message)
 	}
 	return err
 }
@@ -126,9 +130,16 @@ func attemptsOf(t *testing.T, connector driver.Connector, sqlstate string) (atte
 
 func TestOnlyAKnownTemporaryErrorIsRetried(t *testing.T) {
 	bun := pgdriver.NewConnector(pgdriver.WithDSN(os.Getenv("SHOP_URL") + "?sslmode=disable"))
-	got := fmt.Sprint(attemptsOf(t, bun, "23505"), attemptsOf(t, bun, "40001"), attemptsOf(t, muteConnector{bun}, "23505"))
-	if got != "1 10 1" {
-		t.Errorf("a duplicate key, a conflict and an unreadable error were tried %s times", got)
+	for _, connector := range []driver.Connector{bun, muteConnector{bun}} {
+		got := fmt.Sprint(attemptsOf(t, connector, "23505"), attemptsOf(t, connector, "40001"))
+		if got != "1 10" {
+			t.Errorf("with a %T, a duplicate key and a conflict were tried %s times", connector, got)
+		}
+	}
+
+	withoutCodes := muteConnector{stdlib.GetConnector(*must(pgx.ParseConfig(os.Getenv("SHOP_URL"))))}
+	if got := attemptsOf(t, withoutCodes, "23505"); got != 1 {
+		t.Errorf("an unreadable error was tried %d times", got)
 	}
 }
 
