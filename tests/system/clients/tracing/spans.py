@@ -158,9 +158,11 @@ def test_a_tracer_that_fails_does_not_change_the_outcome(client, monkeypatch):
     assert tx.outcome == txcoord.Code.OK
 
 
-def test_a_transaction_that_has_ended_is_never_a_parent(client):
-    engines = {sqlalchemy.create_engine("postgresql+psycopg2://"): "bank_pg"}  # It is never used.
-    first, second = (GlobalSession(engines=engines, client=client, future=True) for _ in range(2))
+def test_a_transaction_that_has_ended_is_never_a_parent(cluster, client):
+    postgres = sqlalchemy.create_engine(f"postgresql+psycopg2://app@/bank?host={cluster.postgres.folder}")
+    mariadb = sqlalchemy.create_engine(f"mysql+pymysql://app@/bank?unix_socket={cluster.mariadb.socket}")
+    first = GlobalSession(engines={postgres: "bank_pg"}, client=client)
+    second = GlobalSession(engines={mariadb: "bank_my"}, client=client)
     first.begin()
     second.begin()
     first.commit()
@@ -172,6 +174,8 @@ def test_a_transaction_that_has_ended_is_never_a_parent(client):
         first.commit()
     with client.begin(name="later"):
         pass
+    postgres.dispose()
+    mariadb.dispose()
     assert "transaction later" in spans() and trace.get_current_span() is trace.INVALID_SPAN
 
 
