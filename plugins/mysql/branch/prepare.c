@@ -315,8 +315,9 @@ static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *
 static txc_rm_status_t s_vote_no_after_forbidden_write (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, MY_SQL_HAS_WRITTEN_TEXT);
-    if (error) /* The server refuses a write at the other levels with this state. */
-        snprintf (error->sqlstate, sizeof error->sqlstate, "25006");
+
+    /* The server refuses a write at the other levels with this state. */
+    snprintf (error->sqlstate, sizeof error->sqlstate, "25006");
     return s_vote_no (conn, error);
 }
 
