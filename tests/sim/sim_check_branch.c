@@ -62,12 +62,19 @@ static bool s_has_statement (const sim_branch_t *branch, uint64_t id)
     return false;
 }
 
+/* True if the statement belongs to another branch of the transaction. */
 static bool s_is_in_sibling (const sim_branch_t *branch, uint64_t id)
 {
-    SIM_EACH_BRANCH (other, branch->tx)
-        if (other != branch && other->token != branch->token && !other->unclaimed &&
-            s_has_statement (other, id))
+    SIM_EACH_BRANCH (other, branch->tx) {
+        if (other->token == branch->token || other->unclaimed || !s_has_statement (other, id))
+            continue;
+
+        /* If an agent dies before its first reply, the library repeats the statement in a new branch. */
+        bool is_gone = sim_branch_state (other) == SIM_BRANCH_ROLLED_BACK && !other->committed &&
+                       !sim_check_is_listed (other->tx, other->token);
+        if (!is_gone || !s_has_statement (branch, id))
             return true;
+    }
     return false;
 }
 
