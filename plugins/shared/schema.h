@@ -13,10 +13,9 @@
 
 #include <txcoord/txc_rm.h>
 
-enum {
-    SCHEMA_VERSION = 1, /* of the files in sql/ */
-    SCHEMA_OLDEST = 1   /* the oldest version that an agent serves */
-};
+#include "base/version.h"
+
+enum { SCHEMA_OLDEST = SCHEMA_0_5 }; /* the oldest version that an agent serves */
 
 /* Sets the error for a database whose version this program cannot use. */
 static inline void schema_refuse (uint64_t version, txc_rm_error_t *error)

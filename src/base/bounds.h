@@ -10,6 +10,7 @@ enum {
     BQUAL_MAX = 64,         /* bytes of a bqual's text */
     RM_NAME_MAX = 31,       /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
     SCHEMA_MAX = 192,       /* the name of a database in MariaDB and MySQL: 64 characters of up to 3 bytes */
+    STANDBY_NAME_MAX = 63,  /* of a database's standby, in printable ASCII */
     AGENT_NAME_MAX = 31,    /* with the same characters as a resource manager's name */
     CLIENT_NAME_MAX = 63,   /* bytes of an application's name for operators */
     ENDPOINT_MAX = 127,     /* bytes of a ZeroMQ endpoint */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * version.h - the version of the formats on the wire and on disk.
+ * version.h - the versions of the formats, of the cluster, and of the schema in the databases.
  *
- * One number covers frames, results of statements, segments of logs, and their contents (the kinds of
- * messages, records and entries).  A program writes VERSION_WRITES, and reads every version up to
- * VERSION_READS.  A new version is introduced over two releases:
+ * The formats on the wire and on disk have one number.  It covers frames, results of statements, segments of
+ * logs, and their contents (the kinds of messages, records and entries).  A program writes VERSION_WRITES,
+ * and reads every version up to VERSION_READS.  A new version is introduced over two releases:
  *
  *   release A   writes 2, reads 2
  *   release B   writes 2, reads up to 3
@@ -33,5 +33,21 @@ _Static_assert(VERSION_WRITES <= VERSION_READS && VERSION_READS < 128,
 
 /* True if this program can read data of this version. */
 #define VERSION_IS_READ(version) ((version) >= VERSION_OLDEST && (version) <= VERSION_READS)
+
+/* The version of a cluster is the lowest one among its replicas and agents, and the leader keeps it in the
+ * log. A feature that needs other daemons waits for its version, instead of having a flag of its own. */
+enum {
+    CLUSTER_0_6 = 1, /* and older releases; they send no version */
+    CLUSTER_0_7 = 2, /* the replication barrier, and the refusal of unsafe settings */
+    CLUSTER_VERSION = CLUSTER_0_7
+};
+
+/* The version of txcoord's tables and routines in one database, which `txctl setup` raises.  A feature that
+ * needs a routine waits for its version. */
+enum {
+    SCHEMA_0_5 = 1,
+    SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log */
+    SCHEMA_VERSION = SCHEMA_0_5
+};
 
 #endif

@@ -85,11 +85,9 @@ static bool s_is_accepted (const agentd_t *self, const served_t *rm, const findi
 
 static status_finding_t s_finding (const agentd_t *self, const served_t *rm, const finding_t *finding)
 {
-    static const status_result_t results[] = {[TXC_RM_FINE] = RESULT_OK,
-                                              [TXC_RM_NOTE] = RESULT_NOTE,
-                                              [TXC_RM_WARNING] = RESULT_WARNING,
-                                              [TXC_RM_RISK] = RESULT_FAILED,
-                                              [TXC_RM_FAILURE] = RESULT_FAILED};
+    static const status_result_t results[] = {
+        [TXC_RM_FINE] = RESULT_OK,     [TXC_RM_NOTE] = RESULT_NOTE,     [TXC_RM_WARNING] = RESULT_WARNING,
+        [TXC_RM_RISK] = RESULT_FAILED, [TXC_RM_UNSAFE] = RESULT_FAILED, [TXC_RM_FAILURE] = RESULT_FAILED};
     return (status_finding_t){.check = finding->check,
                               .result = s_is_accepted (self, rm, finding) ? RESULT_ACCEPTED
                                                                           : results[finding->result],

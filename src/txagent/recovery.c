@@ -408,6 +408,8 @@ txc_rm_status_t recovery_scan (job_t *job)
     scan->n_elsewhere = ARRAY_COUNT (rm_name_t, item->elsewhere);
     scan->logs_prepares = identity.logs_prepares;
     scan->needs_prepare = identity.needs_prepare;
+    scan->is_replicated = identity.is_replicated;
+    scan->schema_version = identity.schema_version;
     scan->secret = (proof_key_t){identity.secret[0], identity.secret[1]};
     scan->database = identity.database;
     scan->ends_sessions = identity.ends_sessions;

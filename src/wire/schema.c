@@ -122,7 +122,7 @@ SHAPE (s_rec_damage, record, HEAD, {SHAPE_SUB (gtrid, gtrid, gtrid_t)},
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)}, OPT_NAME (name), ID (number), U64 (since_ms))
 #undef PART
 #define PART format.
-SHAPE (s_rec_format, record, HEAD, ID (cluster))
+SHAPE (s_rec_format, record, HEAD, ID (cluster), U32 (version))
 #undef PART
 #define PART disk.
 SHAPE (s_rec_disk, record, HEAD, U64 (number), U32 (replica), OWN_MEMBERS)
@@ -152,10 +152,11 @@ SHAPE (s_rec_participant, record, HEAD, GTRID, ID (number), VOTE (vote), OWN_BRA
 SHAPE (s_rec_age, record, HEAD, U64 (max_history))
 #undef PART
 #define PART swept.
-SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
+SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot), U64 (lock))
 #undef PART
 #define PART agent.
-SHAPE (s_rec_agent, record, HEAD, RM, OPT_NAME (name), U64 (database), U64 (slot), BOOL (consent))
+SHAPE (s_rec_agent, record, HEAD, RM, OPT_NAME (name), U64 (database), U64 (slot), U64 (low), U64 (lock),
+       BOOL (consent))
 #undef PART
 #define PART kv.
 SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)

@@ -47,9 +47,10 @@ typedef struct rec {
     uint64_t token;
 
     union {
-        /* FORMAT: the first record of a group. */
+        /* FORMAT: the first record of a group.  A later one changes only the version. */
         struct {
             uint64_t cluster;
+            uint32_t version; /* of the cluster (base/version.h); 0 in the first record */
         } format;
 
         /* BARRIER: a leadership begins.  Later values of older epochs are void. */
@@ -133,6 +134,9 @@ typedef struct rec {
         /* SWEPT (rm): the cursor of this database.  The history keeps the entries after it, however old. */
         struct {
             uint64_t slot;
+            /* Not 0: commits have gone on without a standby.  So a copy with an older cursor needs consent,
+             * unless it has this lock. */
+            uint64_t lock;
         } swept;
 
         /* LOSS: an operator has accepted that this log is an older copy.  The log may lack commits of every
@@ -171,6 +175,7 @@ typedef struct rec {
             char name[AGENT_NAME_MAX + 1]; /* "": an operator has removed the resource manager */
             uint64_t database;             /* as in rm_entry_t */
             uint64_t slot;                 /* only in a checkpoint: state_rm_t.replaced_slot */
+            uint64_t low, lock;            /* only in a checkpoint: state_rm_t.least_slot and least_lock */
             bool consent;                  /* an operator has accepted this database */
         } agent;
 

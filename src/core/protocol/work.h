@@ -78,7 +78,10 @@
     X (READ_ROWS, 17)                                                                                        \
     /* Makes the changes in body, and then tests the lock, in one transaction.  Result: OK; RETRY: a change  \
      * or the test has failed; LOST */                                                                       \
-    X (WRITE_ROWS, 18)
+    X (WRITE_ROWS, 18)                                                                                       \
+    /* Reads how far the standbys are; or, if the server cannot tell, waits until they have everything.      \
+     * Result: OK and `standbys`, RETRY, LOST */                                                             \
+    X (REPLICATION, 19)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -129,6 +132,22 @@ typedef struct rm_name {
     char text[RM_NAME_MAX + 1];
 } rm_name_t;
 
+/* See txc_rm_standby_t. */
+typedef struct standby {
+    uint64_t id, flushed, lag_ms;
+    char name[STANDBY_NAME_MAX + 1];
+    bool is_server, is_named, is_streaming, is_synchronous;
+} standby_t;
+
+/* The position of a server's log (see txc_rm_log_t), and the programs that get it.  The list is borrowed. */
+typedef struct standbys {
+    uint64_t flushed;
+    uint32_t n_synchronous;
+    bool has_names;
+    const standby_t *list;
+    uint32_t count;
+} standbys_t;
+
 /* The result of RECOVER and SCAN.  Its lists are borrowed. */
 typedef struct scan {
     uint64_t database;           /* see rm_entry_t */
@@ -140,6 +159,11 @@ typedef struct scan {
         connections; /* with work_t.n_sharing: the agent's budget for branches in this server; 0: no limit */
     bool needs_prepare; /* see txc_rm_identity_t */
     bool logs_prepares; /* see txc_rm_identity_t */
+    bool is_replicated; /* see txc_rm_identity_t */
+    uint32_t schema_version; /* see txc_rm_identity_t */
+    bool may_split;          /* the operator has accepted that a failover can split transactions */
+    /* Why no branch may begin, with the remedy: a finding TXC_RM_UNSAFE that is not accepted.  "": none. */
+    char refusal[TEXT_MAX + 1];
     cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
     const found_t *prepared; /* without those whose marker is known not to be locked */
     uint32_t n_prepared;
@@ -212,6 +236,7 @@ typedef struct work_done {
     errinfo_t error;       /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
     blob_t *body;          /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
+    standbys_t standbys; /* RECOVER, SCAN, REPLICATION */
     /* SETTLE, and the prepare of an enlisted branch: the branch is prepared, but must not commit, as `error`
      * says.  A failover could lose it, or it has failed its validation. */
     bool must_roll_back;

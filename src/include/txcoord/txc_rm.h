@@ -37,7 +37,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 28
+#define TXC_RM_ABI 29
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -119,6 +119,10 @@ typedef struct txc_rm_identity {
      * the lock of `check` is held. */
     bool needs_prepare;
     bool lists_server; /* `list_prepared` also lists the branches of the server's other databases */
+    /* Only with `await_replicas`: a failover could lose a prepared branch before that function has returned.
+     */
+    bool is_replicated;
+    uint32_t schema_version; /* of txcoord's tables and routines; 0: the database has none */
 
     uint64_t
         secret[2]; /* the routine that inserts markers checks proofs with it; 0: unknown, or there is none */
@@ -143,6 +147,7 @@ typedef enum txc_rm_result {
     TXC_RM_NOTE,    /* an operator should know this, but need not act */
     TXC_RM_WARNING, /* an operator must repair this, or accept it */
     TXC_RM_RISK,    /* the same, and until then the cluster is not healthy, because data is at risk */
+    TXC_RM_UNSAFE,  /* the same, and until then no branch may begin, because one failure could split it */
     TXC_RM_FAILURE  /* an operator must repair this */
 } txc_rm_result_t;
 
@@ -374,6 +379,25 @@ typedef struct txc_rm_found {
 } txc_rm_found_t;
 typedef void (txc_rm_found_fn) (void *arg, const txc_rm_found_t *branch);
 
+/* A program to which the server sends its log. */
+typedef struct txc_rm_standby {
+    uint64_t id;         /* identifies its connection; not 0 */
+    const char *name;    /* for operators; valid during the call */
+    uint64_t flushed;    /* the position up to which it has the log on its disk */
+    uint64_t lag_ms;     /* how late its latest report of that position was; 0: not known */
+    bool is_server;      /* it replays the log, so it could be promoted; false for backups and subscribers */
+    bool is_named;       /* the configuration names it among those that may be promoted */
+    bool is_streaming;   /* it has once caught up on this connection */
+    bool is_synchronous; /* its reports end the server's own waits */
+} txc_rm_standby_t;
+typedef void (txc_rm_standby_fn) (void *arg, const txc_rm_standby_t *standby);
+
+typedef struct txc_rm_log {
+    uint64_t flushed;       /* all that was prepared or committed before the call lies below this position */
+    uint32_t n_synchronous; /* for how many standbys the server's own commits wait */
+    bool has_names;         /* the configuration names the standbys that may be promoted */
+} txc_rm_log_t;
+
 typedef struct txc_rm_recovery {
     /* Calls found for each prepared branch, of any cluster: OK, RETRY, LOST. */
     txc_rm_status_t (*list_prepared) (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
@@ -392,6 +416,19 @@ typedef struct txc_rm_recovery {
      * lost.  The branch may also lack this option.  conn has the recovery account.  OK; ERROR: the branch
      * must be rolled back; LOST.  NULL: `prepare` checks nothing at that point. */
     txc_rm_status_t (*validate) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
+    /* A transaction commits only when the servers that could replace this one have its prepared branch.  A
+     * plugin has at most one of these two functions for that.  conn has the recovery account.
+     *
+     * list_standbys fills in *log, and calls found for each program that gets the log now.  It does not wait,
+     * and the agent repeats it.  OK, RETRY, LOST.
+     *
+     * await_replicas is for a server that cannot tell how far its replicas are.  OK: a failover keeps all
+     * that was prepared or committed before the call, even if the session's own wait was cut short.  RETRY:
+     * that is not certain.  LOST. */
+    txc_rm_status_t (*list_standbys) (txc_rm_conn_t *conn, txc_rm_log_t *log, txc_rm_standby_fn *found,
+                                      void *arg, txc_rm_error_t *error);
+    txc_rm_status_t (*await_replicas) (txc_rm_conn_t *conn, txc_rm_error_t *error);
 } txc_rm_recovery_t;
 
 /* --- server ------------------------------------------------------------------------------------ */
