@@ -62,7 +62,10 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_U64 (left, left)},
        {SHAPE_U64 (age_ms, age_ms)},
        {SHAPE_BOOL (takes_detours, takes_detours)},
-       {SHAPE_BOOL (unmasks_tokens, unmasks_tokens)})
+       {SHAPE_BOOL (unmasks_tokens, unmasks_tokens)},
+       {SHAPE_BOOL (is_replicated, is_replicated)},
+       {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
+       {SHAPE_U32 (schema_version, schema_version)})
 #undef WIRE
 #undef CORE
 
@@ -192,7 +195,8 @@ SHAPE (s_directory_reply, directory_reply,
        {SHAPE_BORROWED_LIST (entries, directory_reply.entries, directory_reply.n_entries, DIRECTORY_MAX, rm_entry_t)},
        {SHAPE_U64 (version, directory_reply.version)},
        {SHAPE_U64 (session, directory_reply.session)},
-       {SHAPE_BODY (DIRECTORY_MAX*16)})
+       {SHAPE_BODY (DIRECTORY_MAX*16)},
+       {SHAPE_U32 (cluster_version, directory_reply.cluster_version)})
 #undef WIRE
 #undef CORE
 
@@ -338,7 +342,8 @@ SHAPE (s_agent_hello, agent_hello,
        {SHAPE_BORROWED_LIST (entries, agent_hello.entries, agent_hello.n_entries, DIRECTORY_MAX, rm_entry_t)},
        {SHAPE_BODY (SESSIONS_NAMED*8)},
        {SHAPE_U64 (incarnation, agent_hello.incarnation)},
-       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true})
+       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true},
+       {SHAPE_U32 (version, agent_hello.version)})
 #undef WIRE
 #undef CORE
 
@@ -380,7 +385,8 @@ SHAPE (s_vote_cast, vote_cast,
        {SHAPE_U64 (lock, vote.lock)},
        {SHAPE_BOOL (marked, vote.marked)},
        {SHAPE_SUB (cast, vote.cast, epoch_t)},
-       {SHAPE_BOOL (read_only, vote.read_only)})
+       {SHAPE_BOOL (read_only, vote.read_only)},
+       {SHAPE_BOOL (has_committed, vote.has_committed)})
 #undef WIRE
 #undef CORE
 
@@ -623,7 +629,8 @@ SHAPE (s_grant, grant,
        {SHAPE_BOOL (space_low, paxos.heartbeat.space_low)},
        {SHAPE_U64 (run, paxos.heartbeat.run)},
        {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
-       {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)})
+       {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)},
+       {SHAPE_U32 (version, paxos.heartbeat.version)})
 #undef WIRE
 #undef CORE
 
@@ -1028,6 +1035,29 @@ SHAPE (s_detour, detour,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__ReplicationQuery
+#define CORE msg_t
+SHAPE (s_replication_query, replication_query,
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
+       {SHAPE_SUB (epoch, epoch, epoch_t)},
+       {SHAPE_U64 (lock, replication_query.lock)},
+       {SHAPE_U64 (number, replication_query.number)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__ReplicationReply
+#define CORE msg_t
+SHAPE (s_replication_reply, replication_reply,
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
+       {SHAPE_SUB (epoch, epoch, epoch_t)},
+       {SHAPE_I32 (code, replication_reply.code)},
+       {SHAPE_LOAN (error, error, errinfo_t)},
+       {SHAPE_U64 (lock, replication_reply.lock)},
+       {SHAPE_U64 (number, replication_reply.number)},
+       {SHAPE_BOOL (is_partial, replication_reply.is_partial)})
+#undef WIRE
+#undef CORE
+
 static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_SESSION_OPEN] = &s_session_open,
     [MSG_SESSION_OPENED] = &s_session_opened,
@@ -1106,4 +1136,6 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_DETOUR_DELIVERY] = &s_detour,
     [MSG_DETOUR_ANSWER] = &s_detour,
     [MSG_DETOUR_RETURN] = &s_detour,
+    [MSG_REPLICATION_QUERY] = &s_replication_query,
+    [MSG_REPLICATION_REPLY] = &s_replication_reply,
 };

@@ -86,7 +86,9 @@
     X (DETOUR_REQUEST, 75, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
     X (DETOUR_DELIVERY, 76, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (DETOUR_ANSWER, 77, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
-    X (DETOUR_RETURN, 78, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS)
+    X (DETOUR_RETURN, 78, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
+    X (REPLICATION_QUERY, 79, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
+    X (REPLICATION_REPLY, 80, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -116,13 +118,13 @@
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
     "KV_RENEWED", "SWEEP", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "PRINCIPAL_REPLY", "AGENT_KEYS", \
-    "JOIN_REPLY", "DETOUR_DELIVERY", "DETOUR_RETURN"
+    "JOIN_REPLY", "DETOUR_DELIVERY", "DETOUR_RETURN", "REPLICATION_QUERY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
     "EXEC_REPLY", "BRANCH_ENDED", "AGENT_HELLO", "VOTE", "PHASE2_DONE", "INQUIRY", "ADMIN_REPLY", \
     "SWEEP_REQUEST", "TERMINATE", "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", \
-    "LOCK_WAITS", "PRINCIPAL_QUERY", "PATH_PROBED", "DETOUR_ANSWER"
+    "LOCK_WAITS", "PRINCIPAL_QUERY", "PATH_PROBED", "DETOUR_ANSWER", "REPLICATION_REPLY"
 
 typedef struct member {
     uint32_t id;
@@ -145,8 +147,6 @@ typedef struct cursor {
 /* A line of the directory, and of an agent's registration. */
 typedef struct rm_entry {
     char rm[RM_NAME_MAX + 1];
-    /* why the resource manager is not up.  -27 (TXC_ENOTREADY) passes by itself; TXC_ELOGLOSS and
-     * TXC_ECONFIG need an operator; TXC_EDOWN has lasted too long to wait for */
     int32_t code;
     uint64_t incarnation;
     /* 0: the agent has none yet */
@@ -189,6 +189,12 @@ typedef struct rm_entry {
     bool takes_detours;
     /* in AgentHello: the agent reads the names of sessions whose pad is proof_callee_pad */
     bool unmasks_tokens;
+    /* in AgentHello: a yes vote counts only after a ReplicationReply */
+    bool is_replicated;
+    /* a standby for which commits no longer wait, or empty */
+    char left_out[STANDBY_NAME_MAX + 1];
+    /* of txcoord's tables and routines (src/base/version.h); 0: not known, or there are none */
+    uint32_t schema_version;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
@@ -285,6 +291,8 @@ typedef struct msg_paxos_heartbeat {
     uint64_t run;
     /* an entry has waited for this replica's disk for a second */
     bool is_stalled;
+    /* as in AgentHello */
+    uint32_t version;
 } msg_paxos_heartbeat_t;
 
 /* PAXOS_FETCH */
@@ -383,6 +391,8 @@ typedef struct msg_directory_reply {
     uint64_t version;
     /* 0: the body is empty */
     uint64_t session;
+    /* src/base/version.h; 0 means 1 */
+    uint32_t cluster_version;
 } msg_directory_reply_t;
 
 /* COMMIT */
@@ -512,6 +522,8 @@ typedef struct msg_agent_hello {
     const rm_entry_t *entries;
     uint64_t incarnation;
     char agent[AGENT_NAME_MAX + 1];
+    /* the highest version of the cluster that the agent knows (src/base/version.h); 0 means 1 */
+    uint32_t version;
 } msg_agent_hello_t;
 
 /* AGENT_WELCOME */
@@ -545,6 +557,8 @@ typedef struct msg_vote {
     epoch_t cast;
     /* as in BranchRef */
     bool read_only;
+    /* with a yes: the database has the branch's marker as committed */
+    bool has_committed;
 } msg_vote_t;
 
 /* PHASE2_COMMIT, PHASE2_ROLLBACK */
@@ -890,6 +904,21 @@ typedef struct msg_detour {
     uint64_t key;
 } msg_detour_t;
 
+/* REPLICATION_QUERY */
+typedef struct msg_replication_query {
+    uint64_t lock;
+    uint64_t number;
+} msg_replication_query_t;
+
+/* REPLICATION_REPLY */
+typedef struct msg_replication_reply {
+    int32_t code;
+    uint64_t lock;
+    uint64_t number;
+    /* the agent has not waited for a standby that is absent, or far behind */
+    bool is_partial;
+} msg_replication_reply_t;
+
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
     msg_session_open_t session_open; \
@@ -937,6 +966,8 @@ typedef struct msg_detour {
     msg_join_t join; \
     msg_join_reply_t join_reply; \
     msg_path_probe_t path_probe; \
-    msg_detour_t detour;
+    msg_detour_t detour; \
+    msg_replication_query_t replication_query; \
+    msg_replication_reply_t replication_reply;
 
 #endif
