@@ -9,6 +9,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/connection/sql_filter.c plugins/pgsql/connection/session.c plugins/pgsql/connection/lock.c \
 	plugins/pgsql/connection/fence.c plugins/pgsql/recovery/recovery.h plugins/pgsql/recovery/finish.c \
 	plugins/pgsql/recovery/markers.c plugins/pgsql/recovery/participants.c plugins/pgsql/recovery/waits.c \
+	plugins/pgsql/recovery/standbys.c \
 	plugins/pgsql/branch/branch.h plugins/pgsql/branch/branch.c plugins/pgsql/branch/prepare.c \
 	plugins/pgsql/branch/snapshot.c plugins/pgsql/branch/result.c plugins/pgsql/branch/copy.c plugins/pgsql/admin/admin.h \
 	plugins/pgsql/admin/check.c plugins/pgsql/admin/examine.c plugins/pgsql/admin/jobs.c \

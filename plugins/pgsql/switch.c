@@ -26,6 +26,7 @@ static const char *const s_keys[] = {
     "password_file",          /* a file with the password in its first line */
     "recovery_user",          /* the recovery role [the work role's name + _recovery] */
     "recovery_password_file", /* the file with that role's password */
+    "standbys",               /* the standbys that may be promoted, separated by commas [all] */
     "statement_cache",        /* texts kept for each connection [256], 0: none */
     "takeover",               /* another agent whose session is silent for so long is dead [8s] */
     NULL,
@@ -205,6 +206,7 @@ static void s_close (txc_rm_t **rm_p)
         free (rm->hosts[i]);
     free (rm->database);
     free (rm->recovery_user);
+    free (rm->standbys);
     free (rm->password_files[TXC_RM_WORK]);
     free (rm->password_files[TXC_RM_RECOVERY]);
     free (rm);
@@ -224,6 +226,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rm.last_resource = s_is (config, arg, "last_resource", "1");
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
+    rm.standbys = s_copy (config (arg, "standbys"));
     s_draw_application (&rm);
 
     *rm_p = mem_alloc (sizeof **rm_p);
@@ -283,6 +286,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .list_prepared = pg_list_prepared,
         .finish = pg_finish,
         .validate = pg_validate,
+        .list_standbys = pg_list_standbys,
     };
     static const txc_rm_markers_t markers = {
         .settle = pg_settle,

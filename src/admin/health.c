@@ -392,6 +392,12 @@ static const finding_kind_t s_wrong_standby = {
     .consequence = "that agent cannot take over",
     .remedy = "correct its configuration",
 };
+static const finding_kind_t s_left_out = {
+    .check = "replication",
+    .result = RESULT_FAILED,
+    .consequence = "commits go on without it, so a failover to it would lose them",
+    .remedy = "repair the standby, or its network, and do not promote it until it has caught up",
+};
 static const finding_kind_t s_no_progress = {
     .check = "progress",
     .result = RESULT_FAILED,
@@ -595,6 +601,11 @@ static void s_judge_rm (health_findings_t *findings, const survey_t *survey, con
         s_add_restore (findings, survey, rm);
     else
         s_judge_lost (findings, rm);
+
+    const status_replication_t *replication = rm->entry.replication;
+    if (replication && *replication->left_out)
+        health_add (findings, &s_left_out, rm->entry.rm, "its standby \"%s\" is far behind",
+                    replication->left_out);
 
     s_judge_unlogged (findings, rm);
     if (rm->agent_view)

@@ -47,7 +47,10 @@ coordinator_sources = \
 	src/core/coordinator/handlers/inquiry.c src/core/coordinator/handlers/inquiry.h \
 	src/core/coordinator/handlers/operator.c src/core/coordinator/handlers/operator.h \
 	src/core/coordinator/handlers/snapshot.c src/core/coordinator/handlers/snapshot.h \
+	src/core/coordinator/handlers/replicated.c src/core/coordinator/handlers/replicated.h \
 	src/core/coordinator/handlers/reports.c src/core/coordinator/handlers/reports.h \
+	src/core/coordinator/tables/barriers.c src/core/coordinator/tables/barriers.h \
+	src/core/coordinator/tables/cluster_version.c src/core/coordinator/tables/cluster_version.h \
 	src/core/coordinator/tables/log_trust.c src/core/coordinator/tables/log_trust.h \
 	src/core/coordinator/tables/mixed_reports.c src/core/coordinator/tables/mixed_reports.h \
 	src/core/coordinator/handlers/callees.c src/core/coordinator/handlers/callees.h \
@@ -82,7 +85,7 @@ coordinator_sources = \
 	src/core/coordinator/tables/transaction.c src/core/coordinator/tables/transaction.h
 src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 
-# the agent's six machines
+# the agent's machines
 noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
@@ -90,7 +93,7 @@ agent_sources = \
 	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
-	src/core/agent/servers.c src/core/agent/servers.h \
+	src/core/agent/replication.c src/core/agent/replication.h src/core/agent/servers.c src/core/agent/servers.h \
 	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \

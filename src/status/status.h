@@ -158,6 +158,10 @@ FIELDS_DECLARE (status_snapshots, STATUS_SNAPSHOTS);
     X (TEXT, error, )
 FIELDS_DECLARE (status_standby, STATUS_STANDBY);
 
+/* A database whose commits wait for its standbys. */
+#define STATUS_REPLICATION(X) X (TEXT, left_out, ) /* a standby for which they no longer wait, or "" */
+FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
+
 /* A resource manager, as the coordinator sees it. */
 #define STATUS_RM(X)                                                                                         \
     X (TEXT, rm, )                                                                                           \
@@ -179,6 +183,7 @@ FIELDS_DECLARE (status_standby, STATUS_STANDBY);
     X (COUNT, swept_slot, )                                                                                  \
     X (COUNT, unswept, )                                                                                     \
     X (COUNT, foreign, ) /* prepared branches of other clusters */                                           \
+    X (PART_IF_ANY, replication, status_replication)                                                         \
     X (LIST, standby, status_standby)
 FIELDS_DECLARE (status_rm, STATUS_RM);
 
@@ -212,6 +217,15 @@ enum { STATUS_GATEWAY_REPORT_MS = 5000 };
     X (HEX, keyring, ) /* the digest of the keyring that it uses */                                          \
     X (TEXT, reload_error, )
 FIELDS_DECLARE (status_gateway, STATUS_GATEWAY);
+
+/* See base/version.h.  The two lists name what an upgrade still lacks, such as "replica 2" and "bank_pg". */
+#define STATUS_VERSIONS(X)                                                                                   \
+    X (COUNT, cluster, )                                                                                     \
+    X (COUNT, latest_cluster, )                                                                              \
+    X (COUNT, latest_schema, )                                                                               \
+    X (TEXTS, older_daemons, )                                                                               \
+    X (TEXTS, older_schemas, )
+FIELDS_DECLARE (status_versions, STATUS_VERSIONS);
 
 /* A replica's answer to "status".  From awaited_rms on, only the leader has the current values. */
 #define STATUS_REPLICA(X)                                                                                    \
@@ -254,6 +268,7 @@ FIELDS_DECLARE (status_gateway, STATUS_GATEWAY);
     X (PART, kv, status_kv, "names")                                                                         \
     X (PART, snapshots, status_snapshots)                                                                    \
     X (TEXT, awaited_rms, ) /* those that have not accepted the leader's log yet, separated by commas */     \
+    X (PART_IF_ANY, versions, status_versions)                                                               \
     X (LIST, rms, status_rm)                                                                                 \
     X (LIST, agents, status_known_agent)                                                                     \
     X (LIST, refused_agents, status_refused_agent)                                                           \

@@ -33,6 +33,7 @@ void item_destroy (item_t **self_p)
     free (self->others.bytes);
     free (self->elsewhere.bytes);
     free (self->suspects.bytes);
+    free (self->standbys.bytes);
     free (self->sessions.bytes);
     free (self->waits.bytes);
     free (self->texts.bytes);

@@ -115,6 +115,7 @@ typedef struct item {
     buffer_t others;    /* listed_t: the branches of this cluster under other names of resource managers */
     buffer_t elsewhere; /* rm_name_t: see scan_t */
     buffer_t suspects;  /* suspect_t; a scan keeps only the first few */
+    buffer_t standbys;  /* standby_t; done.standbys points here */
     buffer_t sessions;  /* enlisted_session_t */
     buffer_t waits;     /* seen_wait_t */
     buffer_t texts;     /* ITEM_DESCRIBE: a wait_text_t for each wait */

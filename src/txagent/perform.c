@@ -209,7 +209,8 @@ static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_END_SESSION] = s_end_session,
                                                      [WORK_LOCK_WAITS] = recovery_lock_waits,
                                                      [WORK_READ_ROWS] = participants_read,
-                                                     [WORK_WRITE_ROWS] = participants_write};
+                                                     [WORK_WRITE_ROWS] = participants_write,
+                                                     [WORK_REPLICATION] = recovery_replication};
 
 static txc_rm_status_t s_operate (job_t *job)
 {

@@ -264,7 +264,9 @@ static bool s_needs_open_branch (const work_t *work)
  * databases, these connections would cost the server more than the branches do. */
 static bool s_suits_recovery_worker (const pool_t *self, const item_t *item)
 {
-    bool is_quick = item->work.op == WORK_LOCK_WAITS && !item->dead;
+    bool only_lists =
+        item->work.op == WORK_REPLICATION && self->group.target->plugin->recovery->list_standbys;
+    bool is_quick = (item->work.op == WORK_LOCK_WAITS || only_lists) && !item->dead;
     if (!is_quick || self->group.server->n_databases == 1 || list_is_empty (&self->idle[WORKER_RECOVERY]))
         return false;
 

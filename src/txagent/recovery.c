@@ -193,6 +193,50 @@ txc_rm_status_t recovery_settle (job_t *job)
     return s_ask_marker (job, job->item->work.refuse);
 }
 
+/* --- standbys ------------------------------------------------------------------- */
+
+static void s_add_standby (void *arg, const txc_rm_standby_t *found)
+{
+    standby_t standby = {.id = found->id,
+                         .flushed = found->flushed,
+                         .lag_ms = found->lag_ms,
+                         .is_server = found->is_server,
+                         .is_named = found->is_named,
+                         .is_streaming = found->is_streaming,
+                         .is_synchronous = found->is_synchronous};
+
+    copy_text (standby.name, sizeof standby.name, found->name && *found->name ? found->name : "?");
+    for (char *at = standby.name; *at; at++)
+        if (*at < ' ' || *at > '~')
+            *at = '?';
+    buffer_add (arg, &standby, sizeof standby);
+}
+
+static txc_rm_status_t s_list_standbys (job_t *job)
+{
+    const txc_rm_recovery_t *recovery = job->target->plugin->recovery;
+    item_t *item = job->item;
+    if (!recovery->list_standbys)
+        return TXC_RM_OK;
+
+    txc_rm_log_t log = {0};
+    txc_rm_status_t status =
+        recovery->list_standbys (job->conn, &log, s_add_standby, &item->standbys, &job->error);
+    item->done.standbys = (standbys_t){.flushed = log.flushed,
+                                       .n_synchronous = log.n_synchronous,
+                                       .has_names = log.has_names,
+                                       .list = ARRAY_OF (standby_t, item->standbys),
+                                       .count = ARRAY_COUNT (standby_t, item->standbys)};
+    return status;
+}
+
+txc_rm_status_t recovery_replication (job_t *job)
+{
+    const txc_rm_recovery_t *recovery = job->target->plugin->recovery;
+    return recovery->await_replicas ? recovery->await_replicas (job->conn, &job->error)
+                                    : s_list_standbys (job);
+}
+
 /* --- scan ----------------------------------------------------------------------- */
 
 typedef struct marker_listing {
@@ -384,6 +428,8 @@ txc_rm_status_t recovery_scan (job_t *job)
     txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
     if (status == TXC_RM_OK)
         status = s_scan_server (job);
+    if (status == TXC_RM_OK)
+        status = s_list_standbys (job);
     if (status == TXC_RM_OK)
         status = s_go_on_if_blocked (job, s_list_markers (job));
     if (status == TXC_RM_OK)

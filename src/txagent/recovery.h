@@ -21,6 +21,9 @@ txc_rm_status_t recovery_list_markers (job_t *job);
 
 txc_rm_status_t recovery_sweep (job_t *job);
 
+/* Fills in done.standbys, or waits for the replicas of a server that cannot list them. */
+txc_rm_status_t recovery_replication (job_t *job);
+
 /* Fills in item->waits and item->sessions, and for ITEM_DESCRIBE item->texts.  The waits name only prepared
  * branches.  The pool adds the branches of sessions, and makes done.body. */
 txc_rm_status_t recovery_lock_waits (job_t *job);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/version.h"
 #include "os/system.h"
 #include "status/status.h"
 #include "txcoord/coord_answer.h"
@@ -38,6 +39,15 @@ static bool s_is_retired (const coord_t *self, const char *rm)
     return false;
 }
 
+static const status_replication_t *s_replication (const rm_entry_t *entry, region_t *region)
+{
+    if (!entry->is_replicated)
+        return NULL;
+    status_replication_t *replication = region_alloc (region, 1, sizeof *replication);
+    replication->left_out = region_text (region, entry->left_out);
+    return replication;
+}
+
 static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t *region)
 {
     rm_view_t view;
@@ -61,6 +71,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
                          .swept_slot = view.swept_slot,
                          .unswept = view.unswept,
                          .foreign = entry->foreign,
+                         .replication = s_replication (entry, region),
                          .standby = s_standbys (self, entry->rm, region)};
 }
 
@@ -103,6 +114,41 @@ static const char *s_awaited_rms (const coord_t *self, region_t *region)
         if (!s_is_retired (self, name)) /* A retired database has a finding of its own. */
             names = region_printf (region, "%s%s%s", names, *names ? ", " : "", name);
     return names;
+}
+
+/* A daemon that has not been heard counts as older until the cluster has the latest version. */
+static bool s_is_older (uint32_t version, const replica_status_t *status)
+{
+    return (version ? version : status->version) < CLUSTER_VERSION;
+}
+
+static const status_versions_t *s_versions (const coord_t *self, const replica_status_t *status,
+                                            region_t *region)
+{
+    static rm_entry_t entries[DIRECTORY_MAX];
+    if (!status->leading)
+        return NULL;
+
+    status_versions_t *versions = region_alloc (region, 1, sizeof *versions);
+    *versions = (status_versions_t){
+        .cluster = status->version, .latest_cluster = CLUSTER_VERSION, .latest_schema = SCHEMA_VERSION};
+
+    for (const member_t *member = status->members; member < status->members + status->n_members; member++)
+        if (s_is_older (replica_version_of_member (self->replica, member->id), status))
+            field_texts_add (&versions->older_daemons, region_printf (region, "replica %" PRIu32, member->id),
+                             region);
+
+    uint32_t n = replica_agents (self->replica, entries, AGENTS_MAX);
+    for (const rm_entry_t *entry = entries; entry < entries + n; entry++)
+        if (s_is_older (replica_version_of_agent (self->replica, entry->agent), status))
+            field_texts_add (&versions->older_daemons, region_printf (region, "agent %s", entry->agent),
+                             region);
+
+    n = replica_directory (self->replica, entries, DIRECTORY_MAX);
+    for (const rm_entry_t *entry = entries; entry < entries + n; entry++)
+        if (entry->schema_version != 0 && entry->schema_version < SCHEMA_VERSION)
+            field_texts_add (&versions->older_schemas, region_text (region, entry->rm), region);
+    return versions;
 }
 
 /* --- counters ------------------------------------------------------------------------------------ */
@@ -307,6 +353,7 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .kv = s_kv (self),
                                .snapshots = s_snapshots (&status.snapshots),
                                .awaited_rms = status.leading ? s_awaited_rms (self, &region) : "",
+                               .versions = s_versions (self, &status, &region),
                                .rms = s_rms (self, &region),
                                .agents = s_agents (self, &region),
                                .refused_agents = s_refused_agents (self, &region),

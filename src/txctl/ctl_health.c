@@ -160,6 +160,29 @@ static void s_print_coordinator (const survey_t *survey)
             status->transactions, status->counters.commits, status->counters.aborts);
 }
 
+static void s_print_names (field_texts_t names)
+{
+    for (size_t i = 0; i < names.n && i < NAMES_SHOWN; i++)
+        printf ("%s%s", i == 0 ? "" : ", ", names.items[i]);
+    puts (names.n > NAMES_SHOWN ? ", ..." : "");
+}
+
+/* An unfinished upgrade is no problem of health, because its steps wait for a healthy cluster. */
+static void s_print_upgrade (const status_versions_t *versions)
+{
+    if (versions->older_daemons.n > 0) {
+        s_print_label ("upgrade", TOOL_YELLOW);
+        printf ("the cluster has version %" PRIu64 " of %" PRIu64 ", and its new features wait for ",
+                versions->cluster, versions->latest_cluster);
+        s_print_names (versions->older_daemons);
+    } else if (versions->older_schemas.n > 0) {
+        s_print_label ("upgrade", TOOL_YELLOW);
+        printf ("new features wait for version %" PRIu64 " of the schema: run txctl setup for ",
+                versions->latest_schema);
+        s_print_names (versions->older_schemas);
+    }
+}
+
 static bool s_has_warning (status_finding_list_t warnings, const status_finding_t *wanted)
 {
     for (size_t i = 0; i < warnings.n; i++)
@@ -240,6 +263,8 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
     }
     if (first->reply == REPLY_VALID)
         s_print_databases (survey);
+    if (survey->coordinator && survey->coordinator->versions)
+        s_print_upgrade (survey->coordinator->versions);
 
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);

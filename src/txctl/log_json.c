@@ -150,6 +150,7 @@ static void s_set_specific (json_t *line, const rec_t *record)
     switch (record->type) {
     case REC_FORMAT:
         s_set_hex (line, "cluster", record->format.cluster);
+        s_set_number (line, "version", record->format.version);
         break;
     case REC_MEMBERS:
         s_set_hex (line, "disk", record->disk.number);
@@ -177,6 +178,7 @@ static void s_set_specific (json_t *line, const rec_t *record)
         break;
     case REC_SWEPT:
         s_set_number (line, "swept_slot", record->swept.slot);
+        s_set_hex (line, "lock", record->swept.lock);
         break;
     case REC_AGENT:
         s_set_text (line, "agent", record->agent.name);

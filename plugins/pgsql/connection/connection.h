@@ -73,6 +73,7 @@ struct txc_rm {
     char *database; /* NULL: libpq finds its name */
     char *address;  /* of the server; see txc_rm_server_t */
     char *recovery_user;
+    char *standbys;                         /* the value of that key, or NULL */
     bool has_work_account;                  /* false: the configuration names only the recovery role */
     char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
     const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
@@ -116,7 +117,8 @@ typedef enum pg_own {
     PG_CLEAN_COMMITTED,   /* also looks for what only a plain COMMIT can leave behind */
     PG_SEQUENCES,         /* resets currval and lastval */
     PG_BEGIN_SNAPSHOT,
-    PG_SERVED, /* true if the agent's lock is held */
+    PG_SERVED,   /* true if the agent's lock is held */
+    PG_STANDBYS, /* for recovery/standbys.c */
     PG_OWNS
 } pg_own_t;
 
@@ -298,6 +300,9 @@ PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const
 /* The same for a query.  The connection counts as lost if the server does not answer within ten seconds. */
 PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                           const char *const *params);
+
+/* Like pg_query_rows, for a pg_own_t without parameters. */
+txc_rm_status_t pg_query_own (txc_rm_conn_t *conn, unsigned own, PGresult **result, txc_rm_error_t *error);
 
 /* Runs a query of the plugin, on a connection without a branch.  Returns OK and *result, which the caller
  * clears.  Otherwise returns LOST or RETRY, and *result is NULL. */

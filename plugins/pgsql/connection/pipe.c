@@ -50,6 +50,20 @@ enum { S_ANSWER_MS = 10000 };
 
 #define S_MARK "txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"
 
+/* The result has a row for each sender, or else one without a pid.  Only a standby reports a replayed
+ * position, and only the sender of a logical subscriber has a database.  A role without pg_read_all_stats
+ * sees no state, and so cannot count synchronous standbys.  Some managed servers have neither senders nor a
+ * position. */
+#define S_STANDBYS                                                                                           \
+    "SELECT CASE WHEN s.pid IS NULL THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END::int8,"               \
+    " CASE WHEN names = '' OR (s.pid IS NOT NULL AND s.state IS NULL) THEN 0"                                \
+    "      ELSE coalesce(substring(names FROM '([0-9]+) *[(]'), '1')::int END,"                              \
+    " s.pid, application_name, (flush_lsn - '0/0')::int8, (extract(epoch FROM flush_lag) * 1000)::int8,"     \
+    " replay_lsn IS NOT NULL AND datid IS NULL, s.state IN ('streaming', 'stopping'),"                       \
+    " sync_state IN ('sync', 'quorum')"                                                                      \
+    " FROM current_setting('synchronous_standby_names') names"                                               \
+    " LEFT JOIN (pg_stat_get_wal_senders() s CROSS JOIN LATERAL pg_stat_get_activity(s.pid) a) ON true"
+
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
@@ -63,13 +77,14 @@ static const char *const s_own[PG_OWNS] = {
     [PG_SEQUENCES] = "DISCARD SEQUENCES",
     [PG_BEGIN_SNAPSHOT] = PG_SQL_BEGIN_SNAPSHOT,
     [PG_SERVED] = "SELECT " PG_SQL_IS_SERVED ("$1"),
+    [PG_STANDBYS] = S_STANDBYS,
 };
 
 static const char *const s_own_shapes[PG_OWNS] = {
     [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",
     [PG_CLEAN] = "1TTb",           [PG_CLEAN_THOROUGHLY] = "1TTb",
     [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b",
-    [PG_MARK_SERIALIZABLE] = "1b"};
+    [PG_MARK_SERIALIZABLE] = "1b", [PG_STANDBYS] = "*iiITIIBBB"};
 
 /* --- sending ------------------------------------------------------------- */
 
@@ -305,6 +320,23 @@ PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sq
     return pg_read_alone (conn);
 }
 
+/* Ends the query that was just sent, and reads its rows. */
+static txc_rm_status_t s_read_rows (txc_rm_conn_t *conn, PGresult **result, txc_rm_error_t *error)
+{
+    pg_send_sync (conn);
+    PGresult *rows = pg_read_alone (conn);
+    if (rows == NULL)
+        return pg_fail_lost (conn, error);
+
+    if (!pg_ok (rows)) {
+        txc_rm_status_t status = pg_fail_own (error, TXC_RM_RETRY, rows);
+        PQclear (rows);
+        return status;
+    }
+    *result = rows;
+    return TXC_RM_OK;
+}
+
 txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                                const char *const *params, PGresult **result, txc_rm_error_t *error)
 {
@@ -314,18 +346,18 @@ txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const cha
         return status;
 
     pg_send_query (conn, shape, sql, n, params);
-    pg_send_sync (conn);
-    PGresult *rows = pg_read_alone (conn);
-    if (rows == NULL)
-        return pg_fail_lost (conn, error);
+    return s_read_rows (conn, result, error);
+}
 
-    if (!pg_ok (rows)) {
-        status = pg_fail_own (error, TXC_RM_RETRY, rows);
-        PQclear (rows);
+txc_rm_status_t pg_query_own (txc_rm_conn_t *conn, unsigned own, PGresult **result, txc_rm_error_t *error)
+{
+    *result = NULL;
+    txc_rm_status_t status = pg_require_idle (conn, error);
+    if (status != TXC_RM_OK)
         return status;
-    }
-    *result = rows;
-    return TXC_RM_OK;
+
+    pg_send_own (conn, own, 0, NULL);
+    return s_read_rows (conn, result, error);
 }
 
 /* --- what results mean ------------------------------------------------------ */

@@ -5,6 +5,7 @@
  *     finish.c        lists and finishes prepared branches
  *     markers.c       settles, lists and sweeps markers
  *     participants.c  reads and writes the rows of three-phase commits
+ *     standbys.c      lists the standbys, and how far they are
  *     waits.c         lists the sessions that wait for locks
  */
 #ifndef PGSQL_RECOVERY_H
@@ -62,6 +63,11 @@ txc_rm_status_t pg_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
                                       txc_rm_error_t *error);
 txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
                                        txc_rm_error_t *error);
+
+/* --- standbys.c ----------------------------------------------------- */
+
+txc_rm_status_t pg_list_standbys (txc_rm_conn_t *conn, txc_rm_log_t *log, txc_rm_standby_fn *found, void *arg,
+                                  txc_rm_error_t *error);
 
 /* --- waits.c -------------------------------------------------------- */
 

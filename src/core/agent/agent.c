@@ -16,6 +16,7 @@
 #include "core/agent/registration.h"
 #include "core/agent/open.h"
 #include "core/agent/principals.h"
+#include "core/agent/replication.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
 #include "core/agent/servers.h"
@@ -39,6 +40,8 @@ struct agent {
     three_phase_t *three_phase;
     database_t *databases[RMS_MAX];
     db_sessions_t *sessions[RMS_MAX];
+    replication_t *replication[RMS_MAX];
+    unsigned announced[RMS_MAX]; /* see s_announce_changes */
 };
 
 static void s_default (uint32_t *setting, uint32_t value)
@@ -85,6 +88,7 @@ agent_t *agent_new (const agent_config_t *config)
                                              : admission_share (context->admission[owner]);
         self->databases[rm] = database_new (context, rm);
         self->sessions[rm] = db_sessions_new (context, rm);
+        self->replication[rm] = replication_new (context, rm);
     }
     return self;
 }
@@ -100,6 +104,7 @@ void agent_destroy (agent_t **self_p)
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         database_destroy (&self->databases[rm]);
         db_sessions_destroy (&self->sessions[rm]);
+        replication_destroy (&self->replication[rm]);
     }
     three_phase_destroy (&self->three_phase);
     resolve_destroy (&self->resolve);
@@ -246,6 +251,7 @@ static void s_vote (agent_t *self, const note_t *note)
     vote->epoch = prepare->epoch;
     vote->vote.vote = cast->vote;
     vote->vote.marked = cast->marked;
+    vote->vote.has_committed = cast->has_committed;
     vote->vote.lock = cast->lock;
     vote->error = context_error (context, &cast->error);
 
@@ -317,6 +323,7 @@ static void s_hello (agent_t *self)
     for (uint8_t rm = 0; rm < n_rms; rm++) {
         three_phase_describe (self->three_phase, rm, &entries[rm]);
         database_describe (self->databases[rm], &entries[rm]);
+        replication_describe (self->replication[rm], &entries[rm]);
         db_sessions_list (self->sessions[rm], &sessions);
     }
 
@@ -325,6 +332,16 @@ static void s_hello (agent_t *self)
     three_phase_list_sessions (self->three_phase, &sessions);
     registration_hello (self->registration, entries, &sessions);
     free (sessions.bytes);
+}
+
+/* Hurries the heartbeat if the leader must learn that branches may begin, or must wait for standbys. */
+static void s_announce_changes (agent_t *self, uint8_t rm)
+{
+    unsigned summary =
+        replication_summary (self->replication[rm]) << 8 | (uint8_t) database_objection (self->databases[rm]);
+    if (summary != self->announced[rm])
+        registration_hurry (self->registration);
+    self->announced[rm] = summary;
 }
 
 static void s_abandon (agent_t *self, uint8_t rm, bool is_same_cluster)
@@ -393,6 +410,7 @@ static void s_sweep (agent_t *self, uint8_t rm, const msg_t *message)
         s_commit_listed (self, rm, message->body);
     if (facts->rm_state != before && context_serves (&self->context, rm))
         resolve_inquire_all (self->resolve, rm);
+    s_announce_changes (self, rm);
 }
 
 /* --- messages ------------------------------------------------------------------------------------ */
@@ -409,6 +427,8 @@ static int s_rm_message (agent_t *self, const msg_t *message)
             context_drop (&self->context, message, why);
     } else if (message->type == MSG_SWEEP)
         s_sweep (self, id.rm, message);
+    else if (message->type == MSG_REPLICATION_QUERY)
+        replication_query (self->replication[id.rm], message);
     else if (gtrid_is_none (&id.gtrid))
         context_drop (&self->context, message, "the message names no transaction");
     else
@@ -484,6 +504,7 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_INQUIRY_PENDING:
     case MSG_ENDED:
     case MSG_SWEEP:
+    case MSG_REPLICATION_QUERY:
         return registration_obeys (self->registration, message) ? s_rm_message (self, message) : TXC_OK;
     case MSG_DEADLOCK: /* A victim has not voted, so any leader may choose it. */
         return s_rm_message (self, message);
@@ -547,7 +568,11 @@ static void s_database_done (agent_t *self, const work_done_t *result)
     work_done_t done = *result;
     s_flag_markers_of_participants (self, &done);
 
+    uint64_t began_ms = database_work_began_ms (self->databases[rm]);
     database_news_t news = database_work_done (self->databases[rm], &done);
+    if (done.status == WORK_OK && (done.op == WORK_RECOVER || done.op == WORK_SCAN))
+        replication_scanned (self->replication[rm], &done, began_ms);
+
     if (news == DATABASE_SCANNED || news == DATABASE_FIRST_SCAN)
         s_scanned (self, &done, news == DATABASE_FIRST_SCAN);
     /* The time 0 says that there is no new list.  resolve.c still frees the branches that it has kept during
@@ -559,8 +584,10 @@ static void s_database_done (agent_t *self, const work_done_t *result)
         s_abandon (self, rm, true);
     if (news == DATABASE_DETACHED)
         db_sessions_scanned (self->sessions[rm], NULL);
+
     if (facts->attached != was_attached || facts->last_error.code != last_error)
         registration_hurry (self->registration);
+    s_announce_changes (self, rm);
 }
 
 /* Turns size bytes of wait_pair_t into the waits of a report, which are allocated in the update. */
@@ -629,6 +656,10 @@ static void s_work_done (agent_t *self, work_done_t *done)
     case WORK_LOCK_WAITS:
         s_lock_waits_done (self, done);
         break;
+    case WORK_REPLICATION:
+        replication_work_done (self->replication[done->id.rm], done);
+        s_announce_changes (self, done->id.rm);
+        break;
     default:
         ASSERT (done->op == WORK_FORGET);
     }
@@ -652,6 +683,8 @@ static void s_tick (agent_t *self)
 
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         database_tick (self->databases[rm]);
+        s_announce_changes (self, rm);
+        replication_tick (self->replication[rm]);
         db_sessions_t *sessions = self->sessions[rm];
         if (db_sessions_stalls_due_ms (sessions) <= context->now_ms)
             s_report_stalls (self, rm);
@@ -670,6 +703,7 @@ uint64_t agent_next_ms (const agent_t *self)
     next_ms = earlier_ms (next_ms, earlier_ms (open_next_ms (self->open), resolve_next_ms (self->resolve)));
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         next_ms = earlier_ms (next_ms, database_next_ms (self->databases[rm]));
+        next_ms = earlier_ms (next_ms, replication_next_ms (self->replication[rm]));
         next_ms = earlier_ms (next_ms, db_sessions_next_ms (self->sessions[rm]));
         next_ms = earlier_ms (next_ms, db_sessions_stalls_due_ms (self->sessions[rm]));
     }

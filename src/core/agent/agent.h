@@ -7,7 +7,7 @@
  * (protocol/work.h).  The agent never infers how a branch has ended: it asks the
  * database, whose markers tell (protocol/markers.h).  So it needs no disk.
  *
- * The agent consists of eight machines, none of which knows another one:
+ * The agent consists of nine machines, none of which knows another one:
  *
  *   registration.h registration with the coordinator, and its epoch
  *   principals.h   the key that may use each session
@@ -15,6 +15,7 @@
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
  *   db_sessions.h  database sessions: waits for locks, dead applications
+ *   replication.h  one for each resource manager: how far its standbys are
  *   three_phase/   participants of three-phase commits, and their rows
  *   stop.h         the planned stop
  *

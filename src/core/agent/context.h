@@ -60,6 +60,13 @@ typedef struct attach_plan {
     uint64_t vacant_until_ms; /* until then, the leader's notice counts that no agent has the lock */
 } attach_plan_t;
 
+/* Whether a failover can lose a write that the database has confirmed. */
+typedef enum standby_mode {
+    STANDBYS_SYNCHRONOUS, /* it cannot; or there is no standby, or the operator has accepted that loss */
+    STANDBYS_RECOVERING,  /* it can, but the standbys were synchronous a moment ago */
+    STANDBYS_ASYNCHRONOUS
+} standby_mode_t;
+
 /* The facts about one resource manager. */
 typedef struct rm_facts {
     /* Written by database.c: */
@@ -76,7 +83,12 @@ typedef struct rm_facts {
     uint64_t era;         /* the highest one that the present leader has named */
     basis_t listed;       /* of the scan that has listed the leftovers (database.h) */
     gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
-                          /* Written by servers.c: */
+    char refusal[TEXT_MAX + 1]; /* see scan_t */
+
+    /* Written by replication.c: */
+    uint8_t standby_mode; /* standby_mode_t */
+
+    /* Written by servers.c: */
     attach_plan_t attach;
 
     /* Written by three_phase/: */
@@ -107,6 +119,7 @@ typedef enum note_kind {
 typedef struct branch_vote {
     uint8_t vote; /* vote_t */
     bool marked;
+    bool has_committed;   /* see VoteCast in txcoord.proto */
     uint64_t lock;        /* the agent's lock under which the database has answered */
     uint64_t deadline_ms; /* when the transaction times out; 0: this incarnation is not running the branch */
     errinfo_t error;      /* the reason for a no */

@@ -65,6 +65,7 @@ struct database {
     proof_key_t secret;          /* see rm_entry_t */
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
+    uint32_t schema_version;
     uint32_t n_foreign;
     uint64_t scan_began_ms; /* when the latest scan began, even if it still runs or has failed */
     uint64_t scanned_ms;    /* when the last complete scan began; NEVER_MS: there was none */
@@ -72,6 +73,11 @@ struct database {
     /* Maintenance has locked the table of the markers, or there are too many.  No sweep or reading has
      * succeeded since. */
     bool is_blocked;
+
+    /* The first scan under this lock has found prepared branches, and no sweep has caught up since.  A
+     * failover may have undone commits that applications were told of.  New branches wait, so that they see
+     * these. */
+    bool may_lack_commits;
 
     basis_t scan_basis; /* when the latest scan began */
     buffer_t leftovers; /* found_t */
@@ -352,6 +358,7 @@ static void s_order_done (database_t *self)
         return;
     }
 
+    self->may_lack_commits = false;
     if (!self->config->markers) {
         self->findings.as_of_ms = self->requested_ms;
         return;
@@ -716,8 +723,12 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         self->facts->lock = self->work.lock;
         self->gap_ms = context->now_ms;
         self->take_over = 0;
+        self->may_lack_commits = self->config->markers;
         s_set_last_error (self, NULL);
     }
+
+    if (scan->n_prepared == 0)
+        self->may_lack_commits = false;
 
     self->state = IDLE;
     self->cluster = cluster;
@@ -730,6 +741,8 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->ends_sessions = scan->ends_sessions;
     memcpy (self->schema, scan->schema, sizeof self->schema);
     self->is_mariadb = scan->is_mariadb;
+    self->schema_version = scan->schema_version;
+    memcpy (self->facts->refusal, scan->refusal, sizeof self->facts->refusal);
     if (!done->is_blocked || scan->n_foreign > 0)
         self->n_foreign = scan->n_foreign;
 
@@ -797,6 +810,11 @@ database_news_t database_work_done (database_t *self, const work_done_t *done)
     if (done->status != WORK_OK)
         return s_detach (self, &done->error, done->status != WORK_LOST);
     return s_scanned (self, done);
+}
+
+uint64_t database_work_began_ms (const database_t *self)
+{
+    return self->scan_began_ms;
 }
 
 /* Returns when the last scan that has succeeded began. */
@@ -869,6 +887,13 @@ void database_repaired (database_t *self)
     database_look (self);
 }
 
+int database_objection (const database_t *self)
+{
+    if (self->facts->refusal[0])
+        return TXC_ECONFIG;
+    return self->may_lack_commits && !self->is_blocked ? TXC_ENOTREADY : TXC_OK;
+}
+
 void database_describe (const database_t *self, rm_entry_t *entry)
 {
     const context_t *context = self->context;
@@ -878,6 +903,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->ends_sessions = self->ends_sessions;
     memcpy (entry->schema, self->schema, sizeof entry->schema);
     entry->is_mariadb = self->is_mariadb;
+    entry->schema_version = self->schema_version;
     entry->takes_detours = true;
     entry->unmasks_tokens = true;
     entry->needs_prepare = facts->needs_prepare;
@@ -896,6 +922,13 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->cursor = self->cursor;
     bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
     entry->code = !facts->attached && is_lasting ? facts->last_error.code : TXC_OK;
+
+    if (entry->up)
+        entry->code = database_objection (self);
+    if (entry->up && facts->refusal[0]) {
+        memcpy (entry->last_error, facts->refusal, sizeof entry->last_error);
+        return;
+    }
 
     /* An error that comes from the leader is not sent back to it. */
     bool is_from_leader = facts->last_error.code == TXC_ELOGLOSS || (facts->attached && facts->is_refused);

@@ -62,6 +62,9 @@ void database_attach (database_t *self);
 /* Takes the result of RECOVER, SCAN, SWEEP or RELEASE. */
 database_news_t database_work_done (database_t *self, const work_done_t *done);
 
+/* Returns when the latest scan began, even if it still runs. */
+uint64_t database_work_began_ms (const database_t *self);
+
 /* Returns when the last complete scan began. */
 uint64_t database_scan_began_ms (const database_t *self);
 
@@ -81,6 +84,10 @@ void database_hurry (database_t *self);
 
 /* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */
 void database_repaired (database_t *self);
+
+/* Returns the code with which a heartbeat keeps new branches away although the agent holds its lock, or
+ * TXC_OK. */
+int database_objection (const database_t *self);
 
 /* Fills in what a heartbeat says about the resource manager.  Only an error changes entry->last_error.
  */

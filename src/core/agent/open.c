@@ -572,6 +572,13 @@ static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t 
             error, TXC_EMODE,
             "three-phase commit keeps its state in txcoord's tables, which this resource manager "
             "lacks: use the mode 2pc");
+
+    standby_mode_t standby_mode = self->context->rms[id->rm].standby_mode;
+    if (id->gtrid.mode == MODE_3PC && standby_mode != STANDBYS_SYNCHRONOUS)
+        return error_set (
+            error, standby_mode == STANDBYS_RECOVERING ? TXC_ENOTREADY : TXC_EMODE,
+            "the database has an asynchronous standby, which can lack the state of a three-phase "
+            "commit after a failover: use the mode 2pc, or make the standby synchronous");
     return TXC_OK;
 }
 
@@ -587,6 +594,8 @@ static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_
                           facts->last_error.text);
     if (!facts->attached && facts->last_error.code != TXC_OK)
         return error_set (error, TXC_ENOTREADY, "%s", facts->last_error.text);
+    if (facts->refusal[0])
+        return error_set (error, TXC_ECONFIG, "%s", facts->refusal);
     if (!context->registered)
         return error_set (error, TXC_ENOTREADY, "the agent has not reached its coordinator yet");
     if (id->gtrid.cluster != context->cluster)

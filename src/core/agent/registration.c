@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "core/protocol/leader.h"
 #include "core/protocol/numbers.h"
 
@@ -108,6 +109,7 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     memcpy (hello->agent_hello.agent, config->name, sizeof hello->agent_hello.agent);
     hello->agent_hello.incarnation = config->incarnation;
     hello->agent_hello.cluster = context->cluster;
+    hello->agent_hello.version = CLUSTER_VERSION;
 
     hello->agent_hello.entries = entries;
     hello->agent_hello.n_entries = config->n_rms;

@@ -295,7 +295,7 @@ static void s_answer_prepare (resolve_t *self, const branch_t *branch, answer_t 
     bool is_last = s_rm (self, branch)->last_resource;
 
     if (answer == ANSWER_COMMITTED)
-        s_vote (self, branch, prepare, VOTE_YES, lock, NULL);
+        s_vote (self, branch, prepare, VOTE_YES, lock, NULL)->has_committed = true;
     else if (prepare->prepare.last_resource && !is_last)
         context_drop (self->context, prepare, "the branch may have committed while this was a last resource");
     else
@@ -914,7 +914,7 @@ void resolve_prepare (resolve_t *self, const branch_id_t *id, const msg_t *prepa
         commits = branch->heur == HEUR_COMMITTED;
 
     if (commits)
-        s_vote (self, branch, prepare, VOTE_YES, lock, NULL);
+        s_vote (self, branch, prepare, VOTE_YES, lock, NULL)->has_committed = true;
     else if (branch->state == HEURISTIC || is_ordered)
         s_vote (self, branch, prepare, VOTE_NO_NOT_FINAL, lock,
                 "the branch was not ended by the coordinator");

@@ -2,7 +2,8 @@
 /*
  * context.h - the time, the settings, the applied state and the log, which every part of a replica may use.
  *
- * replica.c writes the fields.  The other parts only read them, count their refusals, and set log_is_suspect.
+ * replica.c writes the fields.  The other parts only read them, count their refusals, and set log_is_suspect
+ * and version_slot.
  */
 #ifndef CORE_COORDINATOR_CONTEXT_H
 #define CORE_COORDINATOR_CONTEXT_H
@@ -21,6 +22,7 @@ typedef struct replica_context {
     epoch_t epoch;      /* of the latest election that this replica has won */
     uint64_t lead_slot; /* of the barrier of its latest leadership */
     uint64_t lead_ms;   /* when this barrier was applied */
+    uint64_t version_slot; /* of the latest change of the cluster's version that this leader has proposed */
     /* An agent or a database has seen more than this log has.  Witnesses then prove nothing, because their
      * memory may have been restored, too.  This lasts until all databases have accepted the log. */
     bool log_is_suspect;

@@ -9,6 +9,7 @@
 #include "core/coordinator/handlers/inquiry.h"
 #include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
+#include "core/coordinator/handlers/replicated.h"
 #include "core/coordinator/handlers/reports.h"
 #include "core/coordinator/handlers/rollback.h"
 #include "core/coordinator/handlers/sweep.h"
@@ -129,6 +130,9 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_VOTE:
         votes_receive (self, message);
         return TXC_OK;
+    case MSG_REPLICATION_REPLY:
+        replicated_reply (self, message);
+        return TXC_OK;
     case MSG_PHASE2_DONE:
         reports_from_agent (self, message);
         return TXC_OK;
@@ -201,6 +205,10 @@ static void s_applied (leadership_t *self, uint64_t slot, const rec_t *record, b
     case REC_LOSS:
         if (valid)
             s_loss_applied (self);
+        break;
+    case REC_FORMAT:
+        if (valid)
+            sessions_announce_directory (self->sessions);
         break;
     case REC_AGENT:
         if (valid) {

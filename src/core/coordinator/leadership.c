@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/deadlock.h"
 #include "core/coordinator/tables/directory.h"
@@ -33,6 +34,7 @@ leadership_t *leadership_new (replica_context_t *context, struct agents *agents,
     snapshots_reset (snapshots, context->epoch, context->now_ms);
     self->databases = databases_new (context, agents, snapshots);
     self->trust = log_trust_new (context, self->databases);
+    self->barriers = barriers_new (context, agents, self->databases);
     self->table = gtx_table_new (context, snapshots);
     self->directory = directory_new (context, agents, self->databases);
     self->kv_server = kv_server_new (self->state->kv, &config, context->update, context->now_ms);
@@ -57,6 +59,7 @@ void leadership_destroy (leadership_t **self_p)
     kv_server_destroy (&self->kv_server);
     directory_destroy (&self->directory);
     gtx_table_destroy (&self->table);
+    barriers_destroy (&self->barriers);
     log_trust_destroy (&self->trust);
     databases_destroy (&self->databases);
     snapshots_reset (self->snapshots, EPOCH_NONE, self->context->now_ms);

@@ -25,6 +25,7 @@ typedef struct leadership {
     /* The leadership owns these. */
     struct databases *databases;
     struct log_trust *trust;
+    struct barriers *barriers;
     struct gtx_table *table;
     struct directory *directory;
     kv_server_t *kv_server;

@@ -14,9 +14,11 @@
 #include "core/coordinator/handlers/operator.h"
 #include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
+#include "core/coordinator/handlers/replicated.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/leadership.h"
 #include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/read_index.h"
@@ -163,6 +165,7 @@ static void s_lead (replica_t *self)
     s_schedule_aging (self, self->aged_ms);
     self->context.lead_slot = self->state.applied_slot;
     self->context.lead_ms = self->context.now_ms;
+    self->context.version_slot = 0;
     self->leadership = leadership_new (&self->context, self->agents, self->snapshots, &dispatch_hooks);
     dispatch_start (self->leadership);
 }
@@ -375,6 +378,7 @@ static bool s_needs_answer (msg_type_t type)
 {
     switch (type) {
     case MSG_VOTE:
+    case MSG_REPLICATION_REPLY:
     case MSG_PHASE2_DONE:
     case MSG_ENLISTED_DONE:
     case MSG_LOCK_WAITS:
@@ -461,6 +465,7 @@ static void s_tick (replica_t *self)
 
     for (gtx_t *gtx; (gtx = gtx_table_take_due (self->leadership->table)) != NULL;)
         votes_timer (self->leadership, gtx);
+    replicated_tick (self->leadership);
 
     if (sessions_next_ms (self->leadership->sessions) <= self->context.now_ms)
         sessions_tick (self->leadership->sessions);
@@ -606,6 +611,7 @@ uint64_t replica_next_ms (const replica_t *self)
         return next;
 
     next = s_min (next, gtx_table_next_ms (self->leadership->table));
+    next = s_min (next, barriers_next_ms (self->leadership->barriers));
     next = s_min (next, directory_next_ms (self->leadership->directory));
     next = s_min (next, sessions_next_ms (self->leadership->sessions));
     next = s_min (next, kv_server_next_ms (self->leadership->kv_server));

@@ -156,6 +156,7 @@ typedef struct replica_status {
     bool voter;           /* this replica belongs to the group, so it may promise and accept */
     bool has_lease;       /* as the leader */
     uint32_t leader;      /* that this replica knows; 0: none */
+    uint32_t version;     /* of the cluster (base/version.h) */
     uint32_t n_members;
     member_t members[REPLICAS_MAX];
     uint64_t cluster, disk;
@@ -186,6 +187,11 @@ paxos_refusal_t replica_group_refusal (const replica_t *self, event_type_t type,
 
 /* On a leader: true if this other member has answered a heartbeat within the election time-out. */
 bool replica_is_alive (const replica_t *self, uint32_t id);
+
+/* On a leader: each returns the highest version of the cluster that this daemon knows.  0: it was not heard.
+ */
+uint32_t replica_version_of_member (const replica_t *self, uint32_t id);
+uint32_t replica_version_of_agent (const replica_t *self, const char *name);
 
 /* Returns the histogram of this leadership, which is empty on a follower. */
 const latency_t *replica_latency (const replica_t *self, phase_t phase);

@@ -67,6 +67,17 @@ bool replica_is_alive (const replica_t *self, uint32_t id)
     return paxos_is_alive (s_context (self)->paxos, id);
 }
 
+uint32_t replica_version_of_member (const replica_t *self, uint32_t id)
+{
+    return paxos_version_of (s_context (self)->paxos, id);
+}
+
+uint32_t replica_version_of_agent (const replica_t *self, const char *name)
+{
+    const known_agent_t *agent = agents_find (replica_parts (self).agents, name);
+    return agent ? agent->version : 0;
+}
+
 void replica_status (const replica_t *self, replica_status_t *status)
 {
     const replica_context_t *context = s_context (self);
@@ -79,6 +90,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .is_handing_over = paxos_is_handing_over (context->paxos),
         .space_low = context->space_low,
         .cluster = state->cluster ? state->cluster : paxos_cluster (context->paxos),
+        .version = state->version,
         .voter = paxos_is_voter (context->paxos),
         .has_lease = paxos_has_lease (context->paxos),
         .leader = paxos_leader (context->paxos),

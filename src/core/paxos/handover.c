@@ -15,6 +15,7 @@
 #include "core/paxos/private.h"
 
 #include "base/check.h"
+#include "base/version.h"
 
 enum {
     FETCHABLE_SLOTS = 1024, /* number of slots that a new leader can easily fetch in phase 1 */
@@ -57,6 +58,15 @@ void paxos_tell_condition (const paxos_t *self, msg_t *message)
     paxos_condition_t own = s_own_condition (self);
     fields->space_low = own.is_low;
     fields->is_stalled = own.is_stalled;
+    fields->version = CLUSTER_VERSION;
+}
+
+uint32_t paxos_version_of (const paxos_t *self, uint32_t id)
+{
+    for (const paxos_peer_t *peer = &self->peers[1]; peer < self->peers + self->n_peers; peer++)
+        if (peer->id == id)
+            return peer->answered_ms >= self->campaign_ms ? peer->version : 0;
+    return id == self->config.id ? CLUSTER_VERSION : 0;
 }
 
 void paxos_note_handover (paxos_t *self, uint64_t round)
@@ -209,6 +219,7 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
     const msg_paxos_heartbeat_t *fields = &grant->paxos.heartbeat;
     paxos_condition_t own = s_own_condition (self);
     from->condition = (paxos_condition_t){fields->space_low, fields->is_stalled};
+    from->version = fields->version ? fields->version : CLUSTER_0_6;
 
     bool serves = self->role == PAXOS_LEADING && self->chosen >= self->barrier_slot;
     if (!serves || !s_is_alive (self, from) || !s_is_better (from->condition, own))

@@ -184,6 +184,8 @@ uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms);
 bool paxos_is_voter (const paxos_t *self);
 /* On a leader: true if this other member has answered a heartbeat within the election time-out. */
 bool paxos_is_alive (const paxos_t *self, uint32_t id);
+/* On a leader: returns the highest version of the cluster that this member knows.  0: it was not heard. */
+uint32_t paxos_version_of (const paxos_t *self, uint32_t id);
 epoch_t paxos_ballot (const paxos_t *self); /* of the known leader, or its own */
 epoch_t paxos_promised (const paxos_t *self);
 uint32_t paxos_leader (const paxos_t *self);    /* 0: unknown */

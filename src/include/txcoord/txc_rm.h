@@ -393,7 +393,9 @@ typedef struct txc_rm_standby {
 typedef void (txc_rm_standby_fn) (void *arg, const txc_rm_standby_t *standby);
 
 typedef struct txc_rm_log {
-    uint64_t flushed;       /* all that was prepared or committed before the call lies below this position */
+    /* All that was prepared or committed before the call lies below this position.  It may be 0 if no program
+     * gets the log. */
+    uint64_t flushed;
     uint32_t n_synchronous; /* for how many standbys the server's own commits wait */
     bool has_names;         /* the configuration names the standbys that may be promoted */
 } txc_rm_log_t;

@@ -39,6 +39,7 @@ static void s_record (rec_t *record, rec_type_t type)
     switch (type) {
     case REC_FORMAT:
         record->format.cluster = wire_sample_u64() | 1;
+        record->format.version = test_below (3);
         break;
     case REC_MEMBERS:
         record->disk.number = wire_sample_u64();
@@ -102,12 +103,15 @@ static void s_record (rec_t *record, rec_type_t type)
     case REC_SWEPT:
         wire_sample_name (record->rm);
         record->swept.slot = wire_sample_u64();
+        record->swept.lock = wire_sample_u64();
         break;
     case REC_AGENT:
         wire_sample_name (record->rm);
         wire_sample_name (record->agent.name);
         record->agent.database = wire_sample_u64() | 1;
         record->agent.slot = wire_sample_u64();
+        record->agent.low = wire_sample_u64();
+        record->agent.lock = wire_sample_u64();
         record->agent.consent = test_below (2);
         break;
     case REC_KV:

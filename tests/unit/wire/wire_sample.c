@@ -469,6 +469,21 @@ static void s_fill_welcome (wire_sample_t *self)
     m->body = s_body();
 }
 
+static void s_fill_replication (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    wire_sample_name (m->rm);
+    if (type == MSG_REPLICATION_QUERY) {
+        m->replication_query = (msg_replication_query_t){.lock = s_u64(), .number = s_u64()};
+        return;
+    }
+    m->replication_reply.lock = s_u64();
+    m->replication_reply.number = s_u64();
+    m->replication_reply.is_partial = s_bool();
+    m->error = s_error (self);
+}
+
 static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
 {
     msg_t *m = &self->message;
@@ -778,6 +793,10 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_LOCK_WAITS:
     case MSG_DEADLOCK:
         s_fill_locks (self, type);
+        break;
+    case MSG_REPLICATION_QUERY:
+    case MSG_REPLICATION_REPLY:
+        s_fill_replication (self, type);
         break;
     case MSG_SNAPSHOT_OPEN:
     case MSG_SNAPSHOT_READY:

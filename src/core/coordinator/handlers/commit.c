@@ -352,6 +352,29 @@ static void s_abort_unvouched (leadership_t *self, gtx_t *gtx, const vouched_t *
     phase2_propose_abort (self, gtx);
 }
 
+/* Aborts the transaction if it has written in a database whose settings can lose the branch.  An agent
+ * refuses new branches there, but this one may be older, or on a connection of the application. */
+static bool s_abort_unsafe (leadership_t *self, gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const branch_ref_t *ref = &gtx->branches[i].ref;
+        const known_agent_t *agent = databases_server_of (self->databases, ref->rm);
+        const rm_entry_t *offer = agent ? agents_offer (agent, ref->rm) : NULL;
+        if (!offer || offer->code != TXC_ECONFIG || ref->vote == VOTE_READ_ONLY)
+            continue;
+        if (!log_trust_may_abort (self->trust, gtx))
+            return false;
+
+        errinfo_t error;
+        error_set (&error, TXC_ECONFIG, "%s", offer->last_error);
+        memcpy (error.rm, ref->rm, sizeof error.rm);
+        gtx_set_reason (gtx, &error);
+        protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+        return true;
+    }
+    return false;
+}
+
 void commit_request (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_COMMIT);
@@ -419,5 +442,6 @@ void commit_request (leadership_t *self, const msg_t *message)
         return;
 
     votes_take_from_request (self, gtx, message);
-    votes_go_on (self, gtx);
+    if (!s_abort_unsafe (self, gtx))
+        votes_go_on (self, gtx);
 }

@@ -9,6 +9,7 @@
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/cluster_version.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/sessions.h"
 
@@ -125,6 +126,7 @@ void hello_receive (leadership_t *self, const msg_t *message)
     if (is_news)
         sessions_announce_directory (self->sessions);
     databases_consider (self->databases, agent);
+    cluster_version_review (self->context, self->agents);
     AGENTS_EACH (self->agents, other)
         if (other == agent || (has_released && !agents_silent_ms (self->agents, other)))
             s_tell_vacancies (self, other);

@@ -15,6 +15,7 @@
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/sessions.h"
 
@@ -388,6 +389,8 @@ void sweep_request (leadership_t *self, const msg_t *request)
                        .rm = rm,
                        .rival = rival,
                        .database = databases_for_sweep (self->databases, rm)};
+    if (sweep.database->lock != offer->lock) /* This can be another server, with other standbys. */
+        sweep.database->replicated_slot = 0;
     sweep.database->lock = offer->lock;
     sweep.database->identity = offer->database;
     s_answer (&sweep, offer->markers);
@@ -401,6 +404,7 @@ void sweep_request (leadership_t *self, const msg_t *request)
 
     if (!rm_state_gets_orders (after))
         return;
+    barriers_review (self->barriers, rm);
     if (after != before)
         votes_wake (self, rm->rm);
     if (after != before || request->sweep_request.has_markers)

@@ -10,6 +10,7 @@
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
@@ -76,6 +77,8 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
 
         gtx->branches[index].vote = ref->vote;
         gtx->branches[index].ref.marked = ref->marked;
+        if (ref->vote == VOTE_YES)
+            barriers_add (self->barriers, &gtx->branches[index]);
     }
 }
 
@@ -122,13 +125,21 @@ void votes_receive (leadership_t *self, const msg_t *message)
         return;
     }
 
+    if (branch->vote == VOTE_YES && message->vote.vote == VOTE_YES)
+        return; /* A repeated yes must not wait at the barrier again. */
+
     gtx_time_vote (gtx, branch, self->context->now_ms);
     branch->vote = message->vote.vote;
+    list_remove (&branch->barrier.link);
     switch (message->vote.vote) {
     case VOTE_YES:
     case VOTE_READ_ONLY:
         branch->ref.marked = message->vote.marked;
         branch->ref.read_only = message->vote.read_only;
+        branch->has_committed = message->vote.has_committed;
+        if (branch->vote == VOTE_YES)
+            barriers_add (self->barriers, branch);
+
         if (gtx_is_agreed (gtx))
             protocol->agreed (self, gtx);
         else

@@ -70,6 +70,8 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
         gtx->state == GTX_INTENT_LOGGING)
         return "the log";
 
+    if (gtx_branch_awaits_standbys (branch))
+        return "the standbys of its database";
     if (awaits_vote && orders_is_last_resource (self, gtx, branch))
         return "the votes of all others: it is the last resource";
 

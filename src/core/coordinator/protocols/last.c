@@ -7,6 +7,7 @@
 #include "core/coordinator/context.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
 
@@ -116,13 +117,21 @@ void last_vote (leadership_t *self, gtx_t *gtx, const msg_t *message)
     ASSERT (message->type == MSG_VOTE);
     ASSERT (gtx->state == GTX_LAST_ASKED);
     gtx_branch_t *branch = &gtx->branches[gtx->last];
+    if (gtx_branch_awaits_standbys (branch))
+        return; /* The vote is repeated.  Under another lock, the leader asks again. */
+
     gtx_time_vote (gtx, branch, self->context->now_ms);
     switch (message->vote.vote) {
     case VOTE_YES:
     case VOTE_READ_ONLY:
         branch->vote = message->vote.vote;
         branch->ref.marked = message->vote.marked;
-        phase2_propose_commit (self, gtx);
+
+        /* If a failover loses this commit, the other branches must still be able to roll back. */
+        if (branch->vote == VOTE_YES)
+            barriers_add (self->barriers, branch);
+        if (!gtx_branch_awaits_standbys (branch))
+            phase2_propose_commit (self, gtx);
         break;
     case VOTE_NO:
         if (!log_trust_may_abort (self->trust, gtx))
@@ -134,6 +143,12 @@ void last_vote (leadership_t *self, gtx_t *gtx, const msg_t *message)
     default: /* not known yet: the branch may have committed, so it is asked again */
         break;
     }
+}
+
+void last_replicated (leadership_t *self, gtx_t *gtx)
+{
+    ASSERT (gtx->state == GTX_LAST_ASKED);
+    phase2_propose_commit (self, gtx);
 }
 
 void last_resolve (leadership_t *self, gtx_t *gtx, bool committed)

@@ -30,6 +30,9 @@ void last_resume_all (leadership_t *self);
 /* Handles the VOTE of a last resource that was asked. */
 void last_vote (leadership_t *self, gtx_t *gtx, const msg_t *message);
 
+/* The standbys of the last resource have its commit. */
+void last_replicated (leadership_t *self, gtx_t *gtx);
+
 /* Takes an operator's statement of the outcome, for a last resource that will never answer. */
 void last_resolve (leadership_t *self, gtx_t *gtx, bool committed);
 

@@ -89,7 +89,7 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
         return branch->vote == VOTE_NONE && !orders_is_last_resource (self, gtx, branch) ? MSG_PREPARE
                                                                                          : MSG_NONE;
     case GTX_LAST_ASKED:
-        return branch - gtx->branches == gtx->last ? MSG_PREPARE : MSG_NONE;
+        return branch - gtx->branches == gtx->last && branch->vote == VOTE_NONE ? MSG_PREPARE : MSG_NONE;
     case GTX_COMMITTING:
         return branch->done || branch->heur ? MSG_NONE : MSG_PHASE2_COMMIT;
     case GTX_ABORTING:

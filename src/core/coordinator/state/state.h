@@ -112,6 +112,10 @@ typedef struct state_rm {
      * the Copy record.  A floor of 0 means that no second copy was seen. */
     uint64_t lock, floor;           /* floor 0: no second copy was ever seen */
     char rival[AGENT_NAME_MAX + 1]; /* the agent of the other copy, until an operator chooses a copy */
+
+    /* Commits have gone on without a standby.  So a copy whose cursor is below this slot needs consent,
+     * unless it has this lock.  0: no copy does. */
+    uint64_t least_slot, least_lock;
 } state_rm_t;
 
 /* The first value of a leadership. */
@@ -126,6 +130,7 @@ typedef struct state_barrier {
 typedef struct state {
     const codec_t *codec;
     uint64_t cluster;
+    uint32_t version; /* of the cluster (base/version.h) */
     uint64_t applied_slot, digest;
     uint64_t clock;     /* the highest hybrid timestamp of all applied values */
     uint64_t newest;    /* the highest number of a session */

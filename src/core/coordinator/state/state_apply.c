@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "core/protocol/hlc.h"
 
 enum { CLOSED_MAX = 16384 /* closed sessions that are kept one by one */ };
@@ -18,6 +19,7 @@ void state_init (state_t *self, const codec_t *codec)
 {
     memset (self, 0, sizeof *self);
     self->codec = codec;
+    self->version = CLUSTER_0_6;
     history_init (&self->history);
     self->kv = kv_new (AGES);
     hash_init (&self->sessions);
@@ -264,7 +266,7 @@ static state_rm_t *s_rm_add (state_t *self, const char *name)
 
 static void s_forget_copies (state_rm_t *rm)
 {
-    rm->lock = rm->floor = 0;
+    rm->lock = rm->floor = rm->least_lock = rm->least_slot = 0;
     rm->rival[0] = '\0';
 }
 
@@ -316,6 +318,10 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         rm->replaced_slot = slot;
         s_forget_copies (rm);
     }
+    if (slot == 0 || record->agent.consent) { /* Both are 0 outside of a checkpoint. */
+        rm->least_slot = record->agent.low;
+        rm->least_lock = record->agent.lock;
+    }
     if (record->agent.database != 0)
         rm->database = record->agent.database;
 
@@ -326,12 +332,29 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
     return true;
 }
 
+static bool s_apply_format (state_t *self, const rec_t *record)
+{
+    if (self->cluster && !record->format.version)
+        return false;
+
+    if (!self->cluster)
+        self->cluster = record->format.cluster;
+    if (record->format.version)
+        self->version = record->format.version;
+    return true;
+}
+
 static bool s_apply_swept (state_t *self, const rec_t *record)
 {
-    const state_rm_t *rm = state_rm (self, record->rm);
+    state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
     if (!rm || !rm->agent[0])
         return false;
+
     history_swept (&self->history, rm->number, record->swept.slot);
+    if (record->swept.lock != 0) {
+        rm->least_slot = record->swept.slot;
+        rm->least_lock = record->swept.lock;
+    }
     return true;
 }
 
@@ -529,10 +552,7 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
 
     switch (record->type) {
     case REC_FORMAT:
-        if (self->cluster)
-            return false;
-        self->cluster = record->format.cluster;
-        return true;
+        return s_apply_format (self, record);
     case REC_BARRIER:
         s_apply_barrier (self, slot, record);
         return true;

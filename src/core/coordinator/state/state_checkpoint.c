@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/version.h"
 
 typedef struct checkpoint_header {
     uint64_t magic, size, history_size, cluster, applied_slot, digest, clock, newest, forgotten, lost,
@@ -118,6 +119,8 @@ static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *reco
     record->type = REC_AGENT;
     record->agent.database = rm->database;
     record->agent.slot = rm->replaced_slot;
+    record->agent.low = rm->least_slot;
+    record->agent.lock = rm->least_lock;
     memcpy (record->agent.name, rm->agent, sizeof record->agent.name);
     memcpy (record->rm, rm->rm, sizeof record->rm);
     s_save (to, 0, record);
@@ -129,6 +132,16 @@ static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *reco
     record->copy.slot = rm->floor;
     memcpy (record->copy.name, rm->rival, sizeof record->copy.name);
     s_save (to, 0, record);
+}
+
+static void s_save_version (const checkpoint_t *to, const state_t *state, rec_t *record)
+{
+    rec_clear (record);
+    record->type = REC_FORMAT;
+    record->format.cluster = state->cluster;
+    record->format.version = state->version;
+    if (state->version > CLUSTER_0_6)
+        s_save (to, 0, record);
 }
 
 static void s_save_barrier (const checkpoint_t *to, const state_barrier_t *barrier, rec_t *record)
@@ -195,6 +208,7 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
     for (uint32_t i = 0; i < self->n_barriers; i++)
         s_save_barrier (&to, &self->barriers[i], record);
     s_save_witnesses (&to, &self->witnesses, record);
+    s_save_version (&to, self, record);
     for (uint32_t i = 0; i < self->n_damage; i++) {
         state_damage_record (&self->damage[i], record);
         s_save (&to, self->damage[i].number, record);

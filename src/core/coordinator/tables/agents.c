@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 
 enum { REFUSALS = 8 }; /* how many refused agents are remembered for operators */
 
@@ -118,6 +119,14 @@ static bool s_is_other_copy (const state_rm_t *rm, const known_agent_t *agent, c
     return state_position (offer->cursor.epoch, offer->cursor.slot) <= rm->floor;
 }
 
+/* True if the agent has reached a standby that commits had gone on without, or an even older copy.  A cursor
+ * is empty until the agent knows its cluster. */
+static bool s_is_left_behind (const state_rm_t *rm, const rm_entry_t *offer)
+{
+    bool has_cursor = offer->lock != 0 && offer->cursor.epoch.round != 0;
+    return has_cursor && offer->lock != rm->least_lock && offer->cursor.slot < rm->least_slot;
+}
+
 bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
                            errinfo_t *error)
 {
@@ -126,10 +135,17 @@ bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, con
         return false;
 
     bool is_other_database = offer->database != rm->database;
-    if (!is_other_database && !s_is_other_copy (rm, agent, offer))
+    bool is_other = is_other_database || s_is_other_copy (rm, agent, offer);
+    if (!is_other && !s_is_left_behind (rm, offer))
         return false;
 
-    if (error)
+    if (error && !is_other)
+        error_set (
+            error, TXC_ECONFIG,
+            "the agent has reached an older copy of %s, such as a standby that was far behind. To go on "
+            "without the commits that it lacks: txctl accept-database %s %s",
+            offer->rm, offer->rm, agent->name);
+    else if (error)
         error_set (error, TXC_ECONFIG,
                    "the agent has reached another %s than the one that is on record as %s. If it is the "
                    "right one: txctl accept-database %s %s",
@@ -238,6 +254,7 @@ static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
+    agent->version = message->agent_hello.version ? message->agent_hello.version : CLUSTER_0_6;
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
@@ -286,7 +303,7 @@ static bool s_differ (const rm_entry_t *a, const rm_entry_t *b)
     if (strcmp (a->rm, b->rm) != 0 || strcmp (a->endpoint, b->endpoint) != 0)
         return true;
     if (a->up != b->up || a->code != b->code || a->database != b->database ||
-        a->no_snapshots != b->no_snapshots)
+        a->no_snapshots != b->no_snapshots || a->schema_version != b->schema_version)
         return true;
     if (a->secret.high != b->secret.high || a->secret.low != b->secret.low)
         return true;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/tables/agents.h"
 
@@ -199,8 +200,8 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
  * database in which it last held a lock (0: none), but not which copy that was. */
 static bool s_may_need_consent (const state_rm_t *rm, const rm_entry_t *offer)
 {
-    bool had_two_copies = rm->floor != 0;
-    return offer->database && (offer->database != rm->database || had_two_copies);
+    bool has_other_copies = rm->floor != 0 || rm->least_slot != 0;
+    return offer->database && (offer->database != rm->database || has_other_copies);
 }
 
 int databases_consent (databases_t *self, const char *name, const char *agent_name)
@@ -333,21 +334,64 @@ void databases_view (const databases_t *self, const char *name, rm_view_t *view)
         view->unexplained = database->unexplained;
 }
 
+bool databases_is_replicated (const databases_t *self, const state_rm_t *rm)
+{
+    const known_agent_t *agent = rm ? agents_of_rm (self->agents, rm->rm) : NULL;
+    return agent && agents_offer (agent, rm->rm)->is_replicated;
+}
+
+bool databases_has_unreplicated_sweep (const databases_t *self, const state_rm_t *rm)
+{
+    const database_check_t *database = databases_known (self, rm);
+    uint64_t last_slot = history_rm (&self->state->history, rm->number)->last_slot;
+    return databases_is_replicated (self, rm) && database->replicated_slot < database->swept_slot &&
+           database->replicated_slot < last_slot;
+}
+
+static void s_propose_swept (databases_t *self, const state_rm_t *rm, uint64_t slot, uint64_t lock)
+{
+    rec_t *record = context_record (self->context, REC_SWEPT);
+    memcpy (record->rm, rm->rm, sizeof record->rm);
+    record->swept.slot = slot;
+    record->swept.lock = lock;
+    context_propose (self->context, record, lock != 0);
+}
+
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial)
+{
+    database_check_t *database = databases_for_sweep (self, rm);
+    if (slot <= database->replicated_slot)
+        return;
+
+    database->replicated_slot = slot;
+    if (is_partial && self->state->version >= CLUSTER_0_7)
+        s_propose_swept (self, rm, slot, database->lock);
+}
+
+/* Returns the slot up to which no copy that can replace the database needs the history any more. */
+static uint64_t s_safe_slot (const databases_t *self, const state_rm_t *rm, uint64_t recorded_slot)
+{
+    const database_check_t *database = databases_known (self, rm);
+    uint64_t slot = database->replicated_slot > recorded_slot ? database->replicated_slot : recorded_slot;
+
+    /* An agent that has lost its lock, as in a failover, no longer tells whether there are standbys. */
+    bool is_alone =
+        !databases_is_replicated (self, rm) && databases_rm_state (self, rm->rm) != RM_STATE_STANDBY;
+    return is_alone || database->swept_slot < slot ? database->swept_slot : slot;
+}
+
 void databases_record_cursors (databases_t *self)
 {
     for (uint32_t i = 0; i < self->n_checks; i++) {
         const database_check_t *database = &self->checks[i];
         const history_rm_t *recorded = history_rm (&self->state->history, i + 1);
-        if (!database->lock || database->check == CHECK_FAILED_CURSOR ||
-            database->swept_slot == recorded->swept_slot)
+        uint64_t slot = s_safe_slot (self, &self->state->rms[i], recorded->swept_slot);
+        if (!database->lock || database->check == CHECK_FAILED_CURSOR || slot == recorded->swept_slot)
             continue;
-        if (database->swept_slot >= recorded->last_slot && recorded->swept_slot >= recorded->last_slot)
+        if (slot >= recorded->last_slot && recorded->swept_slot >= recorded->last_slot)
             continue; /* both cursors have passed every due entry */
 
-        rec_t *record = context_record (self->context, REC_SWEPT);
-        memcpy (record->rm, self->state->rms[i].rm, sizeof record->rm);
-        record->swept.slot = database->swept_slot;
-        context_propose (self->context, record, false);
+        s_propose_swept (self, &self->state->rms[i], slot, 0);
     }
 }
 

@@ -37,6 +37,7 @@ typedef struct database_check {
     uint64_t lock;       /* under which the cursor was read last; 0: it was not read yet */
     uint64_t identity;   /* rm_entry_t.database, at that time */
     uint64_t swept_slot; /* the cursor's slot in this log */
+    uint64_t replicated_slot; /* the same for a cursor that the standbys have; 0: not known */
     bool gap;            /* the log has forgotten commits that were never checked in this database */
     errinfo_t error;     /* why the check has failed */
     gtrid_t unexplained; /* with token: the marker of CHECK_FAILED_MARKER */
@@ -105,6 +106,16 @@ bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock
 
 /* True if the database's answers under this lock count. */
 bool databases_accepts_lock (const databases_t *self, const char *rm, uint64_t lock);
+
+/* True if a yes vote of this database must wait for its standbys (barriers.h). */
+bool databases_is_replicated (const databases_t *self, const state_rm_t *rm);
+
+/* True if the standbys may lack a sweep that has passed entries of the history. */
+bool databases_has_unreplicated_sweep (const databases_t *self, const state_rm_t *rm);
+
+/* Notes that the standbys have the cursor with this slot.  is_partial: one of them may lack it, because
+ * commits go on without that standby.  If it is promoted, it then needs an operator's consent. */
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial);
 
 /* True if the history keeps too many entries for the sweep of this database. */
 bool databases_is_overdue (const databases_t *self, const char *name);

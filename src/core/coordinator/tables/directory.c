@@ -69,7 +69,7 @@ static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
     rm_view_t view = {.rm_state = RM_STATE_STANDBY};
     if (databases)
         databases_view (databases, entry->rm, &view);
-    if (databases && !rm_state_serves (view.rm_state))
+    if (entry->code != TXC_OK || (databases && !rm_state_serves (view.rm_state)))
         entry->up = false;
 
     if (view.rm_state == RM_STATE_REJECTED) {
@@ -116,7 +116,9 @@ static uint64_t s_unserved_from_ms (const directory_t *self, const char *rm)
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
     if (agent && agents_silent_ms (self->agents, agent))
         return agent->heard_ms > context->lead_ms ? agent->heard_ms : context->lead_ms;
-    return agent && agents_offer (agent, rm)->up ? NEVER_MS : context->now_ms;
+
+    const rm_entry_t *offer = agent ? agents_offer (agent, rm) : NULL;
+    return offer && offer->up && offer->code == TXC_OK ? NEVER_MS : context->now_ms;
 }
 
 /* True if nobody has served the resource manager for so long that calls should no longer wait. */
@@ -208,6 +210,7 @@ void directory_send (directory_t *self, uint64_t route, uint64_t session, const 
     msg_t *message = update_message (self->context->update, MSG_DIRECTORY_REPLY, route);
     message->epoch = self->context->epoch;
     message->directory_reply.version = self->version;
+    message->directory_reply.cluster_version = self->state->version;
     message->directory_reply.n_entries = count;
     message->directory_reply.entries = entries;
     message->directory_reply.session = session;

@@ -94,6 +94,8 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
         if (gtrid->mode != MODE_2PC)
             self->branches[i].ref.with_library = false; /* Only two-phase commit has enlisted branches. */
         self->branches[i].ref.read_only = false;        /* The application cannot know this. */
+        list_init (&self->branches[i].barrier.link);
+        self->branches[i].barrier.gtx = self;
         list_init (&self->branches[i].running.link);
         self->branches[i].running.gtrid = &self->gtrid;
     }
@@ -110,6 +112,8 @@ void gtx_destroy (gtx_t **self_p)
     MAGIC_CHECK (self, GTX_MAGIC);
     ASSERT (self->timer.index == 0 && list_is_empty (&self->link) && list_is_empty (&self->held_link));
     MAGIC_CLEAR (self, GTX_MAGIC);
+    for (uint32_t i = 0; i < self->n_branches; i++)
+        list_remove (&self->branches[i].barrier.link);
     free (self->error);
     free (self->label);
     blob_destroy (&self->items);
@@ -191,8 +195,10 @@ void gtx_move (gtx_t *self, gtx_state_t to)
     MAGIC_CHECK (self, GTX_MAGIC);
     transitions_check (gtx_transitions(), self->state, to);
     self->state = (uint8_t) to;
-    for (uint32_t i = 0; i < self->n_branches; i++)
+    for (uint32_t i = 0; i < self->n_branches; i++) {
         self->branches[i].retry = (retry_t){0};
+        list_remove (&self->branches[i].barrier.link);
+    }
     s_check (self);
 }
 
@@ -249,12 +255,20 @@ int gtx_find (const gtx_t *self, const char *rm, uint64_t token)
     return -1;
 }
 
+bool gtx_branch_awaits_standbys (const gtx_branch_t *branch)
+{
+    return !list_is_empty (&branch->barrier.link);
+}
+
+static bool s_agrees (const gtx_branch_t *branch)
+{
+    return branch->vote == VOTE_READ_ONLY ||
+           (branch->vote == VOTE_YES && !gtx_branch_awaits_standbys (branch));
+}
+
 bool gtx_is_agreed (const gtx_t *self)
 {
-    for (uint32_t i = 0; i < self->n_branches; i++)
-        if (self->branches[i].vote != VOTE_YES && self->branches[i].vote != VOTE_READ_ONLY)
-            return false;
-    return self->n_branches > 0 || self->items || self->gtrid.recorded;
+    return gtx_is_agreed_but (self, -1) && (self->n_branches > 0 || self->items || self->gtrid.recorded);
 }
 
 bool gtx_branch_is_enlisted (const gtx_branch_t *branch)
@@ -313,8 +327,7 @@ bool gtx_is_open (const gtx_t *self)
 bool gtx_is_agreed_but (const gtx_t *self, int index)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
-        if ((int) i != index && self->branches[i].vote != VOTE_YES &&
-            self->branches[i].vote != VOTE_READ_ONLY)
+        if ((int) i != index && !s_agrees (&self->branches[i]))
             return false;
     return true;
 }

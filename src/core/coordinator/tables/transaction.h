@@ -21,7 +21,7 @@
 /* clang-format off */
 #define GTX_MAP(X)                                                                                  \
     X (NEW, "new")                                                                                  \
-    X (PREPARING, "preparing")            /* votes are requested */                                 \
+    X (PREPARING, "preparing")            /* votes are requested, or wait for standbys */           \
     X (PRECOMMITTING, "pre-committing")   /* 3pc: all voted yes; PreCommit is sent */               \
     X (ELECTING, "electing")              /* 3pc: the group asks participants for their states */        \
     X (TERMINATING, "terminating")        /* 3pc: elected; PreCommit or PreAbort is sent */         \
@@ -40,6 +40,14 @@
 typedef enum gtx_state { GTX_MAP (GTX_ENUM) GTX_STATES } gtx_state_t;
 #undef GTX_ENUM
 
+/* The wait of a yes at the replication barrier of its database (barriers.h). */
+typedef struct gtx_barrier {
+    list_t link; /* on no list: the vote does not wait */
+    struct gtx *gtx;
+    uint64_t number; /* of the first query that covers the vote */
+    uint64_t lock;   /* under which the vote was cast */
+} gtx_barrier_t;
+
 typedef struct gtx_branch {
     /* The branch as the library or the log has named it.  `ref.vote` is hearsay: it shows that the branch was
      * prepared, but only `vote` counts for the decision. */
@@ -48,10 +56,12 @@ typedef struct gtx_branch {
     /* The heuristic end that the agent has reported.  Once it is recorded, it counts as the
      * acknowledgement. */
     uint8_t heur;
+    bool has_committed; /* its yes comes from a committed marker */
     bool done;        /* the branch has acknowledged phase 2 */
     bool client_told; /* the client knows that the branch is committed */
     bool presumed;    /* the agent found the branch gone, and presumes that it ended as decided */
     retry_t retry;    /* of the message that the branch needs now */
+    gtx_barrier_t barrier;
     snapshots_branch_t running;
 } gtx_branch_t;
 
@@ -122,9 +132,12 @@ rec_t *gtx_fill_commit (const gtx_t *self, rec_t *record);
 /* Returns the index of a branch, or -1. */
 int gtx_find (const gtx_t *self, const char *rm, uint64_t token);
 
-/* True if every branch has voted yes or read-only. */
+/* True if the branch has voted yes, and its database's standbys may still lack it. */
+bool gtx_branch_awaits_standbys (const gtx_branch_t *branch);
+
+/* True if every branch has voted yes or read-only, and no vote waits for standbys. */
 bool gtx_is_agreed (const gtx_t *self);
-/* True if every branch but this one has voted yes or read-only. */
+/* The same for every branch but this one. */
 bool gtx_is_agreed_but (const gtx_t *self, int index);
 /* True if no branch wrote anything. */
 bool gtx_is_read_only (const gtx_t *self);

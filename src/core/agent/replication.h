@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication.h - tells the leader when the standbys of one database have its prepared branches.
+ *
+ * For each query, the machine reads the position of the server's log, and polls until the standbys have
+ * flushed that far.  If the server's own commits wait for synchronous standbys, as many of these must have
+ * the position. Otherwise each standby that could be promoted must have it.  A server that cannot list its
+ * standbys waits for them in the poll itself.
+ *
+ * Scans and polls both list the standbys, each of which is in one of these states:
+ *
+ *   catching up   It has just connected, and nobody waits for it yet.
+ *   in step       Commits wait for it.
+ *   stalled       It has been behind for seconds.  Queries fail, and no branch may begin.
+ *   left out      It has been stalled for a minute.  Commits go on without it, until it has caught up.
+ *
+ * A standby that leaves the server's list counts for one more second.  When a server dies, its senders can
+ * end before its other sessions, so the agent could still read an empty list there.
+ */
+#ifndef CORE_AGENT_REPLICATION_H
+#define CORE_AGENT_REPLICATION_H
+
+#include "core/agent/context.h"
+
+typedef struct replication replication_t;
+
+replication_t *replication_new (context_t *context, uint8_t rm);
+void replication_destroy (replication_t **self_p);
+
+uint64_t replication_next_ms (const replication_t *self);
+void replication_tick (replication_t *self);
+
+/* Takes the leader's REPLICATION_QUERY. */
+void replication_query (replication_t *self, const msg_t *query);
+
+/* Takes the result of a complete scan that began at began_ms. */
+void replication_scanned (replication_t *self, const work_done_t *done, uint64_t began_ms);
+
+/* Takes the result of WORK_REPLICATION. */
+void replication_work_done (replication_t *self, const work_done_t *done);
+
+/* Returns a small number that changes when replication_describe begins to say something else. */
+unsigned replication_summary (const replication_t *self);
+
+/* Fills in what a heartbeat says about the standbys.  Call it after database_describe. */
+void replication_describe (const replication_t *self, rm_entry_t *entry);
+
+#endif
