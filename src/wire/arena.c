@@ -106,7 +106,7 @@ int arena_why (const arena_t *self)
 size_t arena_budget (size_t size)
 {
     /* The first RATIO_ENDS bytes may be small fields, whose structs take RATIO times as much memory. */
-    enum { FIXED = 256 << 10, RATIO = 64, RATIO_ENDS = 288 << 10 };
+    enum { FIXED = 256 << 10, RATIO = 80, RATIO_ENDS = 288 << 10 };
     size_t small_fields = size < RATIO_ENDS ? size : RATIO_ENDS;
     return FIXED + RATIO * small_fields + 2 * size;
 }

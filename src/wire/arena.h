@@ -42,7 +42,7 @@ int arena_why (const arena_t *self);
 
 /* Returns the budget for decoding size bytes.  A short message needs many times its encoded size for structs,
  * but a large one is mostly text and body.  So the budget is twice the size, plus a part that grows with the
- * size up to about 18 MiB. */
+ * size up to about 23 MiB. */
 size_t arena_budget (size_t size);
 
 #endif

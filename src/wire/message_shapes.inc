@@ -65,7 +65,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (unmasks_tokens, unmasks_tokens)},
        {SHAPE_BOOL (is_replicated, is_replicated)},
        {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
-       {SHAPE_U32 (schema_version, schema_version)})
+       {SHAPE_U32 (schema_version, schema_version)},
+       {SHAPE_BOOL (has_cursor, has_cursor)})
 #undef WIRE
 #undef CORE
 
@@ -761,7 +762,8 @@ SHAPE (s_participant_state, participant_state,
        {SHAPE_U64 (lock, participant.lock)},
        {SHAPE_U64 (number, participant.number)},
        {SHAPE_U64 (elected, participant.elected)},
-       {SHAPE_U64 (attempt, participant.attempt)})
+       {SHAPE_U64 (attempt, participant.attempt)},
+       {SHAPE_BOOL (is_refusal, participant.is_refusal)})
 #undef WIRE
 #undef CORE
 

@@ -24,6 +24,29 @@
     X (POOL_NEVER_LEFT, "a stopping agent does not say that it has left no branch")                                  \
     X (POOL_NEVER_STOPS, "a stopping agent waits out its whole time")                                                \
     X (POOL_COMMIT_BETWEEN_AGENTS, "an enlisted branch does not wait for the next agent")                            \
+    X (BARRIER_EARLIER_QUERY, "a batch of votes passes with a query that is older than some of them")                \
+    X (BARRIER_EARLIER_POLL, "the position comes from a poll that began before the query")                           \
+    X (BARRIER_ANY_LOCK, "a vote passes with the position of another server")                                        \
+    X (BARRIER_EARLIER_LEADER, "a vote that an earlier leader has had counts as replicated")                         \
+    X (BARRIER_OPEN_AT_STOP, "an agent that stops as planned lets the votes pass")                                   \
+    X (BARRIER_OPEN_IN_PAUSE, "a vote that arrives in a snapshot's pause does not wait for standbys")                \
+    X (BARRIER_NOT_FOR_LIBRARY, "a vote that a library passes on does not wait for standbys")                        \
+    X (BARRIER_NOT_FOR_LAST, "the commit of a last resource does not wait for standbys")                             \
+    X (BARRIER_ABORTS_LAST, "a stalled standby aborts a transaction whose last resource has committed")              \
+    X (BARRIER_AWAITS_BACKUP, "votes wait for a backup")                                                             \
+    X (BARRIER_BACKUP_CONFIRMS, "a synchronous backup stands in for a standby")                                      \
+    X (BARRIER_AWAITS_CATCH_UP, "votes wait for a standby that is catching up")                                      \
+    X (BARRIER_MISSES_FIRST_STANDBY, "only the first scan looks for standbys")                                       \
+    X (BARRIER_STAYS_SYNCHRONOUS, "a server that has left its synchronous mode still counts as synchronous")         \
+    X (BARRIER_TRUSTS_SYNCHRONOUS, "a branch that is prepared in a synchronous server counts as replicated")         \
+    X (BARRIER_DROPS_VANISHED, "a standby stops counting as soon as it leaves the list")                             \
+    X (BARRIER_FORGETS_EARLY, "the log forgets an outcome that a standby still needs")                               \
+    X (BARRIER_LEFT_OUT_SERVES, "a standby that was left out is served without consent")                             \
+    X (BARRIER_ALLOWS_3PC, "three-phase commit runs with an asynchronous standby")                                   \
+    X (BARRIER_KILL_CONFIRMS, "plugin: a wait for a replica that a KILL has ended counts as a confirmation")         \
+    X (BARRIER_FALLBACK_CONFIRMS, "plugin: a write counts as replicated after the fallback to asynchronous mode")    \
+    X (REFUSAL_AFTER_PRECOMMIT, "a pre-committed terminator takes a refusal for an abort")                           \
+    X (REFUSAL_AFTER_FORGOTTEN, "a terminator takes a refusal for an abort although the log has forgotten")          \
     X (SESSION_NOT_LOGGED, "a session is told to its client before SessionOpen is durable")                          \
     X (CLOSE_NOT_LOGGED, "a session is told closed before SessionClose is durable")                                  \
     X (COMMIT_BEFORE_DURABLE, "phase 2 begins before the Commit record is durable")                                  \

@@ -82,6 +82,9 @@ enum {
     X (RM_CRASH, 0, "resource manager killed and restarted")                                    \
     X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \
     X (RM_FAILOVER, 0, "resource manager came back as a promoted standby")                      \
+    X (STANDBY_STALLED, 0, "link to the standby of a database was dead for a while")             \
+    X (STANDBY_RESTARTED, 0, "standby of a database was stopped, and caught up again")          \
+    X (STANDBY_MODE_CHANGED, 0, "database left its synchronous mode, or returned to it")        \
     X (RM_PUT_BACK, 0, "resource manager came back with an earlier state of its data")          \
     X (RM_LOST_WITH_AGENT, 0, "agent died together with its databases, which failed over")      \
     X (RM_TWO_PRIMARIES, 0, "standby promoted while the old primary kept running")              \
@@ -123,7 +126,7 @@ struct sim_proc {
     uint8_t number; /* among all processes: position in sim->procs */
     bool up;
     char name[16];
-    const sim_t *sim; /* of coordinators and agents, for their traces */
+    const sim_t *sim; /* of coordinators, agents and resource managers */
     uint64_t life;
     uint64_t powered_off_at; /* us, when its machine last crashed; 0: never */
     uint64_t paused_until;   /* us; 0: runs */
@@ -179,6 +182,7 @@ struct sim {
     bool calm;   /* a seed without faults: everything must succeed */
     bool healed; /* faults are over: everything must end */
     bool finished;
+    bool quiet; /* only standbys and primaries fail, so the daemons learn of a change within seconds */
     uint32_t rate[SIM_FAULTS]; /* this seed's, per million; 0: not enabled */
     bool enabled[SIM_FAULTS];
     bool plotted[SIM_FAULTS]; /* with --snapshots: the kinds that plots use (sim_plots.h) */
@@ -279,6 +283,9 @@ extern bool sim_enlisted;     /* most branches are enlisted, and their connectio
 extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
+
+/* Each database has a standby, and most faults concern these (sim_standby.h). */
+extern bool sim_standbys;
 
 /* Until the faults end, every pre-vote is granted.  Otherwise a candidate that is far behind rarely stands,
  * and the rules for it go untested. */

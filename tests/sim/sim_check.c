@@ -327,8 +327,11 @@ void sim_check_copy (sim_t *sim, uint64_t slot, const rec_t *record)
     rm->has_copy_record = true;
     rm->barred = NULL;
     rm->barred_slot = slot;
+
+    /* A restored group can choose the record again, after a newer copy has been made from the right one. */
     for (uint32_t i = 0; i < SIM_SERVERS && rm->markers && sim_rm_other (rm); i++)
-        if (rm->servers[i].lock == record->copy.lock)
+        if (rm->servers[i].lock == record->copy.lock &&
+            !(sim->restored && rm->servers[1 - i].cursor.slot > slot))
             rm->barred = &rm->servers[1 - i];
 }
 

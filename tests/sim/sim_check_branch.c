@@ -288,6 +288,9 @@ void sim_check_cursor (sim_t *sim, const sim_server_t *server, const cursor_t *t
 {
     if (!to->gap || server->cursor.gap)
         return;
+    SIM_EACH_TX (tx, sim)
+        tx->is_behind_gap |= sim_reflog_forgotten (sim->reflog, sim, tx);
+
     bool can_be_behind = server->rm->went_back || sim->restored;
     if (!can_be_behind || !sim_reflog_has_forgotten (sim->reflog))
         sim_violation (sim, "needless-gap", "%s gets a gap, but no commit can have escaped its sweeps",

@@ -122,7 +122,10 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
 {
     sim_tx_t *tx = branch->tx;
     bool is_logged = tx->logged == SIM_OUTCOME_COMMIT;
-    if (s_is_named (branch))
+    if (branch->failed_over && !branch->one_phase && !tx->operated && !tx->by_hand)
+        sim_violation (sim, "split-by-failover", "%s is missing, because a failover has lost it",
+                       sim_branch_name (branch));
+    else if (s_is_named (branch))
         sim->stats->lost_named++;
     else if (branch->one_phase && branch->vanished) /* a failover or a restore, and never a mere crash */
         sim_waive (sim, tx, SIM_WAIVER_LOST_ONE_PHASE);
@@ -135,7 +138,8 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
     else if (s_stays_pending (sim, tx))
         sim_waive (sim, tx, SIM_WAIVER_MEMBER_UNDECIDED);
-    else if (branch->rm->primary->had_gap && sim_reflog_forgotten (sim->reflog, sim, tx))
+    else if (branch->rm->primary->had_gap &&
+             (tx->is_behind_gap || sim_reflog_forgotten (sim->reflog, sim, tx)))
         sim_waive (sim, tx, SIM_WAIVER_BEYOND_HISTORY);
     else if (s_has_committed_unseen (tx))
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);

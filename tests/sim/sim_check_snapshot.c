@@ -248,9 +248,12 @@ typedef struct s_holder {
 static bool s_note_held (void *arg, const gtx_view_t *view)
 {
     const s_holder_t *holder = arg;
-    for (uint32_t i = 0; i < view->n_branches; i++)
-        if (strcmp (view->branches[i].state, "prepared") != 0)
+    for (uint32_t i = 0; i < view->n_branches; i++) {
+        const gtx_branch_view_t *branch = &view->branches[i];
+        if (strcmp (branch->state, "prepared") != 0 ||
+            (branch->waits[0] && !strstr (branch->waits, "snapshot")))
             return true;
+    }
     if (view->decision == DECIDED_NOTHING && view->n_branches > 0)
         sim_tx_get (holder->sim, &view->gtrid)->held_by = holder->epoch;
     return true;

@@ -181,9 +181,9 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         self->slots[i].left = auditor ? 0
                                       : (uint32_t) sim_between (sim, 1,
-                                                                sim->enlisting > 50 ? 20
-                                                                : sim_readers       ? 14
-                                                                                    : 8);
+                                                                sim->enlisting > 50 || sim_standbys ? 20
+                                                                : sim_readers                       ? 14
+                                                                                                    : 8);
     for (uint32_t i = 0; sim_cut_link && i < SIM_SLOTS; i++)
         self->slots[i].left = UINT32_MAX;
     for (uint32_t i = 0; i < SIM_CALLEES; i++)

@@ -49,7 +49,7 @@ static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
-           "[--any-candidate] "
+           "[--any-candidate] [--standbys] "
            "[--forger] "
            "[--services] [--propagation] "
            "[--kv] [--snapshots] [--crowded] [--lasting] [--cut-link] [--mutant NAME] [--trace] [--verbose]\n"
@@ -228,6 +228,7 @@ int main (int argc, char **argv)
         OPT_FORGETS,
         OPT_ANY_CANDIDATE,
         OPT_MAINTENANCE,
+        OPT_STANDBYS,
         OPT_ALONE,
         OPT_HOSTILE,
         OPT_FORGER,
@@ -256,6 +257,7 @@ int main (int argc, char **argv)
                                           {"forgets", no_argument, NULL, OPT_FORGETS},
                                           {"any-candidate", no_argument, NULL, OPT_ANY_CANDIDATE},
                                           {"maintenance", no_argument, NULL, OPT_MAINTENANCE},
+                                          {"standbys", no_argument, NULL, OPT_STANDBYS},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"forger", no_argument, NULL, OPT_FORGER},
                                           {"services", no_argument, NULL, OPT_SERVICES},
@@ -310,6 +312,9 @@ int main (int argc, char **argv)
             break;
         case OPT_MAINTENANCE:
             sim_maintenance = true;
+            break;
+        case OPT_STANDBYS:
+            sim_standbys = true;
             break;
         case OPT_ANY_CANDIDATE:
             sim_any_candidate = true;

@@ -121,6 +121,8 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
             sim_violation (sim, "writer-called-read-only",
                            "the log says that %s has only read, but it has written",
                            sim_branch_name (branch));
+        if (branch && !tx->operated && !tx->by_hand && !record->commit.by_operator)
+            sim_standby_check_commit (sim, branch);
         tx->listed[i] = listed->token;
     }
     SIM_EACH_BRANCH (branch, tx)

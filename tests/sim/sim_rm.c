@@ -37,6 +37,8 @@ void sim_rm_new (sim_t *sim, uint32_t index)
     self->primary = &self->servers[0];
     self->primary->exists = true;
     list_init (&self->branches);
+    self->proc.sim = sim;
+    sim_standby_init (sim, self);
     sim->procs[sim->n_procs++] = &self->proc;
     sim->rms[index] = self;
     sim_rm_start (sim, self);
@@ -83,6 +85,7 @@ static void s_remember (sim_server_t *server, sim_undo_t undo)
         server->max_undo = server->max_undo ? 2 * server->max_undo : 64;
         server->undo = mem_realloc (server->undo, server->max_undo * sizeof *server->undo);
     }
+    undo.at = server->rm->proc.sim->now;
     server->undo[server->n_undo++] = undo;
     server->forced = server->n_undo;
 }
@@ -119,7 +122,7 @@ static void s_set_state (sim_server_t *server, sim_branch_t *branch, sim_row_t r
         bool was_active = branch->rows[server->index].state == SIM_BRANCH_ACTIVE;
         branch->vanished |= was_active;
         if (!was_active)
-            sim_rm_lose_end (branch);
+            sim_rm_lose_end (&server->rm->servers[1 - server->index], branch);
     }
     sim_rm_set_row (server, branch, row, true);
 }
@@ -271,6 +274,7 @@ void sim_request_fini (sim_request_t *request)
     free (request->found);
     free (request->open);
     free (request->markers);
+    free (request->standbys);
 }
 
 void sim_request_lose (sim_request_t *request)

@@ -22,6 +22,7 @@
 
 #include "core/protocol/work.h"
 #include "sim.h"
+#include "sim_standby.h"
 #include "sim_truth.h"
 
 typedef enum sim_rm_kind { SIM_RM_PGSQL, SIM_RM_MYSQL } sim_rm_kind_t;
@@ -33,7 +34,8 @@ typedef struct sim_undo {
     sim_participant_t participant;
     cursor_t cursor;
     bool had_gap;
-    bool first; /* this change begins a transaction */
+    bool first;  /* this change begins a transaction */
+    uint64_t at; /* us */
 } sim_undo_t;
 
 struct sim_server {
@@ -69,6 +71,7 @@ struct sim_rm {
     uint64_t lives;       /* of all its servers so far */
     sim_server_t servers[SIM_SERVERS];
     sim_server_t *primary; /* new connections lead to this server */
+    sim_standby_t standby; /* of the primary */
     list_t branches;       /* all that it ever had */
     uint32_t n_branches;
     uint32_t chosen;   /* the agents that an Agent record has ever named, one bit for each */
@@ -111,6 +114,7 @@ typedef struct sim_request {
     work_done_t result;
     found_t *found; /* the lists of result.scan */
     marker_t *open, *markers;
+    standby_t *standbys;
 } sim_request_t;
 
 /* --- data and sessions, sim_rm.c */
@@ -210,8 +214,8 @@ void sim_rm_lose_participant (sim_branch_t *branch);
 
 /* --- other copies of the data, sim_rm_copy.c */
 
-/* The branch has ended, but a copy of its database still has it prepared. */
-void sim_rm_lose_end (sim_branch_t *branch);
+/* The branch has ended, but this copy of its database still has it prepared. */
+void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch);
 
 /* Takes the server's latest transactions back, until it has only this number of changes. */
 void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo);

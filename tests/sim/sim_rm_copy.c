@@ -16,13 +16,14 @@
 
 enum { LAG_MAX = 12 /* transactions that a standby lacks at most */ };
 
-void sim_rm_lose_end (sim_branch_t *branch)
+void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch)
 {
     branch->reappeared = true;
 
-    /* The end of its branch is a participant's last promise.  The other participants rely on it when they
-     * delete their rows, and refuse every question afterwards. */
-    if (branch->tx->gtrid.mode == MODE_3PC)
+    /* A participant that has missed PreCommit has nothing but the commit of its branch to remember that all
+     * have voted. */
+    const row_state_t *row = &branch->participants[copy->index].state;
+    if (branch->tx->gtrid.mode == MODE_3PC && branch->committed && row->kind != VOTE_YES && !row->outcome)
         sim_rm_lose_participant (branch);
 }
 
@@ -36,7 +37,7 @@ static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo
                    is_prepared ? "has prepared again" : "no longer has", sim_branch_name (branch));
         branch->vanished |= !is_prepared;
         if (is_prepared)
-            sim_rm_lose_end (branch);
+            sim_rm_lose_end (server, branch);
     }
     *row = undo->row;
 
@@ -60,6 +61,8 @@ void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo)
         }
     }
     server->forced = n_undo;
+    if (server == server->rm->primary && server->rm->standby.flushed > n_undo)
+        server->rm->standby.flushed = n_undo;
 }
 
 /* Returns the number of changes that the server had before its last n transactions. */
@@ -93,19 +96,26 @@ static void s_go_back (sim_t *sim, sim_server_t *server, size_t n_undo)
                (unsigned) server->cursor.slot);
 }
 
+/* A standby that txcoord cannot see lacks any number of transactions. */
 static size_t s_standby_state (sim_t *sim, const sim_server_t *server)
 {
+    if (server->rm->standby.kind != SIM_STANDBY_UNSEEN)
+        return sim_standby_position (sim, server->rm);
     return s_before (server, sim_percent (sim, 35) ? 0 : sim_between (sim, 1, LAG_MAX));
 }
 
 void sim_rm_fail_over (sim_t *sim, sim_rm_t *self)
 {
-    if (self->service)
+    if (self->service || !sim_standby_can_be_promoted (self))
         return;
     sim_count (sim, SIM_FAULT_RM_FAILOVER);
     sim_rm_crash (sim, self);
     sim_trace (sim, self->proc.name, "is replaced by its standby");
-    s_go_back (sim, self->primary, s_standby_state (sim, self->primary));
+    size_t n_undo = s_standby_state (sim, self->primary);
+    if (sim_standby_promote (sim, self))
+        sim_rm_undo (sim, self->primary, n_undo);
+    else
+        s_go_back (sim, self->primary, n_undo);
     if (sim_percent (sim, 70))
         sim_rm_start (sim, self);
 }
@@ -122,6 +132,7 @@ void sim_rm_put_back (sim_t *sim, sim_rm_t *self)
     if (n_undo == SIZE_MAX)
         n_undo = s_before (server, 1 + sim_between (sim, 0, server->n_undo >> sim_below (sim, 3)));
     s_go_back (sim, server, n_undo);
+    sim_standby_rebuild (sim, self);
 }
 
 static void s_on_join (sim_t *sim, sim_event_t *event)
@@ -154,8 +165,10 @@ void sim_rm_fork (sim_t *sim, sim_rm_t *self)
         if (row->state == SIM_BRANCH_ACTIVE)
             row->state = SIM_BRANCH_ROLLED_BACK;
     }
+    size_t n_undo = s_standby_state (sim, old);
     self->primary = copy;
-    s_go_back (sim, copy, s_standby_state (sim, copy));
+    s_go_back (sim, copy, n_undo);
+    sim_standby_rebuild (sim, self);
     sim_after (sim, sim_between (sim, 100, 20000) * SIM_MS, NULL, 0, s_on_join)->data = self;
 }
 
@@ -168,6 +181,7 @@ void sim_rm_switch_off (sim_t *sim, sim_server_t *gone)
     sim_trace (sim, self->proc.name, "server %u is switched off for good", gone->index);
     sim_rm_stop_server (sim, gone);
     gone->exists = false;
+    sim_standby_rebuild (sim, self);
 }
 
 void sim_rm_join (sim_t *sim, sim_rm_t *self)

@@ -163,6 +163,7 @@ static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
         scan->secret = s_secret (request->rm);
         scan->ends_sessions = true;
         scan->needs_prepare = request->rm->binary_log;
+        sim_standby_list (sim, request);
         if (reads_table)
             scan->cursor = server->cursor;
         return SIM_GOES_ON;

@@ -9,7 +9,7 @@
 
 uint8_t sim_rm_read_rows (sim_t *sim, sim_request_t *request)
 {
-    if (sim_strikes (sim, SIM_FAULT_RM_RETRY))
+    if (sim_strikes (sim, SIM_FAULT_RM_RETRY) || !sim_standby_confirms (request))
         return WORK_RETRY;
     buffer_t list = {0};
     SIM_EACH_RM_BRANCH (branch, request->rm) {
@@ -68,7 +68,7 @@ uint8_t sim_rm_write_rows (sim_t *sim, sim_request_t *request)
     bool first = true;
     for (size_t at = 0; participant_rows_next (request->work.body, &at, &row); first = false)
         s_change (sim, server, sim_branch_get (sim, request->rm, &row.gtrid, row.token), &row, first);
-    return WORK_OK;
+    return sim_standby_confirms (request) ? WORK_OK : WORK_LOST;
 }
 
 void sim_rm_lose_participant (sim_branch_t *branch)

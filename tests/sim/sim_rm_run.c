@@ -60,6 +60,7 @@ static uint8_t s_prepare (sim_t *sim, sim_request_t *request)
         sim_rm_commit (sim, branch->server, branch);
     else
         sim_rm_prepare (sim, branch->server, branch);
+    branch->position = branch->server->n_undo;
     return WORK_OK;
 }
 
@@ -74,6 +75,7 @@ static bool s_begin (sim_t *sim, sim_request_t *request)
     sim_branch_t *branch = sim_branch_get (sim, request->rm, &id->gtrid, id->token);
     if (branch->server)
         sim_violation (sim, "recreated", "%s is begun again", sim_branch_name (branch));
+    sim_standby_check_begin (sim, request);
     branch->server = server;
     branch->rows[server->index].state = SIM_BRANCH_ACTIVE;
     branch->owned = owned;
@@ -252,6 +254,8 @@ static uint8_t s_step (sim_t *sim, sim_request_t *request)
         return sim_rm_settle (sim, request);
     case WORK_SWEEP:
         return sim_rm_sweep (sim, request);
+    case WORK_REPLICATION:
+        return sim_standby_poll (sim, request);
     case WORK_READ_ROWS:
         return sim_rm_read_rows (sim, request);
     case WORK_WRITE_ROWS:

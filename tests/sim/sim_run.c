@@ -36,7 +36,7 @@ enum {
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
 bool sim_any_candidate, sim_calls, sim_crowded, sim_cut_link, sim_forger, sim_forgets, sim_lasting,
-    sim_maintenance, sim_readers;
+    sim_maintenance, sim_readers, sim_standbys;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -85,6 +85,7 @@ static void s_build (sim_t *sim)
     sim->stable_routes = sim_percent (sim, 50);
     sim->enlisting = sim_enlisted || sim_stopped || sim_percent (sim, 25) ? 90 : 35;
     sim_faults_draw (sim);
+    sim_standby_draw_faults (sim);
     sim->group = sim_group_new (sim->n_founders);
     sim->reflog = mem_calloc (1, sizeof *sim->reflog);
     if (sim_with_kv)
@@ -342,7 +343,8 @@ static bool s_knows_all_agents (const sim_t *sim, const sim_branch_t *branch)
 }
 
 /* True if the participants may be unable to end this branch: a copy of its database lacks its row, or they do
- * not know the agent that serves another one. */
+ * not know the agent that serves another one.  Or they have left the outcome to the log, while this one is
+ * pre-committed. */
 static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
@@ -350,6 +352,10 @@ static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
     const sim_participant_t *stored = &branch->participants[branch->rm->primary->index];
     if (branch->tx->limit == SIM_WAIVER_ROW_LOST && (!stored->exists || stored->state.refused))
         return true;
+    if (stored->state.kind == VOTE_YES && branch->tx->logged != SIM_OUTCOME_NONE)
+        SIM_EACH_BRANCH (other, branch->tx)
+            if (other->participant_durable && other->participants[other->rm->primary->index].state.refused)
+                return true;
     return !s_knows_all_agents (sim, branch);
 }
 
@@ -616,6 +622,7 @@ static void s_live (sim_t *sim)
     }
 
     uint64_t active = sim_between (sim, 5, 40) * SIM_S;
+    sim_standby_plan (sim, active);
     if (sim_gone) {
         active = sim_between (sim, 100, 10000) * SIM_MS;
         sim_faults_plan (sim, active);
@@ -632,7 +639,7 @@ static void s_live (sim_t *sim)
         sim_lasting_plan (sim);
     if (sim_crowded)
         sim_agent_plan_stops (sim);
-    s_run_until (sim, active, sim_forgets ? s_never : s_clients_are_over);
+    s_run_until (sim, active, sim_forgets || sim_standbys ? s_never : s_clients_are_over);
     if (sim_hostile) { /* after lies, not everything can end */
         sim_faults_heal (sim);
         s_run_until (sim, 20 * SIM_S, s_never);

@@ -247,6 +247,15 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add (line, " inc=%04" PRIx64, m->agent_welcome.incarnation & 0xffff);
         s_add_code (line, m->agent_welcome.code);
         break;
+    case MSG_REPLICATION_QUERY:
+        s_add_lock (line, m->replication_query.lock);
+        s_add (line, " number=%" PRIu64, m->replication_query.number);
+        break;
+    case MSG_REPLICATION_REPLY:
+        s_add_lock (line, m->replication_reply.lock);
+        s_add (line, " number=%" PRIu64 " code=%d", m->replication_reply.number, m->replication_reply.code);
+        s_add_bool (line, m->replication_reply.is_partial, "partial");
+        break;
     case MSG_SWEEP_REQUEST:
         s_add_lock (line, m->sweep_request.lock);
         s_add_cursor (line, "cursor", &m->sweep_request.cursor);

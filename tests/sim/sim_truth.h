@@ -108,7 +108,8 @@ struct sim_branch {
 
     /* These facts stay true, whatever a later copy of the database has. */
     uint64_t prepared_at, ended_at; /* us; 0: never */
-    uint64_t objected_at;           /* us; when health last objected while it was prepared */
+    size_t position;      /* the server's number of changes after the prepare, or a last resource's commit */
+    uint64_t objected_at; /* us; when health last objected while it was prepared */
     bool committed;
     bool one_phase;   /* the branch was committed in one phase */
     bool ended_by_op; /* a request ended it, not a crash or a lost session */
@@ -118,6 +119,7 @@ struct sim_branch {
     bool unserved;    /* prepared only on a server other than the accepted one */
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
     bool vanished;    /* a copy of the database lacks the prepare, or the one-phase commit */
+    bool failed_over; /* it has vanished in a failover to a standby for which txcoord had to wait */
     bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */
     bool unlogged;    /* an agent has shown operators its marker as one without an outcome */
     bool hazard;      /* a Heuristic record says that this member of a three-phase commit may be lost */
@@ -211,6 +213,7 @@ struct sim_tx {
     /* The outcome in the durable log, as sim_reflog.h reads it. */
     sim_outcome_t logged;
     bool logged_end;
+    bool is_behind_gap;  /* the log had forgotten it when a database got a gap */
     bool logged_report;  /* like reported, but only while the log has the record */
     bool had_end;        /* like logged_end, even if a restored log lacks the record */
     uint64_t last_slot;  /* of its last record that decides or promises something */

@@ -104,7 +104,11 @@ static void s_answer (sim_t *sim, s_job_t *job)
         s_note_lock (sim, job);
     if (job->request.result.status == WORK_LOST)
         s_note_lost (sim, job);
-    sim_after (sim, sim_between (sim, 5, 100), NULL, 0, s_on_answer)->data = job;
+
+    /* The position that a poll has read can be old when it arrives. */
+    bool is_late = job->request.work.op == WORK_REPLICATION && !sim->healed &&
+                   sim->enabled[SIM_FAULT_STATEMENT_SLOW] && sim_percent (sim, sim_standbys ? 30 : 5);
+    sim_after (sim, sim_between (sim, 5, is_late ? 10 * SIM_S : 100), NULL, 0, s_on_answer)->data = job;
 }
 
 static void s_lose (sim_t *sim, s_job_t *job)

@@ -27,6 +27,10 @@ static void s_advance_in (sim_t *sim, sim_client_t *self, uint32_t slot, uint64_
 
 void sim_client_advance (sim_t *sim, sim_client_t *self, uint32_t slot)
 {
+    if (sim_standbys && sim_client_slot (self, slot)->state == SIM_SLOT_IDLE && sim_percent (sim, 50)) {
+        s_advance_in (sim, self, slot, sim_between (sim, SIM_MS, 3 * SIM_S)); /* to outlast some stalls */
+        return;
+    }
     s_advance_in (sim, self, slot,
                   sim_percent (sim, 90) ? sim_between (sim, 1, 500) : sim_between (sim, SIM_MS, SIM_S));
 }
@@ -126,7 +130,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->works = 0;
     bool enlists = sim_percent (sim, sim->enlisting);
     uint8_t mode = s_mode (sim);
-    if (mode == MODE_3PC && sim->calm && !s_all_have_markers (sim))
+    if (mode == MODE_3PC && sim->calm && (!s_all_have_markers (sim) || sim_standby_is_any_asynchronous (sim)))
         mode = MODE_2PC;                   /* in a calm seed everything must succeed */
     enlists = enlists && mode == MODE_2PC; /* the other modes refuse it */
     for (uint32_t i = 0; i < sim->n_rms; i++)

@@ -13,6 +13,7 @@ RUNS = [
     "--seeds 1-100 --propagation",
     "--count",
     "--seeds 1-390 --mode 3pc",
+    "--seeds 1-150 --standbys --mode mixed",
     "--seeds 1-300 --members-alone",
     "--seeds 1-20 --kv",
     "--seeds 1-15 --kv --hostile",

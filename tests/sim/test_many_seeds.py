@@ -20,10 +20,12 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "1-190 --crowded --snapshots", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
          "12001-13000 --propagation", "13001-13300 --propagation --enlisted", "1-190 --propagation --snapshots",
          "1-190 --propagation --hostile",
+         "14001-15500 --standbys --mode mixed", "15501-15690 --standbys --forgets",
+         "15701-15890 --standbys --goes-back --enlisted", "15901-16090 --standbys --snapshots --crowded",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed"]
 
 FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--propagation", "--kv", "--snapshots",
-            "--crowded"]
+            "--crowded", "--standbys"]
 # Each of these options changes how a seed ends, or what is checked then.  So a run takes at most one of them.
 WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile"]
 

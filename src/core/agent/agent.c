@@ -213,6 +213,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
             db_sessions_end (self->sessions[id->rm], id);
             s_release_participant (self, id, true);
         }
+        three_phase_pending (self->three_phase, id, request->inquiry_pending.code == TXC_FORGOTTEN);
         resolve_pending (self->resolve, id, request);
         break;
     case MSG_ENDED:

@@ -920,6 +920,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
         entry->left = context->config.incarnation;
 
     entry->cursor = self->cursor;
+    entry->has_cursor = self->cluster != 0 && self->config->markers;
     bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
     entry->code = !facts->attached && is_lasting ? facts->last_error.code : TXC_OK;
 

@@ -52,7 +52,8 @@ struct replication {
     bool may_split;    /* see scan_t */
     bool has_replicas; /* the server waits for replicas in each poll */
     bool is_synchronous;
-    bool awaits_each; /* the synchronous standbys are not enough */
+    bool has_synchronous_backup; /* a backup's report can end the server's own waits */
+    bool awaits_each;            /* the synchronous standbys are not enough */
     buffer_t candidates;
     uint64_t synchronous_until_ms; /* the server is expected to become synchronous again until then */
 
@@ -112,7 +113,7 @@ static candidate_t *s_find_or_add (replication_t *self, const standbys_t *standb
 
     EACH_CANDIDATE (self, known)
         if (!s_lists (standbys, known->standby.id) && strcmp (known->standby.name, standby->name) == 0) {
-            if (known->is_absent && known->state != LEFT_OUT)
+            if ((known->is_absent || !standby->is_streaming) && known->state != LEFT_OUT)
                 known->state = CATCHING_UP;
             known->standby = *standby;
             return known;
@@ -177,11 +178,10 @@ static bool s_judge_missed (const replication_t *self, candidate_t *candidate, u
 static void s_take_standbys (replication_t *self, const standbys_t *standbys, uint64_t began_ms)
 {
     self->is_synchronous = standbys->n_synchronous > 0;
-    self->awaits_each = !self->is_synchronous || standbys->has_names;
+    self->has_synchronous_backup = false;
 
     for (const standby_t *standby = standbys->list; standby < standbys->list + standbys->count; standby++) {
-        if (standby->is_synchronous && !standby->is_server) /* A backup can end the server's waits. */
-            self->awaits_each = true;
+        self->has_synchronous_backup |= standby->is_synchronous && !standby->is_server;
         if (!s_is_candidate (standbys, standby))
             continue;
 
@@ -194,6 +194,8 @@ static void s_take_standbys (replication_t *self, const standbys_t *standbys, ui
         candidate->is_absent = false;
         s_judge_listed (self, candidate, standbys->flushed, began_ms);
     }
+
+    self->awaits_each = !self->is_synchronous || standbys->has_names || self->has_synchronous_backup;
 
     candidate_t *kept = (void *) self->candidates.bytes;
     size_t n_kept = 0;
@@ -221,7 +223,7 @@ static bool s_is_replicated (const replication_t *self)
 static bool s_has_asynchronous_standby (const replication_t *self)
 {
     EACH_CANDIDATE (self, candidate)
-        if (!candidate->standby.is_synchronous && !candidate->is_absent)
+        if ((!candidate->standby.is_synchronous || self->has_synchronous_backup) && !candidate->is_absent)
             return self->awaits_each && !self->may_split;
     return false;
 }
@@ -238,7 +240,7 @@ static bool s_is_partial (const replication_t *self)
 static void s_publish (replication_t *self)
 {
     uint64_t now_ms = self->context->now_ms;
-    if (self->is_synchronous)
+    if (self->is_synchronous && !self->awaits_each)
         self->synchronous_until_ms = now_ms + ABSENT_MS;
 
     /* Patroni makes a standby synchronous only some seconds after it has connected. */

@@ -195,6 +195,8 @@ typedef struct rm_entry {
     char left_out[STANDBY_NAME_MAX + 1];
     /* of txcoord's tables and routines (src/base/version.h); 0: not known, or there are none */
     uint32_t schema_version;
+    /* in AgentHello: the agent has read the cursor, for which it must know its cluster */
+    bool has_cursor;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
@@ -701,6 +703,8 @@ typedef struct msg_participant {
     uint64_t elected;
     /* the number of the last PreCommit or PreAbort that it took */
     uint64_t attempt;
+    /* with FINAL: the database had no row, so the branch has not voted, or has ended long ago */
+    bool is_refusal;
 } msg_participant_t;
 
 /* LOCK_WAITS */

@@ -157,14 +157,14 @@ typedef struct scan {
     bool is_mariadb;             /* see rm_entry_t */
     uint32_t
         connections; /* with work_t.n_sharing: the agent's budget for branches in this server; 0: no limit */
-    bool needs_prepare; /* see txc_rm_identity_t */
-    bool logs_prepares; /* see txc_rm_identity_t */
-    bool is_replicated; /* see txc_rm_identity_t */
+    bool needs_prepare;      /* see txc_rm_identity_t */
+    bool logs_prepares;      /* see txc_rm_identity_t */
+    bool is_replicated;      /* see txc_rm_identity_t */
     uint32_t schema_version; /* see txc_rm_identity_t */
     bool may_split;          /* the operator has accepted that a failover can split transactions */
     /* Why no branch may begin, with the remedy: a finding TXC_RM_UNSAFE that is not accepted.  "": none. */
     char refusal[TEXT_MAX + 1];
-    cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    cursor_t cursor; /* all 0 without markers, before the first sweep, or if the cluster is not known */
     const found_t *prepared; /* without those whose marker is known not to be locked */
     uint32_t n_prepared;
     uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */

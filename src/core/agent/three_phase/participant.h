@@ -42,6 +42,13 @@ typedef struct participant_write {
     msg_t *request; /* that waits for the change; NULL: the participant itself has begun it */
 } participant_write_t;
 
+/* What the leader has answered to the participant's inquiries. */
+typedef enum log_answer {
+    LOG_SILENT,
+    LOG_HAS_NO_COMMIT,
+    LOG_HAS_FORGOTTEN /* the log may have had a commit that this copy of the database lacks */
+} log_answer_t;
+
 typedef struct agent_participant {
     hash_node_t node;
     list_t link; /* in a list of the store, while a write of the row is queued or running */
@@ -57,7 +64,8 @@ typedef struct agent_participant {
 
     /* As a terminator: */
     quorum_t quorum;
-    uint64_t highest; /* the highest number of a terminator that the participant has heard of */
+    uint8_t log_answer; /* log_answer_t */
+    uint64_t highest;   /* the highest number of a terminator that the participant has heard of */
     blob_t *roster;
     uint32_t index; /* its own index: the group has 0, and peers[i] has i + 1 */
     uint32_t n_peers;

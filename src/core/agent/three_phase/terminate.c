@@ -203,6 +203,16 @@ static int s_index_of_sender (const agent_participant_t *participant, const msg_
     return -1;
 }
 
+/* A database also refuses after it has ended a commit and deleted the row.  The terminator's branch can then
+ * be prepared only because a failover or a restore has lost its commit.  A pre-committed terminator knows
+ * that all have voted, so it needs the log's word that there was no commit. */
+static bool s_believes_refusal (const agent_participant_t *participant)
+{
+    if (participant->log_answer == LOG_SILENT)
+        return participant->row.kind != VOTE_YES;
+    return participant->log_answer == LOG_HAS_NO_COMMIT;
+}
+
 static void s_take_answer (participants_t *participants, agent_participant_t *participant, uint32_t index,
                            const msg_t *answer)
 {
@@ -211,7 +221,8 @@ static void s_take_answer (participants_t *participants, agent_participant_t *pa
     participant_learn_peers (participant, answer);
 
     if (answer->type == MSG_PARTICIPANT_STATE && answer->participant.final) {
-        if (vote == VOTE_YES || vote == VOTE_NO)
+        bool counts = !answer->participant.is_refusal || s_believes_refusal (participant);
+        if (counts && (vote == VOTE_YES || vote == VOTE_NO))
             s_decide (participants, participant, vote);
         return;
     }

@@ -71,6 +71,7 @@ static void s_send_state (participants_t *participants, const agent_participant_
     if (participant->final) {
         state->participant.final = true;
         state->participant.vote = participant->final;
+        state->participant.is_refusal = participant->row.refused;
         return;
     }
     state->participant.elected = participant->row.elected;
@@ -260,6 +261,15 @@ void three_phase_release (three_phase_t *self, const branch_id_t *id, bool is_fo
     participant_write (&self->participants, participant, PARTICIPANT_LEAVING, participant->row, NULL);
 }
 
+void three_phase_pending (three_phase_t *self, const branch_id_t *id, bool is_forgotten)
+{
+    agent_participant_t *participant = participants_find (&self->participants, id);
+    if (participant && is_forgotten)
+        participant->log_answer = LOG_HAS_FORGOTTEN;
+    else if (participant && participant->quorum.phase != QUORUM_NONE)
+        participant->log_answer = LOG_HAS_NO_COMMIT;
+}
+
 bool three_phase_is_only (const three_phase_t *self, const branch_id_t *id)
 {
     const agent_participant_t *participant = participants_find (&self->participants, id);
@@ -307,8 +317,7 @@ static blob_t *s_roster_of (const msg_t *request)
 /* A terminator or the leader asks about a branch without a row.  The refusal is sent when its row is
  * committed, which makes the row of a later vote fail.
  *
- * A pre-committed terminator gets the refusal, too: the branch has voted then, but the transaction may be
- * aborted and its row deleted.  If the transaction has committed instead, nothing is prepared any more. */
+ * The branch may also have ended, and its row may be deleted.  The terminator weighs that (terminate.c). */
 static void s_refuse (three_phase_t *self, const branch_id_t *id, const msg_t *request)
 {
     if (self->participants.n_refusals >= REFUSALS_MAX) {

@@ -59,6 +59,9 @@ void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *orde
  * tell the outcome instead, so the row stays if another participant may need it. */
 void three_phase_release (three_phase_t *self, const branch_id_t *id, bool is_forgotten);
 
+/* Takes the leader's answer that it has no outcome.  is_forgotten: the log may have had one. */
+void three_phase_pending (three_phase_t *self, const branch_id_t *id, bool is_forgotten);
+
 /* True if the branch is a participant, and its transaction has no other branch. */
 bool three_phase_is_only (const three_phase_t *self, const branch_id_t *id);
 

@@ -191,6 +191,20 @@ void votes_wake (leadership_t *self, const char *rm)
         s_wake (self, gtx, rm);
 }
 
+static void s_time_out (leadership_t *self, gtx_t *gtx)
+{
+    errinfo_t error;
+    error_set (&error, TXC_ETIMEDOUT, "the time-out passed before every branch had voted");
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (gtx_branch_awaits_standbys (&gtx->branches[i]))
+            error_set (&error, TXC_ETIMEDOUT,
+                       "the time-out passed before the standbys of %s had the transaction",
+                       gtx->branches[i].ref.rm);
+
+    gtx_set_reason (gtx, &error);
+    protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+}
+
 void votes_timer (leadership_t *self, gtx_t *gtx)
 {
     if (gtx->state != GTX_PREPARING && gtx_is_open (gtx)) {
@@ -211,10 +225,7 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
     }
 
     if (waits && gtx->deadline_ms <= self->context->now_ms) {
-        errinfo_t error;
-        error_set (&error, TXC_ETIMEDOUT, "the time-out passed before every branch had voted");
-        gtx_set_reason (gtx, &error);
-        protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+        s_time_out (self, gtx);
         return;
     }
 

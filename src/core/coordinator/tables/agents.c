@@ -119,12 +119,11 @@ static bool s_is_other_copy (const state_rm_t *rm, const known_agent_t *agent, c
     return state_position (offer->cursor.epoch, offer->cursor.slot) <= rm->floor;
 }
 
-/* True if the agent has reached a standby that commits had gone on without, or an even older copy.  A cursor
- * is empty until the agent knows its cluster. */
+/* True if the agent has reached a standby that commits had gone on without, or an even older copy. */
 static bool s_is_left_behind (const state_rm_t *rm, const rm_entry_t *offer)
 {
-    bool has_cursor = offer->lock != 0 && offer->cursor.epoch.round != 0;
-    return has_cursor && offer->lock != rm->least_lock && offer->cursor.slot < rm->least_slot;
+    bool is_other_lock = offer->lock != 0 && offer->lock != rm->least_lock;
+    return is_other_lock && offer->has_cursor && offer->cursor.slot < rm->least_slot;
 }
 
 bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
@@ -279,7 +278,9 @@ void agents_heard (agents_t *self, const char *name, const char *rm, const curso
 {
     known_agent_t *agent = s_find (self, name);
     agent->heard_ms = self->context->now_ms;
-    agent->rms[agents_offer (agent, rm) - agent->rms].cursor = *cursor;
+    rm_entry_t *offer = &agent->rms[agents_offer (agent, rm) - agent->rms];
+    offer->cursor = *cursor;
+    offer->has_cursor = offer->markers;
 }
 
 void agents_remove (agents_t *self, const char *name)

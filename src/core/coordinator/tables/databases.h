@@ -33,14 +33,14 @@ typedef enum check {
 
 /* This leader's knowledge of a database, which is not in the log. */
 typedef struct database_check {
-    uint8_t check;       /* check_t */
-    uint64_t lock;       /* under which the cursor was read last; 0: it was not read yet */
-    uint64_t identity;   /* rm_entry_t.database, at that time */
-    uint64_t swept_slot; /* the cursor's slot in this log */
+    uint8_t check;            /* check_t */
+    uint64_t lock;            /* under which the cursor was read last; 0: it was not read yet */
+    uint64_t identity;        /* rm_entry_t.database, at that time */
+    uint64_t swept_slot;      /* the cursor's slot in this log */
     uint64_t replicated_slot; /* the same for a cursor that the standbys have; 0: not known */
-    bool gap;            /* the log has forgotten commits that were never checked in this database */
-    errinfo_t error;     /* why the check has failed */
-    gtrid_t unexplained; /* with token: the marker of CHECK_FAILED_MARKER */
+    bool gap;                 /* the log has forgotten commits that were never checked in this database */
+    errinfo_t error;          /* why the check has failed */
+    gtrid_t unexplained;      /* with token: the marker of CHECK_FAILED_MARKER */
     uint64_t token;
     uint64_t lacks_position; /* after a failed check: the log may lack values from this position on */
 

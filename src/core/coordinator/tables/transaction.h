@@ -57,10 +57,10 @@ typedef struct gtx_branch {
      * acknowledgement. */
     uint8_t heur;
     bool has_committed; /* its yes comes from a committed marker */
-    bool done;        /* the branch has acknowledged phase 2 */
-    bool client_told; /* the client knows that the branch is committed */
-    bool presumed;    /* the agent found the branch gone, and presumes that it ended as decided */
-    retry_t retry;    /* of the message that the branch needs now */
+    bool done;          /* the branch has acknowledged phase 2 */
+    bool client_told;   /* the client knows that the branch is committed */
+    bool presumed;      /* the agent found the branch gone, and presumes that it ended as decided */
+    retry_t retry;      /* of the message that the branch needs now */
     gtx_barrier_t barrier;
     snapshots_branch_t running;
 } gtx_branch_t;
