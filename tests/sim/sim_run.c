@@ -343,7 +343,7 @@ static bool s_knows_all_agents (const sim_t *sim, const sim_branch_t *branch)
 }
 
 /* True if the participants may be unable to end this branch: a copy of its database lacks its row, or they do
- * not know the agent that serves another one.  Or they have left the outcome to the log, while this one is
+ * not know the agent that serves another one.  Or another one no longer has its row, while this one is
  * pre-committed. */
 static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
 {
@@ -352,7 +352,7 @@ static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
     const sim_participant_t *stored = &branch->participants[branch->rm->primary->index];
     if (branch->tx->limit == SIM_WAIVER_ROW_LOST && (!stored->exists || stored->state.refused))
         return true;
-    if (stored->state.kind == VOTE_YES && branch->tx->logged != SIM_OUTCOME_NONE)
+    if (stored->state.kind == VOTE_YES)
         SIM_EACH_BRANCH (other, branch->tx)
             if (other->participant_durable && other->participants[other->rm->primary->index].state.refused)
                 return true;
