@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
+#include "base/accept.h"
+
 void findings_add (const findings_t *self, const txc_rm_finding_t *finding)
 {
     self->found (self->arg, finding);
@@ -122,11 +124,17 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
     if (finding->result == TXC_RM_FINE || !finding->remedy)
         return;
 
+    /* txcoord dev promises nothing about a failover. */
+    if (request->is_development && accept_covers (ACCEPT_ASYNCHRONOUS, finding->check))
+        return;
+
     bool is_task = finding->result >= TXC_RM_RISK;
     const char *prefix = finding->result == TXC_RM_WARNING ? "Warning: " : "Note: ";
     char text[1400];
-    snprintf (text, sizeof text, "%s%.600s [%s]\n  consequence: %s\n  remedy: %s", is_task ? "" : prefix,
-              finding->text, finding->check, finding->consequence, finding->remedy);
+    snprintf (text, sizeof text, "%s%.600s [%s]\n  consequence: %s%s\n  remedy: %s", is_task ? "" : prefix,
+              finding->text, finding->check, finding->consequence,
+              finding->result == TXC_RM_UNSAFE ? "; so the agent will refuse transactions" : "",
+              finding->remedy);
 
     request->say (request->arg, is_task ? TXC_RM_SAY_TASK : TXC_RM_SAY_NOTE, text);
 }

@@ -1,6 +1,7 @@
 # src/base: what every room uses, pure.
 noinst_LTLIBRARIES += src/base/libbase.la
 src_base_libbase_la_SOURCES = \
+	src/base/accept.c src/base/accept.h \
 	src/base/check.c src/base/check.h \
 	src/base/blob.c src/base/blob.h \
 	src/base/buffer.c src/base/buffer.h \

@@ -20,6 +20,7 @@
 #include "os/system.h"
 #include "net/endpoint.h"
 #include "wire/codec.h"
+#include "txagent/safety.h"
 
 #define AGENTD_MAGIC 0x61676e74u
 
@@ -436,12 +437,23 @@ static bool s_clear_suspect (void *arg, const branch_view_t *view)
     return scan->suspects.size > 0;
 }
 
+/* Adds what follows from the database's findings and the present configuration. */
+static void s_complete_scan (const agentd_t *self, const served_t *rm, scan_t *scan)
+{
+    region_t region = {0};
+    safety_judge (safety_accepted (self->config, rm->target.name, &region), &pool_findings (rm->pool)->unsafe,
+                  scan);
+    region_clear (&region);
+}
+
 static void s_tell_core (agentd_t *self, item_t *item)
 {
     served_t *rm = &self->served.items[item->done.id.rm];
     uint8_t op = item->done.op;
     if (op == WORK_SCAN && item->suspects.size > 0)
         agent_each (self->agent, s_clear_suspect, item);
+    if (op == WORK_RECOVER || op == WORK_SCAN)
+        s_complete_scan (self, rm, &item->done.scan);
     if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
         watch_result (&rm->watch, item);
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});

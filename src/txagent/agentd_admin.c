@@ -16,12 +16,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/accept.h"
 #include "base/duration.h"
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "os/system.h"
 #include "net/roles.h"
 #include "status/answers.h"
+#include "txagent/safety.h"
 
 /* These limits bound the size of an answer, and the time to read a request. */
 enum { LISTED_MAX = 20000, REQUEST_MAX = 4096 };
@@ -72,47 +74,51 @@ typedef struct request {
 
 /* --- findings ---------------------------------------------------------------------- */
 
-static bool s_is_accepted (const agentd_t *self, const served_t *rm, const finding_t *finding)
-{
-    char path[RM_NAME_MAX + 16];
-    snprintf (path, sizeof path, "rm/%s/accept", rm->target.name);
-    const char *check;
-    for (size_t i = 0; (check = config_nth (self->config, path, i)); i++)
-        if (strcmp (check, finding->check) == 0)
-            return finding->result == TXC_RM_WARNING || finding->result == TXC_RM_RISK;
-    return false;
-}
-
-static status_finding_t s_finding (const agentd_t *self, const served_t *rm, const finding_t *finding)
+static status_finding_t s_finding (const char *accepted, const finding_t *finding, region_t *region)
 {
     static const status_result_t results[] = {
         [TXC_RM_FINE] = RESULT_OK,     [TXC_RM_NOTE] = RESULT_NOTE,     [TXC_RM_WARNING] = RESULT_WARNING,
         [TXC_RM_RISK] = RESULT_FAILED, [TXC_RM_UNSAFE] = RESULT_FAILED, [TXC_RM_FAILURE] = RESULT_FAILED};
-    return (status_finding_t){.check = finding->check,
-                              .result = s_is_accepted (self, rm, finding) ? RESULT_ACCEPTED
-                                                                          : results[finding->result],
-                              .text = finding->text,
-                              .consequence = finding->consequence,
-                              .remedy = finding->remedy};
+    return (status_finding_t){.check = region_text (region, finding->check),
+                              .result = safety_is_accepted (accepted, finding) ? RESULT_ACCEPTED
+                                                                               : results[finding->result],
+                              .text = region_text (region, finding->text),
+                              .consequence = region_text (region, finding->consequence),
+                              .remedy = region_text (region, finding->remedy)};
 }
 
-/* Lists the findings whose result is at least this bad.  If failover is not NULL, it gets the sentence that
- * says what a failover can lose. */
+/* Lists the findings whose result is at least this bad. */
 static status_finding_list_t s_findings (const agentd_t *self, const served_t *rm, txc_rm_result_t least,
-                                         const char **failover, region_t *region)
+                                         region_t *region)
 {
+    const char *accepted = safety_accepted (self->config, rm->target.name, region);
     const buffer_t *scopes = pool_findings (rm->pool)->findings;
     status_finding_list_t list = {0};
 
     for (int scope = 0; scope < SCOPES; scope++)
         for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, scopes[scope]); i++) {
-            const finding_t *finding = &ARRAY_OF (finding_t, scopes[scope])[i];
-            if (finding->result >= least)
-                status_finding_list_add (&list, s_finding (self, rm, finding), region);
-            if (failover && finding->failover[0])
-                *failover = finding->failover;
+            finding_t finding = safety_with_statement (accepted, &ARRAY_OF (finding_t, scopes[scope])[i]);
+            if (finding.result >= least)
+                status_finding_list_add (&list, s_finding (accepted, &finding, region), region);
         }
     return list;
+}
+
+/* Returns the sentence that says what a failover can lose, or "".  The plugin's sentence assumes that commits
+ * wait for the standbys. */
+static const char *s_failover (const agentd_t *self, const served_t *rm, region_t *region)
+{
+    if (accept_has (safety_accepted (self->config, rm->target.name, region), ACCEPT_ASYNCHRONOUS))
+        return "A failover can split transactions, as accept = " ACCEPT_ASYNCHRONOUS
+               " allows; txctl lost then lists them.";
+
+    const char *failover = "";
+    const buffer_t *scopes = pool_findings (rm->pool)->findings;
+    for (int scope = 0; scope < SCOPES; scope++)
+        for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, scopes[scope]); i++)
+            if (ARRAY_OF (finding_t, scopes[scope])[i].failover[0])
+                failover = ARRAY_OF (finding_t, scopes[scope])[i].failover;
+    return failover;
 }
 
 static bool s_has_check (status_finding_list_t findings, const char *check)
@@ -123,13 +129,20 @@ static bool s_has_check (status_finding_list_t findings, const char *check)
     return false;
 }
 
-/* Adds a note for each name in `accept` that no finding has, because the name may be misspelt. */
+/* A statement about failover has an effect even if no finding has its name. */
+static bool s_has_effect (status_finding_list_t findings, const char *name)
+{
+    bool is_enforced = strcmp (name, ACCEPT_SYNCHRONOUS) == 0 && s_has_check (findings, ACCEPT_ASYNCHRONOUS);
+    return is_enforced || strcmp (name, ACCEPT_ASYNCHRONOUS) == 0 || s_has_check (findings, name);
+}
+
+/* Adds a note for each name in `accept` that has no effect, because the name may be misspelt. */
 static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, status_finding_list_t *findings,
                                    region_t *region)
 {
     const char *path = region_printf (region, "rm/%s/accept", rm->target.name), *name;
     for (size_t i = 0; (name = config_nth (self->config, path, i)); i++) {
-        if (s_has_check (*findings, name))
+        if (s_has_effect (*findings, name))
             continue;
 
         status_finding_t note = {
@@ -158,8 +171,8 @@ static answer_examined_t s_examined (agentd_t *self, const served_t *rm, uint64_
     answer_examined_t examined = {.rm = rm->target.name,
                                   .looking = is_old && rm->target.plugin->connection->examine,
                                   .error = seen->error,
-                                  .failover = ""};
-    examined.findings = s_findings (self, rm, TXC_RM_FINE, &examined.failover, region);
+                                  .findings = s_findings (self, rm, TXC_RM_FINE, region),
+                                  .failover = s_failover (self, rm, region)};
     s_note_unused_accepts (self, rm, &examined.findings, region);
 
     if (examined.looking)
@@ -329,7 +342,7 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
         database.progress = verdict.progress;
         database.progress_text = region_text (region, verdict.text);
         database.looking = looks && pool_probe (rm->pool);
-        database.warnings = s_findings (self, rm, TXC_RM_WARNING, NULL, region);
+        database.warnings = s_findings (self, rm, TXC_RM_WARNING, region);
     }
     return database;
 }

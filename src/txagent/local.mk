@@ -12,6 +12,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h src/txagent/progress.c src/txagent/progress.h \
 	src/txagent/restored.c src/txagent/restored.h \
+	src/txagent/lookout.c src/txagent/lookout.h src/txagent/safety.c src/txagent/safety.h \
 	src/txagent/logins.c src/txagent/logins.h \
 	src/txagent/agentd_config.c src/txagent/agentd_config.h \
 	src/txagent/recovery.c src/txagent/recovery.h \

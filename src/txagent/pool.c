@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "os/system.h"
+#include "txagent/safety.h"
 #include "txagent/waits.h"
 
 #define POOL_MAGIC 0x706f6f6cu
@@ -616,12 +617,13 @@ static bool s_is_known (const server_t *server, int scope, const finding_t *find
     return false;
 }
 
-/* Replaces the known findings of a scope, and logs those that are new. */
+/* Replaces the known findings of a scope, and logs those that are new.  watch.c logs a refusal. */
 static void s_take_findings (pool_t *self, int scope, buffer_t *fresh)
 {
     for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *fresh); i++) {
         const finding_t *one = &ARRAY_OF (finding_t, *fresh)[i];
-        if (one->result != TXC_RM_FINE && !s_is_known (self->group.server, scope, one))
+        if (one->result != TXC_RM_FINE && one->result != TXC_RM_UNSAFE &&
+            !s_is_known (self->group.server, scope, one))
             report_line (one->result == TXC_RM_NOTE ? REPORT_DEBUG : REPORT_WARNING, NULL,
                          "resource manager %s: %s: %s%s%s", self->group.target->name, one->text,
                          one->consequence, one->remedy[0] ? "; " : "", one->remedy);
@@ -629,8 +631,20 @@ static void s_take_findings (pool_t *self, int scope, buffer_t *fresh)
     array_move (&self->examined.findings[scope], fresh);
 }
 
+static void s_keep_unsafe (pool_t *self, const buffer_t *fresh)
+{
+    self->examined.unsafe.size = 0;
+    for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *fresh); i++) {
+        const finding_t *one = &ARRAY_OF (finding_t, *fresh)[i];
+        if (safety_can_refuse (one))
+            buffer_add (&self->examined.unsafe, one, sizeof *one);
+    }
+}
+
 static void s_note_examination (pool_t *self, item_t *item)
 {
+    if (item_is_for_recovery_worker (item) && item->findings[TXC_RM_SERVER].size > 0)
+        s_keep_unsafe (self, &item->findings[TXC_RM_SERVER]);
     for (int scope = 0; scope < SCOPES; scope++)
         if (item->findings[scope].size > 0)
             s_take_findings (self, scope, &item->findings[scope]);
@@ -976,6 +990,7 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     progress_destroy (&self->progress);
     free (self->described.waits.bytes);
     free (self->described.texts.bytes);
+    free (self->examined.unsafe.bytes);
     for (int scope = 0; scope < SCOPES; scope++)
         free (self->examined.findings[scope].bytes);
 

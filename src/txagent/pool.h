@@ -95,6 +95,9 @@ typedef struct examined {
     uint64_t began_ms;         /* when the last pool_examine that has ended was called; 0: there is none */
     char error[TEXT_MAX + 1];  /* why that one has failed, or "" */
     buffer_t findings[SCOPES]; /* finding_t */
+    /* The findings that can stop new branches, as the recovery worker has made them last.  The doctor's
+     * examination does not count here: it can end long after it has read the settings. */
+    buffer_t unsafe;
 } examined_t;
 
 /* The result is valid until the next pool_take_finished. */

@@ -588,10 +588,11 @@ void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope
         target_answer (target, item, status, &error);
     } else if (status == TXC_RM_LOST || !connection_ops->is_alive (conn))
         findings->size = 0;
-    else if (status != TXC_RM_OK)
-        s_add_finding (findings, &(txc_rm_finding_t){.check = "examination",
-                                                     .result = TXC_RM_WARNING,
-                                                     .text = error.text,
-                                                     .consequence = "the agent has not completed its checks",
-                                                     .remedy = "check again: txctl doctor"});
+    else if (status != TXC_RM_OK) /* An unsafe setting can be among those that were not read. */
+        s_add_finding (findings,
+                       &(txc_rm_finding_t){.check = "examination",
+                                           .result = scope == TXC_RM_SERVER ? TXC_RM_UNSAFE : TXC_RM_WARNING,
+                                           .text = error.text,
+                                           .consequence = "the agent has not completed its checks",
+                                           .remedy = "check again: txctl doctor"});
 }

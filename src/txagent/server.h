@@ -23,6 +23,11 @@ typedef struct server {
     uint32_t max_connections; /* the budget */
     uint32_t n_connections;   /* that are open, or are being opened */
     uint32_t n_examining;     /* running items of the kinds ITEM_EXAMINE and ITEM_PROBE */
+
+    /* These belong to lookout.c. */
+    uint64_t findings_digest;   /* of the database that speaks for the server */
+    uint64_t speaker_pauses_ms; /* until when that database does not examine the server */
+    uint64_t others_pause_ms;   /* the same for the databases whose findings differ from these */
 } server_t;
 
 #endif

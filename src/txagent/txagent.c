@@ -16,7 +16,8 @@
 #include "txagent/logins.h"
 #include "txagent/restored.h"
 
-enum { EXIT_REFUSED = 77, EXIT_CONFIG = 78 }; /* EX_NOPERM and EX_CONFIG of sysexits.h */
+/* EX_UNAVAILABLE, EX_NOPERM and EX_CONFIG of sysexits.h. */
+enum { EXIT_UNSAFE = 69, EXIT_REFUSED = 77, EXIT_CONFIG = 78 };
 
 static bool s_init;          /* --init */
 static const char *s_point;  /* --restored-to */
@@ -25,7 +26,7 @@ static const char *s_logins; /* --check-logins */
 static const flag_t s_flags[] = {
     {"init", "create the agent's key, print its line for the keyring, then exit", &s_init, NULL, NULL},
     {"restored-to", "roll back what was prepared at this restore point, then exit", NULL, &s_point, "FILE"},
-    {"check-logins", "check the settings, log in to these databases, then exit", NULL, &s_logins, "RM,..."},
+    {"check-logins", "check the settings and these databases, then exit", NULL, &s_logins, "RM,..."},
     {0}};
 
 static const daemon_t s_daemon = {.name = "txagent",
@@ -112,10 +113,12 @@ int main (int argc, char **argv)
     if (rc == TXC_OK)
         rc = served_open (&served, config, &error);
     if (rc == TXC_OK && s_logins) {
-        bool is_refused = !logins_check (&served, s_logins);
+        static const int statuses[] = {
+            [LOGINS_PASSED] = EXIT_SUCCESS, [LOGINS_UNSAFE] = EXIT_UNSAFE, [LOGINS_REFUSED] = EXIT_REFUSED};
+        logins_result_t result = logins_check (&served, config, s_logins);
         served_close (&served);
         config_destroy (&config);
-        return is_refused ? EXIT_REFUSED : EXIT_SUCCESS;
+        return statuses[result];
     }
     if (rc == TXC_OK && !only_makes_key)
         rc = served_check_secrets (&served, config, &error);

@@ -106,12 +106,24 @@ static void s_take_suspects (watch_t *self, buffer_t *list)
     array_move (&self->suspects, list);
 }
 
+static void s_tell_unsafe (watch_t *self, const char *refusal)
+{
+    if (!s_is_news (self->unsafe, refusal))
+        return;
+    if (*refusal)
+        report_line (REPORT_ERROR, NULL, "resource manager %s refuses new transactions: %s", self->rm,
+                     refusal);
+    else
+        report_line (REPORT_NOTICE, NULL, "resource manager %s takes new transactions again", self->rm);
+}
+
 static void s_scanned (watch_t *self, item_t *item)
 {
     if (s_is_news (self->scan_error, ""))
         report_line (REPORT_NOTICE, NULL, "resource manager %s: %s", self->rm,
                      self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
     self->is_locked_out = false;
+    s_tell_unsafe (self, item->done.scan.refusal);
 
     /* A scan that cannot read the markers cannot tell which of the server's branches are in this database,
      * and drops them.  So its empty list proves nothing. */

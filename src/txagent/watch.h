@@ -25,6 +25,7 @@ typedef struct watch {
     /* The state that was logged last. */
     char scan_error[TEXT_MAX + 1], sweep_error[TEXT_MAX + 1];
     char refusal[TEXT_MAX + 1]; /* why the leader cannot choose this agent, as last logged */
+    char unsafe[TEXT_MAX + 1];  /* see scan_t.refusal */
     uint8_t rm_state;           /* rm_state_t */
     bool gap, has_foreign;
     size_t n_lost, n_unlogged;

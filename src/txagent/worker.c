@@ -500,10 +500,15 @@ static bool s_connect_for_lock (worker_t *self, txc_rm_error_t *error)
     return s_connect (self, error) || (self->conn && error->code == TXC_EOVERLOAD);
 }
 
-/* Most findings concern the whole server, so only one of its databases needs to look often. */
-static uint64_t s_next_examination_ms (const work_t *work)
+/* If the examination loses the connection, the next item reports it. */
+static void s_examine_after_scan (worker_t *self, item_t *scan)
 {
-    return clock_ms() + (work->speaks_for_server ? WORKER_EXAMINE_MS : 6 * WORKER_EXAMINE_MS);
+    lookout_t *lookout = &self->recovery_worker.lookout;
+    uint64_t began_ms = clock_ms();
+    if (!lookout_begin (lookout, self->group->server, scan, began_ms))
+        return;
+    s_call (self, (plugin_call_t){.function = EXAMINE});
+    lookout_note (lookout, self->group->server, scan, began_ms, clock_ms());
 }
 
 static void s_recover (worker_t *self, item_t *item)
@@ -525,7 +530,8 @@ static void s_recover (worker_t *self, item_t *item)
         return;
 
     self->lock = group->latest_lock = item->work.lock;
-    self->recovery_worker.examine_ms = s_next_examination_ms (&item->work);
+    uint64_t now_ms = clock_ms();
+    lookout_note (&self->recovery_worker.lookout, group->server, item, now_ms, now_ms);
     for (uint32_t i = 0; i < s_n_outages (group); i++)
         s_set_outage (&group->outages[i], "");
 }
@@ -564,13 +570,8 @@ static void s_run_with_lock (worker_t *self, item_t *item)
                 "new connections reach another server than the one on which the agent holds its lock");
     else {
         s_call (self, (plugin_call_t){.function = PERFORM});
-
-        /* If the examination loses the connection, the next item reports it. */
-        if (work->op == WORK_SCAN && done->status == WORK_OK &&
-            clock_ms() >= self->recovery_worker.examine_ms) {
-            self->recovery_worker.examine_ms = s_next_examination_ms (work);
-            s_call (self, (plugin_call_t){.function = EXAMINE});
-        }
+        if (work->op == WORK_SCAN && done->status == WORK_OK)
+            s_examine_after_scan (self, item);
     }
 
     if (!item_is_for_recovery_worker (item)) {

@@ -24,12 +24,12 @@
 #include "txagent/budget.h"
 #include "txagent/fiber.h"
 #include "txagent/perform.h"
+#include "txagent/lookout.h"
 #include "txagent/server.h"
 
 enum {
-    WORKER_LOOK_MS = 10000,   /* after this time, the server is asked whether the item still runs */
-    WORKER_OBEY_MS = 5000,    /* a connection is cut off if the item ignores a cancel for this long */
-    WORKER_EXAMINE_MS = 10000 /* how often the recovery worker examines the server's settings */
+    WORKER_LOOK_MS = 10000, /* after this time, the server is asked whether the item still runs */
+    WORKER_OBEY_MS = 5000   /* a connection is cut off if the item ignores a cancel for this long */
 };
 
 typedef enum worker_kind {
@@ -122,7 +122,7 @@ typedef struct worker {
     struct {
         txc_rm_conn_t *lost;     /* its last connection, whose session may still hold the lock */
         bool work_account_works; /* the server has once accepted the work account */
-        uint64_t examine_ms;     /* when it examines the server next */
+        lookout_t lookout;
     } recovery_worker;
 } worker_t;
 

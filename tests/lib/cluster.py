@@ -182,6 +182,13 @@ class Cluster:
         """The one replica of a group of one."""
         self.group.start(1, *options)
 
+    def accept_lines(self, kind):
+        """The lines `accept` of the database pg or my: the setting accept_pg or accept_my, or else what the options of
+        its server need."""
+        server = self.postgres if kind == "pg" else self.mariadb
+        names = self.settings.get(f"accept_{kind}", server.risks() if server else ())
+        return "".join(f"        accept = {name}\n" for name in names)
+
     def agent_config(self, kind):
         """The configuration of an agent: pg, my, both (of these), mem (two in-memory resource managers), mem_a or
         mem_b."""
@@ -192,7 +199,7 @@ class Cluster:
         lock_timeout = {self.settings.get("lock_timeout", "5s")}
         conninfo = "{self.postgres.conninfo("txagent", self.database) if self.postgres else ""}"
         last_resource = {int(bool(self.settings.get("last_resource")))}
-""",
+{self.accept_lines("pg")}""",
             "my": f"""    bank_my
         plugin = mysql
         connections = {self.settings.get("connections", 80)}
@@ -201,7 +208,7 @@ class Cluster:
         user = txagent
         database = {self.database}
 {"        early_prepare = 1" if self.settings.get("early_prepare") else ""}
-""",
+{self.accept_lines("my")}""",
         }
         rms["both"] = rms["pg"] + rms["my"]
         for one, names in {"mem": ("mem_a", "mem_b"), "mem_a": ("mem_a",), "mem_b": ("mem_b",)}.items():

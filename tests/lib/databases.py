@@ -189,6 +189,10 @@ class Postgres:
             return state in ("ready", "standby")
         return False
 
+    def risks(self):
+        """The names that an agent must accept because of the settings with which this server starts."""
+        return [name for name in ("fsync", "full_page_writes") if f"{name}=off" in self.settings]
+
     # --- txcoord's roles and markers
 
     def install(self, database="bank", agent="txagent", app=None, managed=False, account=None):
@@ -400,6 +404,20 @@ class MariaDb:
             probe.connect(self.socket)
             return bool(probe.recv(1))  # The server greets a client only when it has finished its start.
         return False
+
+    def risks(self):
+        """The names that an agent must accept because of the options with which this server starts."""
+        values = {"log-bin": None, "sync-binlog": "1" if self.is_mysql else "0", "innodb-flush-log-at-trx-commit": "1",
+                  "binlog-format": "ROW" if self.is_mysql else "MIXED"}
+        for option in self.options:
+            name, _, value = option.removeprefix("--").removeprefix("loose-").replace("_", "-").partition("=")
+            values |= {"log-bin": None} if name == "skip-log-bin" else {name: value}
+
+        has_log = values["log-bin"] is not None
+        found = {"innodb_flush_log_at_trx_commit": values["innodb-flush-log-at-trx-commit"] != "1",
+                 "sync_binlog": has_log and values["sync-binlog"] != "1",
+                 "binlog_format": has_log and values["binlog-format"] != "ROW", "asynchronous_failover": has_log}
+        return [name for name, is_found in found.items() if is_found]
 
     # --- txcoord's accounts and markers
 

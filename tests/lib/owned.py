@@ -14,7 +14,7 @@ from paths import TOP
 
 PROCEDURES = read_procedures("operations/dba.md")
 KINDS = ("pg", "my")
-BINARY_LOG = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW")
+BINARY_LOG = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW", "--sync-binlog=1")
 MY_SHELL, MY_DUMP = ("mysql", "mysqldump") if MYSQLD else ("mariadb", "mariadb-dump")
 
 
@@ -73,6 +73,9 @@ class Owned(Cluster):
     # --- txcoord
 
     def setup(self, kind, *options, database="bank", status=0):
+        """Runs txctl setup.  A server with a binary log gets the statement about failover, or a later --accept."""
+        if "asynchronous_failover" in self.server(kind).risks():
+            options = ("--accept=asynchronous_failover", *options)
         done = subprocess.run(setup_command(self.server(kind).url(database=database), *options), capture_output=True,
                               text=True, stdin=subprocess.DEVNULL, check=False)
         if done.returncode != status and status is not None:

@@ -2,6 +2,9 @@
 /*
  * examine.c - reports the settings of the server that can lose data, and what a
  * failover can lose.  check.c examines the accounts.
+ *
+ * A finding is TXC_RM_UNSAFE if one crash, or a tool that is running, can lose a part of a transaction.  Its
+ * text and its remedy must fit into an error of 255 bytes, together with the name that accepts it.
  */
 #include "config.h"
 
@@ -9,9 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/accept.h"
 #include "base/check.h"
 
 #include "mysql/admin/admin.h"
+#include "mysql/admin/jobs.h"
 #include "mysql/recovery/recovery.h"
 
 /* --- versions --------------------------------------------------------------------------- */
@@ -36,14 +41,15 @@ static void s_examine_version (const txc_rm_conn_t *conn, const findings_t *find
     snprintf (text, sizeof text, "%s %lu.%lu.%lu", conn->mariadb ? "MariaDB" : "MySQL", version / 10000,
               version / 100 % 100, version % 100);
 
-    findings_judge (findings, conn->mariadb && s_has_deadlock_fault (version), text,
-                    &(txc_rm_finding_t){.check = "version",
-                                        .result = TXC_RM_WARNING,
-                                        .text = text,
-                                        .consequence =
-                                            "this version can run statements outside of the branch, "
-                                            "after a procedure has handled a deadlock (MDEV-37141)",
-                                        .remedy = "use 10.6.23, 10.11.14, 11.4.8, 11.8.3 or later"});
+    findings_judge (
+        findings, conn->mariadb && s_has_deadlock_fault (version), text,
+        &(txc_rm_finding_t){
+            .check = "version",
+            .result = TXC_RM_UNSAFE,
+            .text = text,
+            .consequence = "this version can run statements outside of the branch, "
+                           "after a procedure has handled a deadlock (MDEV-37141)",
+            .remedy = "use 10.6.23, 10.11.14, 11.4.8, 11.8.3 or later, in which MDEV-37141 is repaired"});
 }
 
 /* --- settings ------------------------------------------------------------------------------ */
@@ -56,7 +62,7 @@ static const struct {
     {"@@innodb_flush_log_at_trx_commit NOT IN (1, 3)",
      "InnoDB writes each prepare and commit to the disk",
      {.check = "innodb_flush_log_at_trx_commit",
-      .result = TXC_RM_WARNING,
+      .result = TXC_RM_UNSAFE,
       .text = "innodb_flush_log_at_trx_commit is not 1",
       .consequence = "a crash of the machine can lose prepared and committed branches",
       .remedy = "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and set it in the server's configuration"}},
@@ -71,7 +77,7 @@ static const struct {
     {"@@log_bin AND @@sync_binlog <> 1",
      "the binary log is off, or sync_binlog is 1",
      {.check = "sync_binlog",
-      .result = TXC_RM_WARNING,
+      .result = TXC_RM_UNSAFE,
       .text = "the binary log is on, and sync_binlog is not 1",
       .consequence = "a crash of the machine can lose prepared branches",
       .remedy = "SET GLOBAL sync_binlog = 1, and set it in the server's configuration"}},
@@ -81,7 +87,7 @@ static const struct {
     {"@@log_bin AND (@@GLOBAL.binlog_format <> 'ROW' OR @@SESSION.binlog_format <> 'ROW')",
      "the binary log is off, or binlog_format is ROW",
      {.check = "binlog_format",
-      .result = TXC_RM_RISK,
+      .result = TXC_RM_UNSAFE,
       .text = "the binary log is on, and binlog_format is not ROW",
       .consequence =
           "a replica or a restore from this log can stop for good, at the lock of a prepared branch",
@@ -90,7 +96,7 @@ static const struct {
     {"@@innodb_doublewrite IN ('0', 'OFF', 'DETECT_ONLY')",
      "innodb_doublewrite is on",
      {.check = "innodb_doublewrite",
-      .result = TXC_RM_WARNING,
+      .result = TXC_RM_UNSAFE,
       .text = "innodb_doublewrite is off",
       .consequence = "a crash of the machine can damage the database, unless the storage writes pages whole",
       .remedy = "set innodb_doublewrite = ON, and restart the server"}},
@@ -140,6 +146,7 @@ static int s_examine_settings (txc_rm_conn_t *conn, const findings_t *findings, 
 #define S_DAY_MS 86400000ull
 
 typedef struct s_replication {
+    bool has_log, is_in_engine; /* the binary log is on; InnoDB keeps it */
     /* Semi-synchronous replication. */
     bool is_enabled, is_active, is_after_sync, waits_without_replica, has_clients;
     unsigned long long timeout_ms;
@@ -178,6 +185,10 @@ static void s_read_variable (void *arg, char **values, const unsigned long *size
         self->timeout_ms = strtoull (value, NULL, 10);
     else if (strcmp (name, "group_replication_consistency") == 0)
         self->is_eventual = strcmp (value, "EVENTUAL") == 0;
+    else if (strcmp (name, "log_bin") == 0)
+        self->has_log = is_on;
+    else if (strcmp (name, "binlog_storage_engine") == 0)
+        self->is_in_engine = *value != '\0';
 }
 
 static void s_read_session (void *arg, char **values, const unsigned long *sizes)
@@ -193,10 +204,11 @@ static void s_read_session (void *arg, char **values, const unsigned long *sizes
 
 static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_rm_error_t *error)
 {
-    int rc = my_query (conn,
-                       "SHOW GLOBAL VARIABLES WHERE " S_SEMI_SYNC
-                       " OR Variable_name = 'group_replication_consistency'",
-                       "*NT", s_read_variable, self, error);
+    int rc = my_query (
+        conn,
+        "SHOW GLOBAL VARIABLES WHERE " S_SEMI_SYNC
+        " OR Variable_name IN ('group_replication_consistency', 'log_bin', 'binlog_storage_engine')",
+        "*NT", s_read_variable, self, error);
     if (rc == 0 && self->is_enabled)
         rc = my_query (conn, "SHOW GLOBAL STATUS WHERE " S_SEMI_SYNC, "*NT", s_read_variable, self, error);
     if (rc == 0)
@@ -213,123 +225,105 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
     return rc == MY_LOST ? rc : 0; /* the check "lock_waits" reports the missing privilege */
 }
 
-static void s_examine_group (const s_replication_t *self, const findings_t *findings)
+/* Returns why a promoted replica can lack a prepared branch, or NULL.  While no semi-synchronous replica is
+ * connected, commits wait, so nothing can be lost. */
+static const char *s_why_asynchronous (const s_replication_t *self)
 {
-    char text[64];
-    snprintf (text, sizeof text, "Group Replication, with %lu members online", self->members);
+    if (self->is_in_engine)
+        return "it replicates no prepared branch";
+    if (self->members == 1)
+        return "no other member of the group is online";
     if (self->members > 1)
-        findings_add (findings,
-                      &(txc_rm_finding_t){.check = "replication",
-                                          .text = text,
-                                          .failover = "A failover within the group loses nothing, "
-                                                      "as long as a majority of the members runs."});
-    else
-        findings_add (findings, &(txc_rm_finding_t){
-                                    .check = "replication",
-                                    .result = TXC_RM_WARNING,
-                                    .text = "this server is the only member of its group that is online",
-                                    .consequence = "after a failover, " FINDINGS_MIXED,
-                                    .remedy = "let the other members join the group",
-                                    .failover = FINDINGS_LOSES_LATEST});
+        return self->is_eventual ? "group_replication_consistency is EVENTUAL" : NULL;
 
-    findings_judge (findings, self->is_eventual, "a new primary first applies all that it has received",
-                    &(txc_rm_finding_t){
-                        .check = "group_replication_consistency",
-                        .result = TXC_RM_WARNING,
-                        .text = "group_replication_consistency is EVENTUAL",
-                        .consequence = "a new primary can answer before it has applied all prepared branches",
-                        .remedy = "set it to BEFORE_ON_PRIMARY_FAILOVER on every member",
-                        .failover =
-                            "After a failover, branches can seem to be lost until the new primary has "
-                            "applied all that it has received."});
+    if (!self->is_enabled)
+        return "semi-synchronous replication is off";
+    if (!self->is_after_sync)
+        return "rpl_semi_sync_*_wait_point is not AFTER_SYNC";
+    if (self->timeout_ms < S_DAY_MS)
+        return "rpl_semi_sync_*_timeout is below a day";
+    if (!self->waits_without_replica)
+        return "rpl_semi_sync_*_wait_no_* is OFF";
+    return self->is_active ? NULL : "semi-synchronous replication has become asynchronous";
 }
 
-static void s_examine_semi_sync (const s_replication_t *self, const findings_t *findings)
+/* The server cannot tell which readers of its log could replace it, so the operator must state how it fails
+ * over.  base/accept.h explains the names of these findings. */
+static void s_ask_for_statement (const s_replication_t *self, const findings_t *findings)
 {
-    /* The status stays ON without a replica, until a commit has waited for the whole time-out. */
-    if (self->is_active && !self->has_clients)
+    if (!self->has_log) {
+        findings_add (findings,
+                      &(txc_rm_finding_t){.check = ACCEPT_ASYNCHRONOUS,
+                                          .text = "the binary log is off, so the server has no replica"});
+        return;
+    }
+
+    const char *why = s_why_asynchronous (self);
+    if (!why) {
         findings_add (
             findings,
             &(txc_rm_finding_t){
-                .check = "replication",
-                .result = TXC_RM_WARNING,
-                .text = "semi-synchronous replication is on, but no such replica is connected",
-                .consequence = "every prepare and commit waits until one connects, if the binary log is on",
-                .remedy = "start a replica with rpl_semi_sync_slave_enabled = ON (in MySQL: "
-                          "rpl_semi_sync_replica_enabled)",
-                .failover = "No semi-synchronous replica is connected, and a failover to any other replica "
-                            "can lose prepared and committed branches."});
-    else if (self->is_active)
-        findings_add (
-            findings,
-            &(txc_rm_finding_t){.check = "replication",
-                                .text = "commits wait for a semi-synchronous replica",
-                                .failover = "A failover loses nothing, if the semi-synchronous replica that "
-                                            "has received most applies its relay log and is then promoted, "
-                                            "and if no filter of the replication leaves this database out."});
+                .check = ACCEPT_SYNCHRONOUS,
+                .result = TXC_RM_UNSAFE,
+                .text = "the binary log is on, and commits wait for a replica",
+                .consequence = "txcoord cannot know whether an asynchronous replica may be promoted, too",
+                .remedy =
+                    "set accept = " ACCEPT_SYNCHRONOUS " if only a synchronous replica can be promoted, "
+                    "or let a promotion split transactions with accept = " ACCEPT_ASYNCHRONOUS});
+        return;
+    }
 
     char text[128];
-    if (self->waits_without_replica)
-        snprintf (text, sizeof text, "the primary waits only %llu ms for a replica", self->timeout_ms);
-    else
-        snprintf (text, sizeof text, "the primary does not wait while no replica is connected");
-    findings_judge (
-        findings, self->timeout_ms < S_DAY_MS || !self->waits_without_replica,
-        "the primary waits at least a day for a replica",
-        &(txc_rm_finding_t){
-            .check = "semi_sync_timeout",
+    snprintf (text, sizeof text, "the binary log is on, and %s", why);
+    findings_add (findings,
+                  &(txc_rm_finding_t){
+                      .check = ACCEPT_ASYNCHRONOUS,
+                      .result = TXC_RM_UNSAFE,
+                      .text = text,
+                      .consequence = "if the server has a replica and that is promoted, " FINDINGS_MIXED,
+                      .remedy =
+                          "make failover synchronous (see the runbook) and set accept = " ACCEPT_SYNCHRONOUS
+                          ", or let a promotion split transactions with accept = " ACCEPT_ASYNCHRONOUS});
+}
+
+static txc_rm_finding_t s_replication (const s_replication_t *self)
+{
+    /* The status stays ON without a replica, until a commit has waited for the whole time-out. */
+    if (self->members == 0 && self->is_active && !self->has_clients)
+        return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
-            .text = text,
-            .consequence = "the primary then continues alone, and after a failover " FINDINGS_MIXED,
-            .remedy =
-                "set rpl_semi_sync_master_timeout = 4294967295 and rpl_semi_sync_master_wait_no_slave = ON "
-                "(in MySQL: rpl_semi_sync_source_timeout and rpl_semi_sync_source_wait_no_replica)",
-            .failover = "A failover can lose all that the primary has done after it stopped "
-                        "waiting for a replica; txctl lost then lists the transactions."});
+            .text = "semi-synchronous replication is on, but no such replica is connected",
+            .consequence = "every prepare and commit waits until one connects, if the binary log is on",
+            .remedy = "start a replica with rpl_semi_sync_slave_enabled = ON (in MySQL: "
+                      "rpl_semi_sync_replica_enabled)",
+            .failover = "No semi-synchronous replica is connected, and a failover to any other replica "
+                        "can lose prepared and committed branches."};
 
-    findings_judge (
-        findings, !self->is_after_sync, "the wait point is AFTER_SYNC",
-        &(txc_rm_finding_t){.check = "semi_sync_wait_point",
-                            .result = TXC_RM_WARNING,
-                            .text = "the wait point of semi-synchronous replication is AFTER_COMMIT",
-                            .consequence = "XA PREPARE is not protected, so after a failover " FINDINGS_MIXED,
-                            .remedy = "set rpl_semi_sync_master_wait_point = AFTER_SYNC (in MySQL: "
-                                      "rpl_semi_sync_source_wait_point)",
-                            .failover = FINDINGS_LOSES_LATEST});
-
-    if (!self->is_active)
-        findings_add (findings, &(txc_rm_finding_t){
-                                    .check = "replication",
-                                    .result = TXC_RM_WARNING,
-                                    .text = "semi-synchronous replication has become asynchronous",
-                                    .consequence = "after a failover, " FINDINGS_MIXED,
-                                    .remedy = "start a replica with rpl_semi_sync_slave_enabled = ON (in "
-                                              "MySQL: rpl_semi_sync_replica_enabled)",
-                                    .failover = FINDINGS_LOSES_LATEST});
+    bool is_synchronous = self->has_log && !s_why_asynchronous (self);
+    if (is_synchronous && self->members > 0)
+        return (txc_rm_finding_t){.text = "commits wait for a majority of the group",
+                                  .failover = "A failover within the group loses nothing, "
+                                              "as long as a majority of the members runs."};
+    if (is_synchronous)
+        return (txc_rm_finding_t){.text = "commits wait for a semi-synchronous replica",
+                                  .failover =
+                                      "A failover loses nothing, if the semi-synchronous replica that "
+                                      "has received most applies its relay log and is then promoted, "
+                                      "and if no filter of the replication leaves this database out."};
+    if (self->has_readers || self->members > 0)
+        return (txc_rm_finding_t){.text = "the server has replicas, or other readers of its binary log",
+                                  .failover = FINDINGS_LOSES_LATEST};
+    return (txc_rm_finding_t){.text = "no replica is connected",
+                              .failover = "No replica is connected, so a failover or a restore loses all "
+                                          "that the other copy lacks, unless the storage is replicated."};
 }
 
 static void s_examine_replication (const s_replication_t *self, const findings_t *findings)
 {
-    if (self->members > 0)
-        s_examine_group (self, findings);
-    else if (self->is_enabled)
-        s_examine_semi_sync (self, findings);
-    else if (self->has_readers)
-        findings_add (findings,
-                      &(txc_rm_finding_t){
-                          .check = "replication",
-                          .result = TXC_RM_WARNING,
-                          .text = "replicas or other programs read the binary log asynchronously",
-                          .consequence = "after a failover to such a replica, " FINDINGS_MIXED,
-                          .remedy = "turn on semi-synchronous replication, with the wait point AFTER_SYNC",
-                          .failover = FINDINGS_LOSES_LATEST});
-    else
-        findings_add (
-            findings,
-            &(txc_rm_finding_t){.check = "replication",
-                                .text = "no replica is connected",
-                                .failover = "No replica is connected, so a failover or a restore loses all "
-                                            "that the other copy lacks, unless the storage is replicated."});
+    txc_rm_finding_t replication = s_replication (self);
+    replication.check = "replication";
+    findings_add (findings, &replication);
+    s_ask_for_statement (self, findings);
 }
 
 /* The server cannot tell a replica from another reader. */
@@ -384,7 +378,7 @@ static int s_examine_binlog (txc_rm_conn_t *conn, const findings_t *findings, tx
             findings,
             &(txc_rm_finding_t){
                 .check = "binlog_storage_engine",
-                .result = TXC_RM_WARNING,
+                .result = TXC_RM_UNSAFE,
                 .text = "the binary log is kept in InnoDB, and so replicates no prepared branch",
                 .consequence = "after a failover, " FINDINGS_MIXED,
                 .remedy =
@@ -426,6 +420,8 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     int rc = s_examine_settings (conn, &findings, error);
     if (rc == 0)
         rc = s_examine_binlog (conn, &findings, error);
+    if (rc == 0)
+        rc = my_examine_gh_ost (conn, &findings, error);
     if (rc == 0)
         rc = s_read_replication (conn, &replication, error);
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mysql/admin/admin.h"
+#include "mysql/admin/jobs.h"
 
 enum { S_TEXT_SIZE = 400 };
 
@@ -31,12 +31,17 @@ static void s_append_database (buffer_t *pattern, const char *name)
     }
 }
 
+static const char *s_catalog (const txc_rm_conn_t *conn)
+{
+    return conn->mariadb ? "information_schema.INNODB_SYS" : "information_schema.INNODB";
+}
+
 /* Reports `wrong`, with the names of the database's tables whose index i and entry t meet the condition.
  * Without the privilege PROCESS nothing is reported, which the check "lock_waits" explains. */
 static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, const char *condition,
                            const char *fine, txc_rm_finding_t wrong, txc_rm_error_t *error)
 {
-    const char *catalog = conn->mariadb ? "information_schema.INNODB_SYS" : "information_schema.INNODB";
+    const char *catalog = s_catalog (conn);
     char text[S_TEXT_SIZE];
     buffer_t sql = {0};
     my_append (&sql,
@@ -70,11 +75,17 @@ static const txc_rm_finding_t s_keyless = {
 static const txc_rm_finding_t s_schema_change = {
     .check = "schema_change",
     .result = TXC_RM_WARNING,
-    .text = "pt-online-schema-change or gh-ost is at work, or has left these tables",
-    .consequence =
-        "the new table can lack committed rows; with gh-ost it can also get rows that were rolled back",
-    .remedy = "stop the tool before it swaps the tables, unless it is pt-online-schema-change with txcoord's "
-              "--plugin (doc/operations/dba.md)"};
+    .text = "pt-online-schema-change is at work, or has left these tables",
+    .consequence = "the new table can lack committed rows",
+    .remedy = "stop the tool before it swaps the tables, unless it runs with txcoord's --plugin "
+              "(doc/operations/dba.md)"};
+
+static const txc_rm_finding_t s_gh_ost = {
+    .check = "gh_ost",
+    .result = TXC_RM_UNSAFE,
+    .text = "gh-ost is at work, or has left these tables",
+    .consequence = "the new table can lack committed rows, and get rows that were rolled back",
+    .remedy = "stop gh-ost before it swaps the tables, and drop them"};
 
 static const txc_rm_finding_t s_seeding = {
     .check = "seeding",
@@ -94,8 +105,8 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
         return MY_LOST;
 
     findings_judge (findings, strcmp (has_log, "1") == 0, "the binary log is off", &s_seeding);
-    int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",
-                             "no online schema change is running", s_schema_change, error);
+    int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_new(#|$)'",
+                             "pt-online-schema-change is not running", s_schema_change, error);
 
     /* InnoDB generates the index GEN_CLUST_INDEX for a table that has no unique key without NULLs.  A
      * sequence of MariaDB has it, too, and is left out by its flags NO_ROLLBACK (0x3000). */
@@ -103,4 +114,39 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
         return rc;
     return s_judge_tables (conn, findings, "@@log_bin AND i.NAME = 'GEN_CLUST_INDEX' AND t.FLAG & 0x3000 = 0",
                            "the binary log is off, or each table has a primary key", s_keyless, error);
+}
+
+/* LIKE spares most names the costly regular expression. */
+#define S_IS_GHOST "t.NAME LIKE '%gho%' AND t.NAME REGEXP '/_.+_gho(#|$)'"
+
+/* Of a server's databases, an agent examines only one often, and the others when the findings of that one
+ * change.  So a note tells of gh-ost in any database. */
+int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    static const char fine[] = "gh-ost is not running";
+    char sql[400], text[S_TEXT_SIZE];
+    snprintf (
+        sql, sizeof sql,
+        "SELECT CONCAT('gh-ost has tables in these databases of the server: ',"
+        " GROUP_CONCAT(DISTINCT SUBSTRING_INDEX(t.NAME, '/', 1) SEPARATOR ', ')) FROM %s_TABLES t WHERE %s",
+        s_catalog (conn), S_IS_GHOST);
+
+    txc_rm_error_t cause;
+    int rc = my_value (conn, sql, text, sizeof text, &cause);
+    if (rc == MY_LOST) {
+        *error = cause;
+        return MY_LOST;
+    }
+    if (rc != 0)
+        return 0;
+
+    findings_judge (findings, text[0] != '\0', fine,
+                    &(txc_rm_finding_t){.check = s_gh_ost.check,
+                                        .result = TXC_RM_NOTE,
+                                        .text = text,
+                                        .consequence = "agents refuse new transactions in these databases"});
+    if (!text[0] || !my_info (conn->my).database)
+        return 0;
+    return s_judge_tables (conn, findings, S_IS_GHOST, "gh-ost has no table in this database", s_gh_ost,
+                           error);
 }

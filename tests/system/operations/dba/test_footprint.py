@@ -41,20 +41,22 @@ def replica_survives_two_carts(site, replica, cart):
 
 
 @pytest.mark.parametrize("choice", slow_except(["repair", "accept"], "repair"))
-def test_the_default_binlog_format_is_unhealthy(site, choice):
-    site.start_servers(mariadb=["--log-bin=bin", "--server-id=1"])
+def test_the_default_binlog_format_is_refused(site, choice):
+    site.start_servers(mariadb=["--log-bin=bin", "--server-id=1", "--sync-binlog=1"])
     site.mariadb.sql("CREATE TABLE item (cart INT, sku INT, n INT, PRIMARY KEY (cart, sku))")
     assert "binlog_format" in site.setup("my", "--dry-run", status=3).stderr
     site.mariadb.options = site.mariadb.options[:-3] + ["--innodb-lock-wait-timeout=1", "--slave-transaction-retries=0"]
     site.others.append(replica := site.mariadb.replica(site.path("my2")))
-    site.adopt(status=None)
+    site.sections |= {kind: site.section(kind, status=None) for kind in KINDS}
+    site.group.start_all()
+    site.start_agent("my")
     await_problem(site, "bank_my: .*binlog_format is not ROW")
     site.sections["my"] += "        early_prepare = 1\n"
     if choice == "repair":
         site.mariadb.sql(site.doctor("binlog_format")["remedy"].split(",")[0])
-        # Doctor may get a new session.  The session with the agent's lock keeps the old format, and reports it soon.
+        # Doctor may get a new session.  The session with the agent's lock keeps the old format.
         site.doctor("binlog_format")
-        await_problem(site, "bank_my: .*binlog_format is not ROW")
+        assert "binlog_format is not ROW" in site.txsql("\\begin 3s", "@bank_my SELECT 1")[2]
     else:
         site.sections["my"] += "        accept = binlog_format\n"
     site.start_agents()

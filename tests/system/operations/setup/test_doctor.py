@@ -99,13 +99,14 @@ def test_a_right_installation(cluster):
     assert wanted <= passed, f"it lists what has passed: {wanted - passed}"
     code, out, _ = cluster.txctl("--timeout", "30s", "doctor")
     last = sorted(line.split(",")[0] for line in out.splitlines()[-2:])
-    assert code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], \
+    assert code == 0 and last == ["bank_my: A failover can split transactions", "bank_pg: No standby is connected"], \
         f"it ends with a sentence for each database: {out}"
     assert "fsync is on" not in out and "own_tables" not in out, "it prints nothing that is true of every database"
     assert "fsync is on" in cluster.txctl("--timeout", "30s", "doctor", "-v")[1]
 
 
 def test_wrong_settings_and_rights(cluster):
+    """test_unsafe_settings.py has the settings that stop transactions."""
     def setting(name):
         return "bank_pg", name, name, f"ALTER SYSTEM SET {name} = off", f"ALTER SYSTEM RESET {name}"
 
@@ -114,13 +115,12 @@ def test_wrong_settings_and_rights(cluster):
 
     idle = "ALTER ROLE txagent SET idle_in_transaction_session_timeout = "
     for rm, name, words, wrong, right in (
-            setting("fsync"), setting("full_page_writes"), setting("autovacuum"),
+            setting("autovacuum"),
             ("bank_pg", "idle_timeout", "idle_in_transaction_session_timeout", idle + "'1h'", idle + "0"),
             ("bank_pg", "work_account", "superuser", "ALTER ROLE txagent SUPERUSER", "ALTER ROLE txagent NOSUPERUSER"),
             ("bank_pg", "rights", "txcoord.mark", "REVOKE EXECUTE ON FUNCTION txcoord.mark FROM txagent",
              "GRANT EXECUTE ON FUNCTION txcoord.mark TO txagent"),
             ("bank_pg", "tables", "fleeting", "CREATE UNLOGGED TABLE fleeting ()", "DROP TABLE fleeting"),
-            variable("innodb_flush_log_at_trx_commit", 2, 1), variable("sync_binlog", 0, 1),
             variable("default_storage_engine", "MyISAM", "InnoDB"),
             ("bank_my", "rights", "txcoord_mark",
              f"REVOKE EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark FROM txagent@localhost",
@@ -211,24 +211,24 @@ def test_warnings_reach_status_console_and_metrics(cluster):
         return ""
 
     def await_all(result, metric):
-        text = "the binary log is on, and sync_binlog is not 1"
-        poll(lambda: f"bank_my: {result}: {text}" in cluster.txctl("status", "-v")[1], 60, "txctl status has it")
+        text = "autovacuum is off"
+        poll(lambda: f"bank_pg: {result}: {text}" in cluster.txctl("status", "-v")[1], 60, "txctl status has it")
         poll(lambda: f'"result":"{result}","text":"{text}"' in get("/api/cluster"), 60, "the console has it")
-        poll(lambda: f'{metric}{{rm="bank_my"}} 1\n' in get("/metrics"), 60, "the metrics have it")
+        poll(lambda: f'{metric}{{rm="bank_pg"}} 1\n' in get("/metrics"), 60, "the metrics have it")
 
     def reload(more):
-        cluster.write("agent_my.cfg", cluster.agent_config("my") + more)
-        cluster.processes["agent_my"].signal(signal.SIGHUP)
+        cluster.write("agent_pg.cfg", cluster.agent_config("pg") + more)
+        cluster.processes["agent_pg"].signal(signal.SIGHUP)
 
-    with changed(cluster, "bank_my", "SET GLOBAL sync_binlog = 0", "SET GLOBAL sync_binlog = 1"):
+    with changed(cluster, "bank_pg", "ALTER SYSTEM SET autovacuum = off", "ALTER SYSTEM RESET autovacuum"):
         await_all("warning", "txcoord_rm_warnings")
-        reload("        accept = tls\n        accept = sync_binlog\n        accept = sink\n")
+        reload("        accept = tls\n        accept = autovacuum\n        accept = sink\n")
         await_all("accepted", "txcoord_rm_accepted_warnings")
         report = finds(cluster, options=("--timeout", "30s", "--accept", "clocks,kyes"))
         notes = {one["text"].split()[-1] for one in report["checks"] if one["check"] == "accept"}
         assert notes == {"sink", "kyes"}, "the names of no check are pointed out"
         reload("")
-        finds(cluster, "bank_my sync_binlog")
+        finds(cluster, "bank_pg autovacuum")
     finds(cluster)
     gate.kill()
 
@@ -237,7 +237,7 @@ def test_warnings_reach_status_console_and_metrics(cluster):
 def test_standbys_of_postgresql(cluster):
     standby = cluster.postgres.replica(cluster.path("standby"))
     cluster.others.append(standby)
-    failover(finds(cluster, "bank_pg replication"), "bank_pg", "can lose the latest")
+    failover(finds(cluster), "bank_pg", "splits no transaction")
     names = "synchronous_standby_names"
     with changed(cluster, "bank_pg", f"ALTER SYSTEM SET {names} = standby", f"ALTER SYSTEM RESET {names}"):
         failover(finds(cluster), "bank_pg", "loses nothing")
@@ -251,7 +251,6 @@ def test_standbys_of_postgresql(cluster):
 
 @pytest.mark.slow
 def test_standbys_that_only_seem_synchronous(cluster):
-    """Commits would wait for ever in some of these states, so the roles are changed before."""
     postgres = cluster.postgres
     standby = postgres.replica(cluster.path("second"))
     cluster.others.append(standby)
@@ -275,9 +274,6 @@ def test_standbys_that_only_seem_synchronous(cluster):
     with names("FIRST 2 (second, barman_receive_wal)"):
         failover(finds(cluster), "bank_pg", "loses nothing")
     archiver.kill()
-    with changed(cluster, "bank_pg", "REVOKE pg_read_all_stats FROM txagent_recovery",
-                 "GRANT pg_read_all_stats TO txagent_recovery"), names("misspelt"):
-        warns("may not see")
     standby.stop()
     cluster.others.remove(standby)
     finds(cluster)
@@ -298,21 +294,17 @@ def test_replicas_of_mariadb(cluster):
     primary = cluster.mariadb
     replica = primary.replica(cluster.path("replica"))
     cluster.others.append(replica)
-    found = finds(cluster, "bank_my replication", "bank_my binlog_readers")
-    failover(found, "bank_my", "can lose the latest")
-    says(found, "binlog_readers", "Debezium")
+    says(finds(cluster, "bank_my binlog_readers"), "binlog_readers", "Debezium")
     finds_besides = functools.partial(finds, cluster, options=("--timeout", "30s", "--accept", "binlog_readers"))
-    primary.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1")
+    says(finds_besides(), "asynchronous_failover", "semi-synchronous replication is off")
+    primary.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1, GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
+                "GLOBAL rpl_semi_sync_master_timeout = 4294967295")
     replica.sql("STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = 1; START SLAVE")
-    failover(finds_besides("bank_my semi_sync_wait_point", "bank_my semi_sync_timeout"), "bank_my", "can lose")
-    primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC")
-    failover(finds_besides("bank_my semi_sync_timeout"), "bank_my", "stopped waiting")
-    primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
-    failover(finds_besides(), "bank_my", "loses nothing")
+    says(finds_besides(), "synchronous_failover", "commits wait for a replica")
     primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 1")
     replica.kill()
     primary.sql("UPDATE acct SET bal = bal + 1 WHERE id = 1; SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
-    says(finds_besides("bank_my replication"), "replication", "has become asynchronous")
+    says(finds_besides(), "asynchronous_failover", "has become asynchronous")
 
 
 def test_insecure_and_missing_daemons():

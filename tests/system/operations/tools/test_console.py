@@ -115,12 +115,13 @@ def test_a_healthy_cluster(browser):
     says(browser, "cluster", "healthy-phone", "All is well", size=PHONE, dark=True)
 
 
-def test_a_setting_that_can_lose_branches(cluster, browser):
-    cluster.mariadb.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
-    poll(lambda: "innodb_flush_log_at_trx_commit is not 1" in cluster.txctl("doctor")[1], 60, "the agent has seen it")
-    says(browser, "cluster", "warning-cluster", "problem", "bank_my: innodb_flush_log_at_trx_commit is not 1",
+def test_a_setting_that_is_a_warning(cluster, browser):
+    cluster.mariadb.sql("SET GLOBAL default_storage_engine = MyISAM")
+    poll(lambda: "default_storage_engine has no transactions" in cluster.txctl("doctor")[1], 60,
+         "the agent has seen it")
+    says(browser, "cluster", "warning-cluster", "problem", "bank_my: default_storage_engine has no transactions",
          "txctl doctor")
-    cluster.mariadb.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+    cluster.mariadb.sql("SET GLOBAL default_storage_engine = InnoDB")
     poll(lambda: cluster.txctl("doctor")[0] == 0, 60, "the warning is gone")
 
 

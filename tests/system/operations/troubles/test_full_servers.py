@@ -182,5 +182,6 @@ def test_a_table_without_a_key_is_only_advice(cluster):
     cluster.mariadb.stop()
     cluster.mariadb.options += ["--log-bin=binlog", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]
     cluster.mariadb.start()
+    cluster.start_agent("my")  # with the statement about failover
     poll(lambda: "DATABASECHANGELOG" in cluster.txctl("doctor")[1], 60, "doctor names the table")
     await_health(cluster, HEALTHY, seconds=20)

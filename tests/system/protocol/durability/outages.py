@@ -65,7 +65,8 @@ class Site(contextlib.ExitStack):
         postgres.psql("-c", "CREATE DATABASE last")
         postgres.install("last", agent="txlast")
         self.cluster.sections["last"] = (f"    {LAST}\n        plugin = pgsql\n        last_resource = 1\n"
-                                         f'        conninfo = "{postgres.conninfo("txlast", "last")}"\n')
+                                         f'        conninfo = "{postgres.conninfo("txlast", "last")}"\n'
+                                         + self.cluster.accept_lines("pg"))
         create = "CREATE TABLE kept (id INT PRIMARY KEY); GRANT SELECT, INSERT ON kept TO "
         for database in "bank", "last":
             postgres.psql("-c", create + "PUBLIC", database=database)

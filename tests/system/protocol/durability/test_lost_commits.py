@@ -20,6 +20,7 @@ def test_a_single_writer_survives_a_kill_of_mariadb_with_a_binary_log(site, path
 @pytest.mark.slow
 def test_running_programs_notice_a_restart_with_a_binary_log():
     with Site() as site:
+        site.cluster.settings["accept_my"] = ["asynchronous_failover"]
         site.start(disks=False)
         site.cluster.mariadb.options += BINARY_LOG  # The first kill brings the option into effect.
         for path in "one_own_connection", "one_branch", "one_own_connection":

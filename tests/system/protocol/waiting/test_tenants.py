@@ -144,9 +144,9 @@ def test_idle_databases_give_their_connections_back_and_are_reported_together():
         await_health(cluster, HEALTHY)
         poll(lambda: cluster.count_sessions() <= IDLE_SESSIONS, 60, "only the locks and the standbys are left")
 
-        cluster.sql("ALTER SYSTEM SET fsync = off")
+        cluster.sql("ALTER SYSTEM SET autovacuum = off")
         cluster.sql("SELECT pg_reload_conf()")
-        assert cluster.txctl("doctor")[1].count("fsync is off") == 1
+        assert cluster.txctl("doctor")[1].count("autovacuum is off") == 1
         await_health(cluster, HEALTHY, "warnings +1 about")
 
 

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/accept.h"
+
+#include <string.h>
+
+bool accept_has (const char *list, const char *name)
+{
+    while (list && *list) {
+        size_t size = strcspn (list, ",");
+        if (size == strlen (name) && strncmp (list, name, size) == 0)
+            return true;
+        list += size + (list[size] == ',');
+    }
+    return false;
+}
+
+bool accept_covers (const char *list, const char *check)
+{
+    bool concerns_failover = accept_has (ACCEPT_SYNCHRONOUS "," ACCEPT_THREE_PHASE, check);
+    return accept_has (list, check) || (concerns_failover && accept_has (list, ACCEPT_ASYNCHRONOUS));
+}
