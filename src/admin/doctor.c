@@ -13,6 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/upgrade.h"
+#include "base/accept.h"
 #include "base/duration.h"
 #include "os/system.h"
 
@@ -22,6 +24,7 @@ typedef struct doctor {
     const doctor_options_t *options;
     survey_t *survey;
     health_findings_t checks;
+    health_finding_list_t refusals; /* those of the checks that come from upgrade.h */
 } doctor_t;
 
 FIELDS_DEFINE (doctor_report, DOCTOR_REPORT)
@@ -103,23 +106,11 @@ static const finding_kind_t s_unused_accept = {
 
 /* --- the list --------------------------------------------------------------------- */
 
-/* True if this list with commas has the name. */
-static bool s_lists (const char *list, const char *name)
-{
-    while (list && *list) {
-        size_t size = strcspn (list, ",");
-        if (size == strlen (name) && strncmp (list, name, size) == 0)
-            return true;
-        list += size + (list[size] == ',');
-    }
-    return false;
-}
-
 static void s_accept_warnings (doctor_t *self)
 {
     for (size_t i = 0; i < self->checks.list.n; i++) {
         health_finding_t *finding = &self->checks.list.items[i];
-        if (finding->result == RESULT_WARNING && s_lists (self->options->accept, finding->check))
+        if (finding->result == RESULT_WARNING && accept_has (self->options->accept, finding->check))
             finding->result = RESULT_ACCEPTED;
     }
 }
@@ -293,6 +284,33 @@ static const char *s_why_not_examined (const admin_reply_t *reply, const answer_
     return examined->looking ? "the examination takes too long" : examined->error;
 }
 
+static health_finding_t s_about (const status_rm_t *rm, const status_finding_t *found)
+{
+    return (health_finding_t){.subject = rm->rm,
+                              .check = found->check,
+                              .result = found->result,
+                              .text = found->text,
+                              .consequence = found->consequence,
+                              .remedy = found->remedy};
+}
+
+static void s_add_findings (doctor_t *self, const status_rm_t *rm, status_finding_list_t findings)
+{
+    region_t *region = self->checks.region;
+    status_finding_list_t refusals = upgrade_refusals (self->survey, findings);
+    for (size_t i = 0; i < findings.n; i++)
+        if (!upgrade_supersedes (refusals, &findings.items[i]))
+            health_finding_list_add (&self->checks.list, s_about (rm, &findings.items[i]), region);
+
+    for (size_t i = 0; i < refusals.n; i++) {
+        health_finding_t refusal = s_about (rm, &refusals.items[i]);
+        health_finding_list_add (&self->refusals, refusal, region);
+        if (refusal.result == RESULT_ACCEPTED)
+            refusal.consequence = refusal.remedy = "";
+        health_finding_list_add (&self->checks.list, refusal, region);
+    }
+}
+
 /* Adds the checks of one database.  Returns the sentence that says what a failover can lose. */
 static const char *s_check_database (doctor_t *self, const status_rm_t *rm, const admin_reply_t *reply)
 {
@@ -304,16 +322,8 @@ static const char *s_check_database (doctor_t *self, const status_rm_t *rm, cons
     if (*error && rm->up)
         health_add (&self->checks, &s_not_examined, rm->rm, "%s", error);
 
-    for (size_t i = 0; examined && i < examined->findings.n; i++) {
-        const status_finding_t *found = &examined->findings.items[i];
-        health_finding_t finding = {.subject = rm->rm,
-                                    .check = found->check,
-                                    .result = found->result,
-                                    .text = found->text,
-                                    .consequence = found->consequence,
-                                    .remedy = found->remedy};
-        health_finding_list_add (&self->checks.list, finding, region);
-    }
+    if (examined)
+        s_add_findings (self, rm, examined->findings);
 
     if (!examined || *error)
         return "The database was not examined, so it is not known what a failover can lose.";
@@ -410,4 +420,19 @@ doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error)
     report->checks = self.checks.list;
     report->verdict = health_of (self.checks.list);
     return report;
+}
+
+health_finding_list_t doctor_foresee (const doctor_options_t *options)
+{
+    errinfo_t error;
+    const cluster_t *cluster = &options->cluster;
+    doctor_t self = {
+        .options = options, .survey = survey_new (cluster, &error), .checks.region = cluster->region};
+    if (!self.survey || self.survey->first.agent)
+        return self.refusals;
+
+    survey_ask_replicas (self.survey, cluster->timeout_ms);
+    survey_ask_agents (self.survey, cluster, SURVEY_HEARD, cluster->timeout_ms);
+    s_check_databases (&self);
+    return self.refusals;
 }

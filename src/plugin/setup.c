@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/accept.h"
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -216,12 +217,27 @@ static bool s_is_news (const setup_options_t *options, const char *text)
     return true;
 }
 
+/* True if the text is a finding that the operator has accepted.  Its first line ends with "[CHECK]". */
+static bool s_is_accepted (const setup_options_t *options, const char *text)
+{
+    const char *end = strstr (text, "]\n  consequence: ");
+    const char *bracket = end ? memrchr (text, '[', (size_t) (end - text)) : NULL;
+    if (!bracket)
+        return false;
+
+    char check[NAME_SIZE];
+    snprintf (check, sizeof check, "%.*s", (int) (end - bracket - 1), bracket + 1);
+    return accept_covers (options->accepted, check);
+}
+
 static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 {
     setup_t *self = arg;
     if (self->options->is_prepared) /* The administrator has got all this with the scripts. */
         return;
 
+    if (kind != TXC_RM_SAY_SQL && s_is_accepted (self->options, text))
+        return;
     if (kind == TXC_RM_SAY_TASK)
         self->n_tasks++;
 
@@ -264,6 +280,17 @@ bool setup_print_line (FILE *out, int depth, const char *key, const char *value)
     return true;
 }
 
+void setup_print_accepted (FILE *out, int depth, const char *list)
+{
+    for (size_t size; list && *list; list += size + (list[size] == ',')) {
+        char name[NAME_SIZE];
+        size = strcspn (list, ",");
+        snprintf (name, sizeof name, "%.*s", (int) size, list);
+        if (*name)
+            setup_print_line (out, depth, "accept", name);
+    }
+}
+
 static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
 {
     if (!setup_print_line (to, depth, key, value))
@@ -301,6 +328,8 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
         s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
     s_print_line (self, self->section, 2, "recovery_user", recovery->user);
     s_print_password_file (self, 2, "recovery_password_file", recovery);
+    if (!options->passwords_as) /* Otherwise the caller's own settings have these lines. */
+        setup_print_accepted (self->section, 2, options->accepted);
 
     if (!key->user[0])
         return;

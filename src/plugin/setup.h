@@ -20,6 +20,7 @@ typedef struct setup_options {
     txc_rm_setup_t database; /* without its callbacks */
     const char *plugins;     /* directories, separated by ':'; NULL for the default */
     const char *rm;          /* the name of the section; NULL: the name of the plugin */
+    const char *accepted;    /* the checks that the operator accepts (base/accept.h); they make no tasks */
     const char *passwords;   /* the directory of the password files; NULL: new passwords go to `notes` */
     /* How the section names that directory, if the caller moves the files and installs the section itself.
      * Every account must then have a file.  NULL: the administrator does both. */
@@ -52,5 +53,8 @@ bool setup_can_write (const char *value);
 /* Prints the line "key = value" of a configuration file.  If no file can hold the value, returns false and
  * prints "key =", so that a daemon refuses the file until somebody has corrected it. */
 bool setup_print_line (FILE *out, int depth, const char *key, const char *value);
+
+/* Prints a line "accept = NAME" for each name in a list of base/accept.h. */
+void setup_print_accepted (FILE *out, int depth, const char *list);
 
 #endif

@@ -116,6 +116,24 @@ typedef struct progress {
     char error[TEXT_MAX + 1];
 } progress_t;
 
+/* Ends the start if the agent refuses the database because of a finding.  The refusal begins with the text of
+ * that finding, which it can have shortened.  txcoord dev writes the agent's configuration itself, so the way
+ * past the finding is an option here. */
+static void s_refuse_unsafe_setting (const survey_rm_t *rm)
+{
+    enum { COMPARED_MAX = 40 };
+    for (size_t i = 0; rm->agent_view && i < rm->agent_view->warnings.n; i++) {
+        const status_finding_t *finding = &rm->agent_view->warnings.items[i];
+        bool is_cause = strncmp (rm->entry.error, finding->text, strnlen (finding->text, COMPARED_MAX)) == 0;
+        if (finding->result == RESULT_FAILED && is_cause && !rm->entry.up)
+            dev_fail (
+                DEV_FAILED,
+                "%s: %s\n  consequence: %s\n  remedy: %s\n"
+                "If this risk does not matter, add --accept %s, or put that name into TXCOORD_DEV_ACCEPT.",
+                rm->entry.rm, finding->text, finding->consequence, finding->remedy, finding->check);
+    }
+}
+
 static progress_t s_ask_progress (const instance_t *self, const database_t *database)
 {
     errinfo_t error;
@@ -128,6 +146,7 @@ static progress_t s_ask_progress (const instance_t *self, const database_t *data
     progress_t progress = {0};
     const survey_rm_t *rm = survey ? survey_find_rm (survey, database->name) : NULL;
     if (rm && *rm->entry.endpoint) {
+        s_refuse_unsafe_setting (rm);
         progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
         progress.needs_consent = rm->entry.needs_consent;
         progress.is_locked_out = rm->agent_view && rm->agent_view->locked_out;

@@ -41,6 +41,7 @@ typedef struct database {
 typedef struct instance {
     bool yes, tutorial;
     bool is_temporary;     /* the directory and the setup of the databases end with this process */
+    const char *accepted;  /* a list of base/accept.h */
     const char *shown;     /* the directory as the user wrote it */
     const char *directory; /* absolute */
     int directory_fd;      /* holds the lock against a second instance */

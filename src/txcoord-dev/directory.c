@@ -19,6 +19,7 @@
 
 #include <txcoord/txc_rm.h>
 
+#include "base/accept.h"
 #include "base/check.h"
 #include "base/id.h"
 #include "os/system.h"
@@ -291,7 +292,22 @@ static void s_configure_coordinator (const instance_t *self)
                               s_heading, s_line (1, "listen", self->endpoint)));
 }
 
-static const char *s_section (const database_t *database)
+/* Returns the lines `accept`.  In MariaDB and MySQL, the three fixed names concern only replicas and
+ * restores. */
+static const char *s_accept_lines (const instance_t *self, const database_t *database)
+{
+    char *lines = NULL;
+    size_t size;
+    FILE *out = open_memstream (&lines, &size);
+    ASSERT (out);
+    if (strcmp (database->plugin, "mysql") == 0)
+        setup_print_accepted (out, 2, "binlog_format,primary_keys," ACCEPT_ASYNCHRONOUS);
+    setup_print_accepted (out, 2, self->accepted);
+    fclose (out);
+    return text_keep (lines);
+}
+
+static const char *s_section (const instance_t *self, const database_t *database)
 {
     const char *key, *text = text_of ("    %s\n        plugin = %s\n", database->name, database->plugin);
     json_t *setting;
@@ -301,11 +317,6 @@ static const char *s_section (const database_t *database)
         text = text_of ("%s%s", text, s_line (2, key, value ? value : ""));
     }
 
-    /* The setup has warned of these risks, which concern only replicas and restores. */
-    const char *risks = strcmp (database->plugin, "mysql") == 0
-                            ? "        accept = binlog_format\n        accept = primary_keys\n"
-                            : "";
-
     /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
     return text_of ("%s"
                     "        password_file = ${CONFIG_DIR}/databases/%s.password\n"
@@ -314,7 +325,7 @@ static const char *s_section (const database_t *database)
                     "        connections = %d\n"
                     "        accept = work_account\n%s",
                     text, database->name, database->accounts[TXC_RM_RECOVERY], database->name, CONNECTIONS,
-                    risks);
+                    s_accept_lines (self, database));
 }
 
 static void s_configure_agent (const instance_t *self)
@@ -330,7 +341,7 @@ static void s_configure_agent (const instance_t *self)
                                 s_line (1, "coordinator", self->endpoint),
                                 self->plugins ? s_line (1, "plugins", self->plugins) : "");
     for (size_t i = 0; i < self->n_databases; i++)
-        text = text_of ("%s%s", text, s_section (&self->databases[i]));
+        text = text_of ("%s%s", text, s_section (self, &self->databases[i]));
     directory_write (self, "txagent.cfg", text);
 }
 

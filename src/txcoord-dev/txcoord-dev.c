@@ -26,6 +26,8 @@ static const char s_usage[] =
     "                        later starts need no URLs, because the directory remembers the databases\n"
     "  NAME                  what programs call this database [DATABASE]\n"
     "  -d, --directory DIR   where the log and all other state are kept [.txcoord]\n"
+    "  -a, --accept CHECK,...\n"
+    "                        allow these unsafe settings, such as fsync [$TXCOORD_DEV_ACCEPT]\n"
     "  -t, --tutorial        also create the table acct, and say how to run the examples\n"
     "  -y, --yes             set new databases up without asking\n"
     "  -T, --temporary       for tests: stop at the end of the input, and leave nothing behind\n"
@@ -40,15 +42,21 @@ static instance_t s_instance;
 static void s_read_command_line (instance_t *self, int argc, char **argv)
 {
     static const struct option options[] = {{"directory", required_argument, NULL, 'd'},
+                                            {"accept", required_argument, NULL, 'a'},
                                             {"tutorial", no_argument, NULL, 't'},
                                             {"temporary", no_argument, NULL, 'T'},
                                             {"yes", no_argument, NULL, 'y'},
                                             {"help", no_argument, NULL, 'h'},
                                             {"version", no_argument, NULL, 'V'},
                                             {0}};
-    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:tTyhV", options)) >= 0;) {
+
+    /* The helpers of test frameworks pass no options on. */
+    self->accepted = getenv ("TXCOORD_DEV_ACCEPT");
+    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:a:tTyhV", options)) >= 0;) {
         if (option == 'd')
             self->shown = optarg;
+        else if (option == 'a')
+            self->accepted = optarg;
         else if (option == 't')
             self->tutorial = true;
         else if (option == 'T')

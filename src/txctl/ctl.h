@@ -39,7 +39,7 @@ typedef struct ctl_options {
     bool force;                            /* resolve, setup, apply: go on in spite of a check */
     const char *rm, *token;                /* resolve at an agent; other commands: rm */
     const char *at, *names, *read, *quota; /* key new */
-    const char *accept;                    /* doctor: names of checks, separated by commas */
+    const char *accept;                    /* names of checks, separated by commas; init: RM:CHECK */
     bool shared;                           /* lock run */
     uint32_t wait_ms;                      /* lock run */
     uint64_t expected;                     /* entry put, entry delete: the version */

@@ -122,6 +122,31 @@ static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
 
 /* --- databases ----------------------------------------------------------------------------------- */
 
+/* Returns the checks that the option --accept names for this database. */
+static const char *s_accepted (draft_t *self, const char *database)
+{
+    const char *list = self->options->accept ? self->options->accept : "", *checks = "";
+    size_t size = strlen (database);
+    for (const char *word; (word = names_next (&list, &self->region)) != NULL;)
+        if (strncmp (word, database, size) == 0 && word[size] == ':')
+            checks = names_add (checks, word + size + 1, &self->region);
+    return checks;
+}
+
+/* A check without a database is refused, because asynchronous_failover would also weaken each PostgreSQL. */
+static bool s_check_accepted (draft_t *self)
+{
+    const char *list = self->options->accept ? self->options->accept : "";
+    for (const char *word; (word = names_next (&list, &self->region)) != NULL;) {
+        int size = (int) strcspn (word, ":");
+        bool has_database = names_have (self->databases, region_printf (&self->region, "%.*s", size, word));
+        if (!has_database || !word[size] || !name_is_valid (word + size + 1))
+            return ctl_refuse (
+                "write each part of --accept as RM:CHECK, with the name of one of the databases");
+    }
+    return true;
+}
+
 /* Prints the section for one argument NAME[@HOST,...]=URL.  No error shows the URL, because it can contain a
  * password. */
 static bool s_print_database (draft_t *self, FILE *out, const char *word)
@@ -143,8 +168,9 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     const char *server = region_printf (&self->region, "%.*s", (int) url_server_size (url), url);
     bool follows_neighbour = self->server && strcmp (server, self->server) == 0;
     self->server = server;
+    const char *accepted = s_accepted (self, name);
     if (follows_neighbour && word[name_size] != '@' && !self->options->setup.database.work &&
-        !self->options->is_prepared) {
+        !self->options->is_prepared && !*accepted) {
         setup_print_line (out, 1, name, url);
         return true;
     }
@@ -154,6 +180,9 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
     fputs (self->options->is_prepared ? "        prepared = 1\n" : "        password = 1\n", out);
+    if (*accepted)
+        fputs ("        settings\n", out);
+    setup_print_accepted (out, 3, accepted);
 
     if (word[name_size] != '@')
         return true;
@@ -181,6 +210,8 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
     for (int i = 0; i < n; i++)
         if (!s_print_database (self, out, databases[i]))
             return false;
+    if (!s_check_accepted (self))
+        return false;
 
     if (self->n_hosts > 0)
         fputs ("\nhosts\n", out);

@@ -131,6 +131,7 @@ static const layout_principal_t *s_find_lost (const layout_t *layout, const char
 static ctl_status_t s_replace (replacement_t *self)
 {
     store_t *store = &self->store;
+    store->is_repair = true;
     region_t *region = &store->description.region;
     const layout_principal_t *lost = s_find_lost (&store->layout, self->host);
     if (!lost)

@@ -59,6 +59,7 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     if (options->script && !s_choose_script (options->script, &setup.database))
         return CTL_USAGE;
     setup.rm = options->rm;
+    setup.accepted = options->accept;
     setup.out = stdout;
 
     ctl_status_t status = ctl_setup_database (&setup);

@@ -89,6 +89,15 @@ static bool s_has (description_t *self, const char *section, const char *name)
     return config_line (self->config, region_printf (&self->region, "%s/%s", section, name)) > 0;
 }
 
+const char *description_accepted (description_t *self, const char *database)
+{
+    const char *path = region_printf (&self->region, "databases/%s/settings/accept", database), *list = "",
+               *name;
+    for (size_t i = 0; (name = config_nth (self->config, path, i)) != NULL; i++)
+        list = names_add (list, name, &self->region);
+    return list;
+}
+
 const char *description_settings (description_t *self, const char *path, int depth)
 {
     text_t text;

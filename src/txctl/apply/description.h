@@ -29,6 +29,9 @@ const char *description_settings (description_t *self, const char *path, int dep
  * "SECTION" for each section that is empty. */
 const char *description_lines (description_t *self);
 
+/* Returns the names in this database's setting `accept`, with commas between them. */
+const char *description_accepted (description_t *self, const char *database);
+
 /* True if an administrator sets this database up with the scripts, so that txctl must not try it. */
 bool description_is_prepared (description_t *self, const char *database);
 

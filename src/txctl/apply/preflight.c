@@ -12,6 +12,8 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "admin/doctor.h"
+#include "base/accept.h"
 #include "os/program.h"
 #include "plugin/module.h"
 #include "plugin/url.h"
@@ -19,7 +21,7 @@
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
-enum { OUTPUT_MAX = 8192 };
+enum { OUTPUT_MAX = 8192, ASK_MS = 2000 };
 
 typedef struct preflight {
     description_t *description;
@@ -164,6 +166,20 @@ static bool s_report_logins (preflight_t *self, const layout_principal_t *agent,
     return true;
 }
 
+static bool s_report_unsafe (const preflight_options_t *options, const char *findings)
+{
+    fputs (findings, stderr);
+    if (options->needs_safety)
+        return ctl_refuse (
+            "the agents would refuse transactions, so no revision was written. Repair each finding "
+            "above, or write its line \"accept = NAME\" into the settings of its database in "
+            "%s/" DESCRIPTION_FILE ". Then run txctl apply. If another change cannot wait, add --force",
+            options->directory);
+    fputs ("Warning: agents of this version refuse transactions until the findings above are settled.\n",
+           stderr);
+    return true;
+}
+
 /* True if the check of an earlier agent has covered this one. */
 static bool s_has_twin (const preflight_t *self, const layout_principal_t *agent)
 {
@@ -195,6 +211,8 @@ static bool s_check_agent (preflight_t *self, const layout_principal_t *agent)
         s_run_on_files (self, agent, region_printf (self->region, "--check-logins=%s", logins));
     if (outcome.status == EX_NOPERM)
         return s_report_logins (self, agent, outcome.output);
+    if (outcome.status == EX_UNAVAILABLE)
+        return s_report_unsafe (self->options, outcome.output);
     if (outcome.status != 0)
         return !agent->needs_restart || s_report_settings (self, agent, outcome.output);
 
@@ -256,4 +274,38 @@ preflight_result_t preflight_check (description_t *description, const layout_t *
     if (!is_valid)
         return PREFLIGHT_FAILED;
     return self.has_refused_login ? PREFLIGHT_LOGIN_REFUSED : PREFLIGHT_PASSED;
+}
+
+/* --- the running agents -------------------------------------------------------------------------- */
+
+/* Returns a line for each refusal that the description does not settle. */
+static const char *s_foresee (description_t *description, const doctor_options_t *doctor)
+{
+    const char *lines = "";
+    health_finding_list_t refusals = doctor_foresee (doctor);
+    for (size_t i = 0; i < refusals.n; i++) {
+        const health_finding_t *one = &refusals.items[i];
+        bool stays = layout_database (&description->wanted, one->subject) != NULL;
+        if (stays && !accept_covers (description_accepted (description, one->subject), one->check))
+            lines = region_printf (&description->region, "%s%s: %s\n  consequence: %s\n  remedy: %s\n", lines,
+                                   one->subject, one->text, one->consequence, one->remedy);
+    }
+    return lines;
+}
+
+bool preflight_check_upgrade (description_t *description, const cluster_t *cluster,
+                              const preflight_options_t *options)
+{
+    /* Usually there is nothing to find, so the first question waits for no examination and no absent machine.
+     */
+    doctor_options_t doctor = {.cluster = *cluster, .program = "txctl", .reuse_ms = UINT32_MAX};
+    doctor.cluster.timeout_ms = cluster->timeout_ms < ASK_MS ? cluster->timeout_ms : ASK_MS;
+    doctor.cluster.look_ms = 0;
+    if (!*s_foresee (description, &doctor))
+        return true;
+
+    /* The operator may just have repaired a setting. */
+    const char *findings =
+        s_foresee (description, &(doctor_options_t){.cluster = *cluster, .program = "txctl"});
+    return !*findings || s_report_unsafe (options, findings);
 }

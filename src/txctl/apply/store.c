@@ -64,6 +64,7 @@ static bool s_read_state (store_t *self)
     self->layout = *layout;
     if (layout->is_verified)
         s_keep_as_verified (self);
+    self->is_finishing = !layout->is_verified;
     return true;
 }
 
@@ -213,6 +214,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                      .n_databases = s_count_in_server (self, database->url)},
         .plugins = options->setup.plugins,
         .rm = database->name,
+        .accepted = description_accepted (&self->description, database->name),
         .is_served = *database->verified_agents && *old->url && strcmp (old->work, database->work) == 0,
         .is_prepared = is_prepared,
         .said = &self->said,
@@ -324,15 +326,41 @@ static void s_write (store_t *self)
     json_decref (files);
 }
 
-/* Only a changed description can be refused.  Otherwise a change that was forced could not be finished. */
-static bool s_check (store_t *self, const layout_t *next, const ctl_options_t *options)
+/* Only a changed description can be refused.  Otherwise a change that was forced could not be finished.  But
+ * an upgrade changes no description, so an unsafe database is also refused if nothing is left to finish. */
+static preflight_options_t s_preflight_options (const store_t *self, const layout_t *next,
+                                                const ctl_options_t *options)
 {
     const char *before = self->layout.description;
     bool is_changed = !before || strcmp (before, next->description) != 0;
-    preflight_options_t preflight = {.directory = self->files.directory,
-                                     .plugins = options->setup.plugins,
-                                     .may_refuse = is_changed && !options->force,
-                                     .needs_all_logins = self->has_edited_password && !options->force};
+    return (preflight_options_t){.directory = self->files.directory,
+                                 .plugins = options->setup.plugins,
+                                 .may_refuse = is_changed && !options->force,
+                                 .needs_all_logins = self->has_edited_password && !options->force,
+                                 .needs_safety = (is_changed || !self->is_finishing) && !self->is_repair &&
+                                                 !options->force};
+}
+
+bool store_check_upgrade (store_t *self, const ctl_options_t *options)
+{
+    const layout_t *running = self->installed.verified;
+    if (!running || running->is_kubernetes || options->verified)
+        return true;
+    char *endpoints = store_use_operator (self, running);
+    if (!endpoints)
+        return true;
+
+    cluster_t cluster = ctl_cluster (options);
+    cluster.endpoints = endpoints;
+    preflight_options_t preflight = s_preflight_options (self, &self->description.wanted, options);
+    bool has_passed = preflight_check_upgrade (&self->description, &cluster, &preflight);
+    free (endpoints);
+    return has_passed;
+}
+
+static bool s_check (store_t *self, const layout_t *next, const ctl_options_t *options)
+{
+    preflight_options_t preflight = s_preflight_options (self, next, options);
     preflight_result_t result = preflight_check (&self->description, next, &preflight);
     self->has_refused_login = result == PREFLIGHT_LOGIN_REFUSED && !options->force;
     return result != PREFLIGHT_FAILED;

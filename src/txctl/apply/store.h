@@ -26,6 +26,8 @@ typedef struct store {
     buffer_t said;   /* see setup_options_t */
     bool has_tasks;  /* a setup has left something to do for the administrator */
     bool has_refused_login; /* the check has warned of one, and the operator has not given --force */
+    bool is_finishing;      /* the latest revision was not verified when this run began */
+    bool is_repair;         /* this run replaces a replica, which no unsafe database may delay */
 } store_t;
 
 /* Locks and reads the directory.  False: stderr has the reason.  store_close must follow in both cases. */
@@ -41,6 +43,9 @@ ctl_status_t store_set_passwords (store_t *self, const ctl_options_t *options);
 
 /* Notes in memory that all daemons have the revision. */
 void store_note_verified (store_t *self);
+
+/* See preflight_check_upgrade.  Does nothing if txctl cannot ask the daemons. */
+bool store_check_upgrade (store_t *self, const ctl_options_t *options);
 
 /* Plans and checks the next layout, and makes it the store's.  Changes no file and no database. */
 ctl_status_t store_preview (store_t *self, const ctl_options_t *options);

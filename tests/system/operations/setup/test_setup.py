@@ -29,6 +29,7 @@ from paths import PYTHONPATH, TOP
 BALANCE = 1000
 PASSWORD = "the master's"
 VARIABLES = {"PGPASSWORD": PASSWORD, "MYSQL_PWD": PASSWORD}
+STATEMENT = {"pg": (), "my": ("--accept=asynchronous_failover",)}  # about failover, for the binary log
 IDLE_LIMIT = "wait_timeout" if MYSQLD else "idle_transaction_timeout"
 # The agent knows earlier that an application has stopped, and is refused when it tries to end the session.
 IDLE_LIMIT_S = 20
@@ -60,7 +61,8 @@ class Managed(Cluster):
             file.write("local all postgres trust\nlocal replication postgres trust\nlocal all all scram-sha-256\n")
         self.postgres.start()
         self.postgres.psql("-c", PG_SERVICE, "-c", PG_DENIED, database="template1")
-        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"])
+        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1",
+                                                 "--server-id=1"])
         self.mariadb.start()
         self.mariadb.sql(MY_SERVICE, database=None)
         if not MYSQLD:
@@ -86,6 +88,7 @@ class Managed(Cluster):
         return done.stdout.strip()
 
     def set_up(self, kind, *options, status=0, database="bank", url=None, variables=None):
+        options += STATEMENT[kind]
         done = subprocess.run(setup_command(url or self.url(kind, database), *options), stdin=subprocess.DEVNULL,
                               capture_output=True,
                               text=True, env=os.environ | (VARIABLES if variables is None else variables), check=False)
@@ -287,8 +290,8 @@ def test_the_administrators_password_is_asked_for_at_a_terminal(bank):
         bank.set_up(kind, status=1, variables={})
         bank.set_up(kind, url=bank.url(kind, user=f"master:{urllib.parse.quote(PASSWORD)}"), variables={})
         ours, theirs = pty.openpty()
-        with subprocess.Popen(setup_command(bank.url(kind)), stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs,
-                              start_new_session=True) as child:
+        with subprocess.Popen(setup_command(bank.url(kind), *STATEMENT[kind]), stdin=theirs, stdout=subprocess.DEVNULL,
+                              stderr=theirs, start_new_session=True) as child:
             os.close(theirs)
             said = b""
             while not said.endswith(b"password: "):

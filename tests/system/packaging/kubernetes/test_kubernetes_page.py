@@ -65,6 +65,7 @@ def site():
         (site.home / "contrib").symlink_to(f"{TOP}/contrib")
         (site.home / "values.yaml").write_text(blocks(PAGE, "Install", "yaml")[0] + ONE_NODE)
         init, look = blocks(PAGE, "Install")
+        init = init.replace("txctl init", "txctl init --accept bank_my:asynchronous_failover")  # for the binary log
         site.installation = site.take_steps(site.must(init))
         site.await_health()
         site.must(look)

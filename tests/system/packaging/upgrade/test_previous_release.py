@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real programs of version 0.5 run a cluster.  Under load, its daemons are then replaced one at a time.
+"""The real programs of version 0.6 run a cluster.  Under load, its daemons are then replaced one at a time.
 
 The steps are those of "Upgrading" in doc/operations/runbook.md, and the promises those of releases.md.  The load uses
-the library of 0.5 throughout, and none of its calls may fail.  The test needs the history of git.
+the library of 0.6 throughout, and none of its calls may fail.  The test needs the history of git.
 """
 import contextlib
 import os
@@ -19,7 +19,7 @@ from shop import Gateway
 
 pytestmark = pytest.mark.environment
 
-COMMIT_OF_0_5 = "fa36e23d"
+COMMIT_OF_0_6 = "91935651"
 CALLS_PER_STEP = 30  # of each program
 
 
@@ -27,12 +27,12 @@ CALLS_PER_STEP = 30  # of each program
 def old_build():
     def build(tree):
         tree.mkdir()
-        run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_5)
+        run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_6)
         run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure --without-java CFLAGS=-O0", cwd=tree)
         for target in "all", f"{PROGRAMS}/callers":
             run(*NICE, "make", f"-j{os.cpu_count()}", target, cwd=tree)
 
-    return str(install_once(f"txcoord-{COMMIT_OF_0_5}", build))
+    return str(install_once(f"txcoord-{COMMIT_OF_0_6}", build))
 
 
 def use_build(cluster, build):
