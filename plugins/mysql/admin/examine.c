@@ -16,7 +16,6 @@
 #include "base/check.h"
 
 #include "mysql/admin/admin.h"
-#include "mysql/admin/jobs.h"
 #include "mysql/recovery/recovery.h"
 
 /* --- versions --------------------------------------------------------------------------- */

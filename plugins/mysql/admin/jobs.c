@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mysql/admin/jobs.h"
+#include "mysql/admin/admin.h"
 
 enum { S_TEXT_SIZE = 400 };
 

@@ -82,6 +82,9 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
 txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
                             txc_rm_error_t *error);
 
+/* Reports the checks "fsync" and "full_page_writes". */
+void pg_judge_durability (bool lacks_fsync, bool lacks_full_pages, const findings_t *findings);
+
 /* The columns: max_connections, and how many databases agents use.  Any session can take the name of an
  * agent, but only an administrator can label a role. */
 #define PG_CONNECTIONS                                                                                       \

@@ -96,9 +96,9 @@ static void s_examine_max_prepared (const txc_rm_t *rm, const PGresult *settings
                             .remedy = remedy});
 }
 
-static void s_examine_settings (const PGresult *settings, const findings_t *findings)
+void pg_judge_durability (bool lacks_fsync, bool lacks_full_pages, const findings_t *findings)
 {
-    findings_judge (findings, pg_is_true (settings, S_NO_FSYNC), "fsync is on",
+    findings_judge (findings, lacks_fsync, "fsync is on",
                     &(txc_rm_finding_t){.check = "fsync",
                                         .result = TXC_RM_UNSAFE,
                                         .text = "fsync is off",
@@ -106,12 +106,17 @@ static void s_examine_settings (const PGresult *settings, const findings_t *find
                                             "a crash of the machine can lose prepared and committed "
                                             "branches, or damage the database",
                                         .remedy = "set fsync = on, and reload PostgreSQL"});
-    findings_judge (findings, pg_is_true (settings, S_NO_FULL_PAGES), "full_page_writes is on",
+    findings_judge (findings, lacks_full_pages, "full_page_writes is on",
                     &(txc_rm_finding_t){.check = "full_page_writes",
                                         .result = TXC_RM_UNSAFE,
                                         .text = "full_page_writes is off",
                                         .consequence = "a crash of the machine can damage the database",
                                         .remedy = "set full_page_writes = on, and reload PostgreSQL"});
+}
+
+static void s_examine_settings (const PGresult *settings, const findings_t *findings)
+{
+    pg_judge_durability (pg_is_true (settings, S_NO_FSYNC), pg_is_true (settings, S_NO_FULL_PAGES), findings);
     findings_judge (findings, pg_is_true (settings, S_NO_AUTOVACUUM), "autovacuum is on",
                     &(txc_rm_finding_t){.check = "autovacuum",
                                         .result = TXC_RM_WARNING,

@@ -35,6 +35,15 @@ static void s_tell_jobs (administrator_t *self)
     PQclear (jobs);
 }
 
+static void s_tell_durability (administrator_t *self)
+{
+    static const char is_off[] = "SELECT NOT current_setting($1)::bool";
+    bool lacks_fsync = administrator_ask (self, is_off, "fsync");
+    bool lacks_full_pages = administrator_ask (self, is_off, "full_page_writes");
+    pg_judge_durability (lacks_fsync, lacks_full_pages,
+                         &(findings_t){findings_tell_administrator, &self->request});
+}
+
 static void s_tell_connections (administrator_t *self)
 {
     if (self->request->n_databases < 2)
@@ -325,6 +334,7 @@ static void s_set_up (administrator_t *self)
     administrator_grant (self, &earlier);
 
     s_tell_jobs (self);
+    s_tell_durability (self);
     s_tell_connections (self);
     if (!request->is_development)
         s_tell_restart (self);

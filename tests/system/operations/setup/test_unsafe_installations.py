@@ -17,6 +17,9 @@ def site():
 
 
 def test_setup_has_tasks_until_they_are_accepted(site):
+    assert "[full_page_writes]" in site.setup("pg", "--dry-run", status=3).stderr
+    assert "To do" not in site.setup("pg", "--dry-run", "--accept=full_page_writes").stderr
+
     said = site.setup("my", "--dry-run", "--accept=", status=3).stderr
     assert "[sync_binlog]" in said and "accept = synchronous_failover" in said and "will refuse transactions" in said
 

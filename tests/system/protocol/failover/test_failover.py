@@ -3,7 +3,7 @@
 last part.
 
 Each case has a standby of its own, made from the server that the case before has left.  No superuser has set PostgreSQL
-up.
+up.  The operator has accepted asynchronous failovers, so commits are lost here; test_standbys.py has the default.
 """
 import contextlib
 import json
@@ -108,7 +108,7 @@ def nothing_is_left(cluster):
 @pytest.fixture(scope="module")
 def pair():
     settings = {"connections": 8, "lease": "10s", "mariadb": ["--log-bin", "--binlog-format=ROW", "--server-id=1"],
-                "managed": True, "early_prepare": True}
+                "managed": True, "early_prepare": True, "accept_pg": ["asynchronous_failover"]}
     with Cluster(settings=settings) as cluster:
         cluster.start_databases(rows=10, balance=100000)
         pair = Pair(cluster)

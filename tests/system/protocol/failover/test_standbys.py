@@ -1,0 +1,319 @@
+# SPDX-License-Identifier: Apache-2.0
+"""No failover of PostgreSQL splits a transaction: votes wait until the standbys have their branches.
+
+All settings are the defaults, unless a case names one.
+"""
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg2
+import pytest
+
+import txcoord
+import txcoord.psycopg2
+from cluster import Cluster, await_nothing_in_doubt, poll
+from processes import Process
+from transfer import Transfer, balances, prepared, transferred
+from txcoord import Code
+
+pytestmark = pytest.mark.damages
+
+
+class Site:
+    """A cluster whose agent knows the primary and its standbys by their addresses."""
+
+    def __init__(self, cluster):
+        self.cluster, self.primary, self.standbys = cluster, cluster.postgres, {}
+        folders = ",".join([self.primary.folder, cluster.path("near"), cluster.path("far")])
+        self.conninfo = f"host={folders} user=txagent dbname=bank target_session_attrs=read-write"
+
+    def follow(self, name="near", synchronous=False):
+        standby = self.standbys[name] = self.primary.replica(self.cluster.path(name), synchronous)
+        self.cluster.others.append(standby)
+        return standby
+
+    def start(self, *lines):
+        section = self.cluster.agent_config("pg").split("\nrm\n")[1]
+        self.cluster.sections["pg"] = (section.replace(self.primary.conninfo("txagent"), self.conninfo) +
+                                       "".join(f"        {line}\n" for line in lines))
+        self.cluster.start_daemons()
+        assert self.transfer(1) == Code.OK
+
+    def stall(self, name="near"):
+        """The standby gets nothing more.  Returns a function that lets it go on."""
+        self.primary.await_replicas()
+        sender = int(self.primary.rows(f"SELECT pid FROM pg_stat_replication WHERE application_name = '{name}'")[0][0])
+        os.kill(sender, signal.SIGSTOP)
+        return lambda: os.kill(sender, signal.SIGCONT)
+
+    def fail_over(self):
+        self.primary.kill()
+        self.cluster.postgres = self.standbys["near"]
+        self.cluster.postgres.promote()
+
+    def transfer(self, account, way="executed", timeout=60):
+        """Returns Code.OK, or the error."""
+        with txcoord.Client(self.cluster.endpoint) as client, contextlib.ExitStack() as stack:
+            try:
+                with client.begin(timeout=timeout) as tx:
+                    debit = f"UPDATE acct SET bal = bal - 5 WHERE id = {account}"
+                    if way == "enlisted":
+                        own = stack.enter_context(contextlib.closing(
+                            psycopg2.connect(self.conninfo, connection_factory=txcoord.psycopg2.Connection)))
+                        tx.enlist("bank_pg", own)
+                        own.cursor().execute(debit)
+                    else:
+                        tx.execute("bank_pg", debit, last=way == "hinted")
+                    tx.execute("bank_my", f"UPDATE acct SET bal = bal + 5 WHERE id = {account}", last=way == "hinted")
+            except txcoord.Error as error:
+                return error
+        return Code.OK
+
+    def torn(self):
+        """The accounts in which a transfer is half done."""
+        poll(lambda: prepared(self.cluster) == 0, 60, "nothing is prepared any more")
+        await_nothing_in_doubt(self.cluster)
+        sql = "SELECT bal FROM acct ORDER BY id"
+        pairs = zip(self.cluster.postgres.rows(sql), self.cluster.mariadb.rows(sql))
+        return [account for account, (pg, my) in enumerate(pairs) if int(pg[0]) + int(my[0]) != 2000]
+
+    def status(self):
+        code, out, _ = self.cluster.txctl("status")
+        return code, " ".join(out.split())
+
+
+@contextlib.contextmanager
+def new_site(**settings):
+    with Cluster(settings={"connections": 8, "inquiry": "2s", "heartbeat": "1s", "scan": "10s", **settings}) as cluster:
+        cluster.start_databases(rows=10, balance=1000)
+        yield Site(cluster)
+
+
+@pytest.fixture
+def site():
+    with new_site() as one:
+        yield one
+
+
+WAYS = ("executed", "hinted", "enlisted") * 2
+
+
+def fail_over_after_a_stall(site):
+    """Returns what six transfers are told that commit while the standby is stalled."""
+    site.stall()
+    with ThreadPoolExecutor(len(WAYS)) as pool:
+        told = [pool.submit(site.transfer, account, way) for account, way in enumerate(WAYS)]
+        time.sleep(2)
+        site.fail_over()
+        return [one.result() for one in told]
+
+
+# --- asynchronous standbys
+
+
+def test_a_failover_after_a_stall_splits_nothing(site):
+    site.follow()
+    site.start("accept = replication")
+    told = fail_over_after_a_stall(site)
+    assert all(error != Code.OK and error.retryable for error in told), told
+    assert site.torn() == []
+    assert site.transfer(1) == Code.OK
+
+
+def test_without_the_barrier_the_same_failover_splits_all():
+    with new_site(accept_pg=["asynchronous_failover"]) as site:
+        site.follow()
+        site.start()
+        assert fail_over_after_a_stall(site) == [Code.OK] * len(WAYS)
+        assert site.torn() == list(range(len(WAYS)))
+
+
+@pytest.mark.slow
+def test_a_last_resource_that_the_standby_lacks_is_rolled_back_everywhere():
+    with new_site(last_resource=True) as site:
+        site.follow()
+        site.start()
+        site.stall()
+        before = balances(site.cluster)
+        transfer = Transfer(site.cluster, "2pc")
+        poll(lambda: balances(site.cluster)[0] != before[0], 30, "the last resource has committed")
+        time.sleep(6)  # The barrier's own time-out must not roll the other branch back.
+        assert site.cluster.mariadb.prepared() == 1
+        site.fail_over()
+        code, text = transfer.outcome()
+        assert code != 0 and "rolled back" in text, text
+        assert site.torn() == [] and balances(site.cluster) == before
+
+
+@pytest.mark.slow
+def test_a_short_stall_only_delays_and_a_long_one_names_the_standby(site):
+    site.follow()
+    site.start()
+    with ThreadPoolExecutor(1) as pool:
+        resume = site.stall()
+        told = pool.submit(site.transfer, 1)
+        poll(lambda: "the standbys of its database" in site.cluster.txctl("in-doubt", "--older", "0")[1], 30,
+             "the operator sees why it waits")
+        resume()
+        assert told.result() == Code.OK
+
+        resume = site.stall()
+        error = site.transfer(2)
+        assert error.code == Code.ROLLED_BACK and error.retryable and '"near"' in str(error), error
+        poll(lambda: '"near"' in site.status()[1], 30, "status names the standby")
+        assert site.status()[0] != 0
+
+        told = pool.submit(site.transfer, 3)
+        time.sleep(1)
+        site.primary.psql("-c", "SELECT 1 FROM acct WHERE id = 3 FOR UPDATE NOWAIT")  # It waits without locks.
+        resume()
+        assert told.result() == Code.OK
+    assert site.torn() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_a_restart_of_the_standby_fails_no_call(site, end):
+    standby = site.follow()
+    site.start()
+
+    def restart():
+        for _ in range(3):
+            getattr(standby, end)()
+            time.sleep(0.5)
+            standby.start()
+            site.primary.await_replicas()
+
+    with ThreadPoolExecutor(1) as pool:
+        restarts = pool.submit(restart)
+        told = []
+        while not restarts.done():
+            told.append(site.transfer(1, WAYS[len(told) % len(WAYS)]))
+        restarts.result()
+    assert set(told) == {Code.OK}, told
+
+
+@pytest.mark.slow
+def test_a_first_standby_is_awaited_soon(site):
+    site.start()
+    site.follow()
+    time.sleep(3)  # a scan, and a heartbeat
+    assert Code.OK not in fail_over_after_a_stall(site)
+    assert site.torn() == []
+
+
+@pytest.mark.slow
+def test_only_the_named_standbys_are_awaited(site):
+    site.follow()
+    site.follow("far")
+    site.start("standbys = \"near, primary\"")
+    resume = site.stall("far")
+    assert site.transfer(1) == Code.OK
+    resume()
+    assert Code.OK not in fail_over_after_a_stall(site)
+    assert site.torn() == []
+
+
+@pytest.mark.slow
+def test_a_backup_and_a_subscriber_are_no_standbys():
+    with new_site(postgres=["wal_level=logical"]) as site:
+        server = site.primary
+        os.mkdir(archive := site.cluster.path("archive"))
+        logical = [f"{server.bin}/pg_recvlogical", "-d", server.conninfo(), "--slot=changes"]
+        subprocess.run([*logical, "--create-slot", "--plugin=test_decoding"], check=True)
+        site.cluster.others += [
+            Process([f"{server.bin}/pg_receivewal", "-d", f"{server.conninfo()} application_name=near", "-D", archive,
+                     "--synchronous"], site.cluster.path("receivewal.log")),
+            Process([*logical, "--start", "-F1", "-s1", "-f", os.devnull], site.cluster.path("recvlogical.log"))]
+        streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+        poll(lambda: server.rows(streaming)[0][0] == "2", 30, "both stream")
+        site.start()
+        server.hold_replicas()
+        assert site.transfer(1) == Code.OK
+        assert Transfer(site.cluster, "3pc").outcome()[0] == 0
+
+
+@pytest.mark.slow
+def test_a_standby_that_was_left_out_is_served_only_with_consent(site):
+    site.follow().psql("-c", "ALTER SYSTEM SET wal_receiver_timeout = 0", "-c", "SELECT pg_reload_conf()")
+    site.start()
+    site.stall()
+    assert site.transfer(1) != Code.OK
+    poll(lambda: site.transfer(2) == Code.OK, 120, "commits go on without the standby")
+    code, text = site.status()
+    assert code != 0 and '"near"' in text, text
+    time.sleep(3)  # a sweep
+
+    site.fail_over()
+    poll(lambda: "txctl accept-database bank_pg" in site.status()[1], 60, "status asks for consent")
+    error = site.transfer(3)
+    assert error != Code.OK and "older copy" in str(error), error
+    code, out, err = site.cluster.txctl("--yes", "accept-database", "bank_pg", "pg")
+    assert code == 0, out + err
+    poll(lambda: site.transfer(3) == Code.OK, 60, "the standby is served")
+    poll(lambda: len(json.loads(site.cluster.txctl("--json", "lost", "bank_pg")[1])["lost"]) == 1, 30,
+         "the commit that it lacks is named")
+
+
+def test_three_phase_commit_needs_a_synchronous_standby(site):
+    site.follow()
+    site.start()
+    before = balances(site.cluster)
+    code, text = Transfer(site.cluster, "3pc").outcome()
+    assert code != 0 and "asynchronous standby" in text and balances(site.cluster) == before, text
+
+    site.primary.psql("-c", "ALTER SYSTEM SET synchronous_standby_names = 'near'", "-c", "SELECT pg_reload_conf()")
+    poll(lambda: Transfer(site.cluster, "3pc").outcome()[0] == 0, 30, "it commits")
+    assert balances(site.cluster) == transferred(before)
+
+
+# --- synchronous standbys
+
+
+def end_the_waiting_session(site):
+    site.primary.psql("-c", "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+
+def cancel_the_wait(site):
+    site.primary.psql("-c", "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+
+def restart_the_primary(site):
+    site.primary.kill()
+    site.primary.start()
+
+
+def leave_the_synchronous_mode(site):
+    site.primary.psql("-c", "ALTER SYSTEM RESET synchronous_standby_names", "-c", "SELECT pg_reload_conf()")
+
+
+@pytest.mark.parametrize("end_wait, way", [
+    (end_the_waiting_session, "executed"),
+    *(pytest.param(*case, marks=pytest.mark.slow) for case in [
+        (end_the_waiting_session, "enlisted"), (cancel_the_wait, "executed"), (cancel_the_wait, "enlisted"),
+        (restart_the_primary, "executed"), (restart_the_primary, "enlisted"), (leave_the_synchronous_mode, "hinted")])])
+def test_a_prepare_whose_wait_was_cut_short_does_not_commit(site, end_wait, way):
+    standby = site.follow(synchronous=True)
+    site.start()
+    site.primary.await_replicas()
+    if end_wait is leave_the_synchronous_mode:
+        site.stall()
+    else:
+        standby.stop()
+
+    with ThreadPoolExecutor(1) as pool:
+        told = pool.submit(site.transfer, 2, way)
+        poll(lambda: site.primary.prepared() == 1, 30, "the prepare waits for the standby")
+        end_wait(site)
+        time.sleep(3)
+        site.primary.kill()
+        if end_wait is not leave_the_synchronous_mode:
+            standby.start()
+        site.fail_over()
+        assert told.result() != Code.OK
+    assert site.torn() == []
