@@ -10,9 +10,9 @@
  *   Only the log has the prepare.  A replica would keep the branch's locks for ever (error 1205).  The repair
  *                                  logs a rollback.  That is right, because the branch has never voted.
  *
- * The repair reads the log from a position that the agent has saved before the crash, through the procedures
- * of sql/mariadb/binlog.sql.  It can be interrupted and repeated at any point.  It does not assume that the
- * server is idle, because an agent of an older version may have served it since the restart.
+ * The repair reads the log from a position that the agent or txctl setup has saved before the crash, through
+ * the procedures of sql/mariadb/binlog.sql.  It can be interrupted and repeated at any point.  It does not
+ * assume that the server is idle, because an agent of an older version may have served it since the restart.
  */
 #include "config.h"
 
@@ -173,8 +173,22 @@ static const char *s_read_hex (const char *at, char *text, size_t size)
     return strncmp (at, "',", 2) == 0 && strlen (text) == length ? at + 2 : NULL;
 }
 
-/* Reads an event such as XA COMMIT X'...',X'...',1.  Events of other types can have the text of any
- * statement. */
+/* SHOW BINLOG EVENTS puts some settings of the session before the text of a Query event, for example
+ * "set foreign_key_checks=0, @@sql_if_exists=1; ".  A user's statement can begin with "set", too.  But it can
+ * have a semicolon only within quotes or a comment, which no character of this list begins. */
+static const char *s_skip_settings (const char *text)
+{
+    if (strncmp (text, "set ", strlen ("set ")) != 0)
+        return text;
+    const char *end = text + strspn (text, "abcdefghijklmnopqrstuvwxyz0123456789_@.=, ");
+    return strncmp (end, "; ", 2) == 0 ? end + 2 : text;
+}
+
+/* Reads an event such as XA COMMIT X'...',X'...',1.
+ *
+ * The server composes the text of these events itself, so it has none of the client's comments or spellings.
+ * It never compresses them, and never shows "use `db`; " before them.  A user's text is in events of other
+ * types, such as Annotate_rows, or is a whole statement of another kind, which cannot begin with XA. */
 static bool s_parse_event (const char *type, const char *text, s_branch_t *branch)
 {
     static const struct {
@@ -183,6 +197,7 @@ static bool s_parse_event (const char *type, const char *text, s_branch_t *branc
                  [S_COMMIT] = {"Query", "XA COMMIT "},
                  [S_ROLLBACK] = {"Query", "XA ROLLBACK "}};
 
+    text = s_skip_settings (text);
     for (s_step_t step = S_PREPARE; step <= S_ROLLBACK; step++) {
         size_t size = strlen (steps[step].words);
         if (strcmp (type, steps[step].type) != 0 || strncmp (text, steps[step].words, size) != 0)
