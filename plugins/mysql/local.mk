@@ -20,7 +20,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
 	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
 	src/dialect/my_url.c src/dialect/my_url.h \
-	plugins/mysql/admin/logins.c plugins/mysql/admin/grants.c plugins/mysql/admin/rights.c \
+	plugins/mysql/admin/logins.c plugins/mysql/admin/grants.c plugins/mysql/admin/rights.c plugins/mysql/admin/schema.c \
 	plugins/shared/accounts.c plugins/shared/accounts.h plugins/shared/schema.h
 $(plugins_mysql_txc_rm_mysql_la_OBJECTS): sql/mariadb/tables.sql sql/mariadb/procedures.sql sql/mariadb/binlog.sql
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins

@@ -4,6 +4,9 @@
  *
  * A release that raises SCHEMA_VERSION must still serve the version before it.  Then the agents can be
  * upgraded one by one, and `txctl setup` can follow while they run.
+ *
+ * The schemas of 0.5 and 0.6 both store SCHEMA_0_5.  A plugin tells them apart by the objects that 0.6 has
+ * added.
  */
 #ifndef SHARED_SCHEMA_H
 #define SHARED_SCHEMA_H
@@ -14,6 +17,7 @@
 #include <txcoord/txc_rm.h>
 
 #include "base/version.h"
+#include "shared/findings.h"
 
 enum { SCHEMA_OLDEST = SCHEMA_0_5 }; /* the oldest version that an agent serves */
 
@@ -35,6 +39,21 @@ static inline bool schema_is_served (uint64_t version, txc_rm_error_t *error)
         return true;
     schema_refuse (version, error);
     return false;
+}
+
+/* Reports the check "schema".  missing: the objects that the database lacks although its version has them, or
+ * "". */
+static inline void schema_report (const findings_t *findings, const char *missing)
+{
+    char text[400];
+    snprintf (text, sizeof text, "these parts of txcoord's schema are missing or not granted: %.300s",
+              missing);
+    findings_judge (findings, *missing, "txcoord's schema has all tables and routines of its version",
+                    &(txc_rm_finding_t){.check = "schema",
+                                        .result = TXC_RM_FAILURE,
+                                        .text = text,
+                                        .consequence = "the work that needs them fails",
+                                        .remedy = "run txctl setup URL, and the grants that it prints"});
 }
 
 #endif

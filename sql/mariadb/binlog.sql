@@ -8,7 +8,8 @@
 --
 -- This file is a template, as procedures.sql is.  "txctl setup" also creates two tables beside the procedures.  Their
 -- rows never enter the binary log, because they belong to one server:
---   log_position  for each resource manager, the position from which the log may differ from InnoDB
+--   log_position  for each resource manager, the position from which the log may differ from InnoDB.  The row with
+--                 an empty name is that of txcoord_binlog_watch, and stands for each name that has no row yet.
 --   stand_in      see txcoord_binlog_stand_in
 
 -- Tells in which second the server has started, and where the last commit in its binary log ends.
@@ -34,12 +35,15 @@ BEGIN
     CALL txcoord_binlog_now (this_run, file_name, end_offset);
     SELECT run <> this_run AND replicated = MD5(@@gtid_slave_pos), saved_file, saved_offset,
         CAST(SUBSTRING_INDEX(file_name, '.', -1) AS UNSIGNED), problem
-    FROM log_position WHERE server = @@server_id AND rm = rm_name;
+    FROM log_position WHERE server = @@server_id AND rm IN (rm_name, '') ORDER BY rm DESC LIMIT 1;
 END;
 
 -- Saves the position that the previous call has noted, and notes the present one.  The agent calls this every few
 -- seconds, and the commit of this row flushes all that InnoDB has done until then.  The first call after a restart ends
 -- the repair, and can record a problem.  If the log has not grown, nothing is written.
+--
+-- The first call for a name continues from the row of the setup.  The second call deletes that row, because the other
+-- agents of this database have had their first call by then.
 CREATE PROCEDURE txcoord_binlog_save (rm_name VARBINARY(31), new_problem BLOB)
 MODIFIES SQL DATA SQL SECURITY DEFINER
 BEGIN
@@ -47,6 +51,15 @@ BEGIN
     DECLARE file_name VARCHAR(512);
     CALL txcoord_binlog_now (this_run, file_name, end_offset);
     SET end_file = SUBSTRING_INDEX(file_name, '.', -1);
+    IF EXISTS (SELECT 1 FROM log_position WHERE server = @@server_id AND rm = rm_name) THEN
+        SET STATEMENT sql_log_bin = 0, lock_wait_timeout = 0 FOR
+        DELETE FROM log_position WHERE server = @@server_id AND rm = '';
+    ELSE
+        SET STATEMENT sql_log_bin = 0, lock_wait_timeout = 0 FOR
+        INSERT INTO log_position
+        SELECT server, rm_name, run, replicated, saved_file, saved_offset, noted_file, noted_offset, NULL
+        FROM log_position WHERE server = @@server_id AND rm = '';
+    END IF;
     SET STATEMENT sql_log_bin = 0, lock_wait_timeout = 0 FOR
     INSERT INTO log_position VALUES (@@server_id, rm_name, this_run, MD5(@@gtid_slave_pos),
         end_file, end_offset, end_file, end_offset, new_problem)
@@ -57,6 +70,17 @@ BEGIN
         problem = IFNULL(new_problem, problem);
 END;
 
+-- Saves the first position of this server, so that a crash is repaired as soon as "txctl setup" has ended.  An agent
+-- that runs already would save one only some seconds later.  Any other agent does so before it serves the database,
+-- and must not have to read all that was logged until then.
+CREATE PROCEDURE txcoord_binlog_watch (has_agent BOOL)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    IF has_agent AND @@log_bin AND NOT EXISTS (SELECT 1 FROM log_position WHERE server = @@server_id) THEN
+        CALL txcoord_binlog_save ('', NULL);
+    END IF;
+END;
+
 -- Fails unless a repair is due, and the given position is not before the saved one.  NULL is the end of the log.
 CREATE PROCEDURE txcoord_binlog_allow (rm_name VARBINARY(31), from_file BIGINT, from_offset BIGINT,
     OUT file_name VARCHAR(512))
@@ -64,8 +88,8 @@ READS SQL DATA SQL SECURITY DEFINER
 BEGIN
     DECLARE this_run, end_offset BIGINT;
     CALL txcoord_binlog_now (this_run, file_name, end_offset);
-    IF NOT EXISTS (SELECT 1 FROM log_position WHERE server = @@server_id AND rm = rm_name AND run <> this_run
-        AND (from_file IS NULL OR (from_file, from_offset) >= (saved_file, saved_offset)))
+    IF (SELECT run <> this_run AND (from_file IS NULL OR (from_file, from_offset) >= (saved_file, saved_offset))
+        FROM log_position WHERE server = @@server_id AND rm IN (rm_name, '') ORDER BY rm DESC LIMIT 1) IS NOT TRUE
     THEN
         SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'txcoord: no repair is due for this part of the binary log';
     END IF;

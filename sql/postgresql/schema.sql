@@ -26,7 +26,7 @@ SET LOCAL search_path = pg_catalog, pg_temp;
 -- administrator's privileges.  So this file never reads an existing table, and never calls an existing function.
 DO $$
 BEGIN
-    IF (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')) > 1 THEN
+    IF (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')) > 3 THEN
         RAISE 'the schema txcoord is newer than this script: use the script of a later release';
     END IF;
 
@@ -78,7 +78,7 @@ $$;
 SET LOCAL ROLE pg_database_owner;
 
 -- An agent refuses a version that it does not know.
-CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 3';
 
 -- Tables ---------------------------------------------------------------------------------------------------------
 

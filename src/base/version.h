@@ -46,8 +46,9 @@ enum {
  * needs a routine waits for its version. */
 enum {
     SCHEMA_0_5 = 1,
-    SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log */
-    SCHEMA_VERSION = SCHEMA_0_5
+    SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log; it is stored as 1 */
+    SCHEMA_0_7 = 3, /* the setup saves the first position for that repair */
+    SCHEMA_VERSION = SCHEMA_0_7
 };
 
 #endif

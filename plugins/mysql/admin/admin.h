@@ -5,6 +5,7 @@
  *     check.c          checks the server and the accounts, and identifies the database
  *     examine.c        reports the settings that can lose data
  *     jobs.c           reports the administrator's jobs that two-phase commit affects
+ *     schema.c         tells the version of the schema, and which of its objects are missing
  *     rights.c         lists the rights that txcoord's accounts need
  *     setup.c          runs txctl setup, and creates the tables and the procedures
  *     logins.c         creates the accounts
@@ -26,6 +27,7 @@ typedef enum my_level {
     MY_ON_TABLE,       /* of that database */
     MY_ON_PROCEDURE,   /* of txcoord's own database */
     MY_ON_VIEW,        /* of that database, too */
+    MY_ON_OWN_TABLE,   /* of that database, too */
     MY_ON_PERFORMANCE, /* a table of performance_schema, or "*" */
     MY_ON_SERVER
 } my_level_t;
@@ -36,12 +38,31 @@ typedef struct my_right {
     my_level_t level;
     const char *object;
     bool is_mysql_only;
+    bool is_for_repair; /* the object is part of sql/mariadb/binlog.sql, which a database may lack as a whole
+                         */
+    uint32_t since;     /* the version of the schema that has added the right; 0: all have it */
     /* The agent prepares these statements to test the right, because it may not read the grants. */
     const char *probes[4];
 } my_right_t;
 
 /* The last element has no kinds. */
 extern const my_right_t my_rights[];
+
+/* True for a right on an object of txcoord's own database. */
+static inline bool my_is_on_own_object (const my_right_t *right)
+{
+    return right->level == MY_ON_PROCEDURE || right->level == MY_ON_VIEW || right->level == MY_ON_OWN_TABLE;
+}
+
+/* --- schema.c ------------------------------------------------------------------ */
+
+/* Tells the true version of a schema that stores this one, or 0 if the agent's accounts cannot tell.
+ * conn has the recovery account.  Returns 0, an error number, or MY_LOST. */
+int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t stored, uint32_t *version, txc_rm_error_t *error);
+
+/* Reports the check "schema".  conn has the recovery account.  Returns 0, an error number, or MY_LOST. */
+int my_examine_schema (txc_rm_conn_t *conn, uint32_t stored, const findings_t *findings,
+                       txc_rm_error_t *error);
 
 /* --- setup.c ------------------------------------------------------------------- */
 

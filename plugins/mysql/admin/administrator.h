@@ -29,6 +29,7 @@ typedef struct administrator {
     /* The name of the procedures' database, and of the locked account that runs them. */
     char schema[SCHEMA_MAX + 1];
 
+    uint32_t former_version; /* the stored version before this run; 0: there was none, or it is not known */
     accounts_t accounts;
     bool may_name_definer;      /* the administrator may create a procedure for another account */
     account_t *definer;         /* the locked account, or NULL */
@@ -88,8 +89,8 @@ void administrator_make_logins (administrator_t *self);
 
 /* --- grants.c --- */
 
-/* Grants the rights on one procedure.  is_new: it did not exist before this run. */
-void administrator_grant_procedure (administrator_t *self, const char *name, bool is_new);
+/* Grants the rights on one object of txcoord's own database.  is_new: it did not exist before this run. */
+void administrator_grant_object (administrator_t *self, const char *name, bool is_new);
 
 /* Grants all other rights. */
 void administrator_grant (administrator_t *self);

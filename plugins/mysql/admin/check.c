@@ -221,6 +221,8 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
     if (!schema_is_served (version, checking->error))
         return TXC_RM_ERROR;
 
+    if (version != checking->conn->identified.version)
+        checking->conn->identified.until_ms = 0;
     checking->conn->identified.version = version;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
@@ -499,6 +501,13 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
             return TXC_RM_LOST;
     }
 
+    /* The check "rights" reports a version that cannot be read, or is not served. */
+    uint64_t database;
+    if (s_read_identity (&recovery, &database) == TXC_RM_OK)
+        my_examine_schema (conn, (uint32_t) conn->identified.version, findings, error);
+    if (conn->lost)
+        return TXC_RM_LOST;
+
     status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
     return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
@@ -515,6 +524,10 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     /* With a binary log, MariaDB answers XA COMMIT ... ONE PHASE when InnoDB has only flushed the branch as
      * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
     identity->needs_prepare = conn->mariadb && identity->logs_prepares;
+
+    if (rc == 0)
+        rc = my_tell_schema_version (conn, (uint32_t) conn->identified.version, &identity->schema_version,
+                                     error);
     return rc;
 }
 

@@ -70,7 +70,7 @@ static void s_spell (administrator_t *self, const my_right_t *right, char sql[S_
         account_quote (database, self->database, '`');
     else if (right->level == MY_ON_PROCEDURE)
         snprintf (database, sizeof database, "PROCEDURE %s", self->schema);
-    else if (right->level == MY_ON_VIEW)
+    else if (right->level == MY_ON_VIEW || right->level == MY_ON_OWN_TABLE)
         copy_text (database, sizeof database, self->schema);
     else if (right->level == MY_ON_PERFORMANCE)
         strcpy (database, "performance_schema");
@@ -97,9 +97,9 @@ static bool s_holds (administrator_t *self, const account_t *account, const my_r
     }
 
     char database[SCHEMA_MAX + 24] = "DATABASE()";
-    if (right->level == MY_ON_VIEW || right->level == MY_ON_PERFORMANCE)
+    if (my_is_on_own_object (right) || right->level == MY_ON_PERFORMANCE)
         snprintf (database, sizeof database, "'%s'",
-                  right->level == MY_ON_VIEW ? self->schema : "performance_schema");
+                  right->level == MY_ON_PERFORMANCE ? "performance_schema" : self->schema);
 
     char rows[SCHEMA_MAX + 200] = "USER_PRIVILEGES WHERE TRUE", grantee[2 * ACCOUNT_NAME_SIZE + 8];
     if (strcmp (right->object, "*") != 0)
@@ -139,7 +139,8 @@ static void s_grant_or_tell (administrator_t *self, const my_right_t *right, boo
         /* An account that joins from another database has got its global rights there, so missing ones may
          * have been revoked on purpose. */
         bool is_account_new = is_global ? account->state == ACCOUNT_NEW : account_is_arriving (account);
-        if (is_object_new || is_account_new)
+        bool is_right_new = right->since > self->former_version;
+        if (is_object_new || is_account_new || is_right_new)
             s_grant (self, account, right);
         else if (!s_holds (self, account, right)) {
             char what[S_RIGHT_SIZE];
@@ -149,10 +150,10 @@ static void s_grant_or_tell (administrator_t *self, const my_right_t *right, boo
     }
 }
 
-void administrator_grant_procedure (administrator_t *self, const char *name, bool is_new)
+void administrator_grant_object (administrator_t *self, const char *name, bool is_new)
 {
     for (const my_right_t *right = my_rights; right->kinds; right++)
-        if (right->level == MY_ON_PROCEDURE && strcmp (right->object, name) == 0)
+        if (my_is_on_own_object (right) && strcmp (right->object, name) == 0)
             s_grant_or_tell (self, right, is_new);
 }
 
@@ -191,9 +192,7 @@ static void s_make_variables_view (administrator_t *self)
         " WHERE THREAD_ID = PS_CURRENT_THREAD_ID()",
         self->may_name_definer ? self->accounts.chosen[ACCOUNT_RECOVERY]->sql : "CURRENT_USER", self->schema);
 
-    for (const my_right_t *right = my_rights; right->kinds; right++)
-        if (right->level == MY_ON_VIEW)
-            s_grant_or_tell (self, right, is_new);
+    administrator_grant_object (self, MY_OWN_VARIABLES, is_new);
     s_revoke_all_variables (self);
 }
 
@@ -387,7 +386,7 @@ void administrator_grant (administrator_t *self)
     administrator_comment (self, "The other rights of txcoord's accounts.");
     for (const my_right_t *right = my_rights; right->kinds; right++) {
         bool applies = !right->is_mysql_only || !self->is_mariadb;
-        if (applies && right->level != MY_ON_PROCEDURE && right->level != MY_ON_VIEW)
+        if (applies && !my_is_on_own_object (right))
             s_grant_or_tell (self, right, false);
     }
 

@@ -35,9 +35,9 @@
     "SELECT CONCAT('REVOKE ', MAKE_SET(Proc_priv + 0, 'EXECUTE', 'ALTER ROUTINE'), ' ON ', Routine_type, ' ', "  \
     SQL_QUOTED ("Db") ", '.', " SQL_QUOTED ("Routine_name") ", ' FROM ', " SQL_ACCOUNT ") FROM mysql.procs_priv" \
     " WHERE Proc_priv & 3 AND "
-#define S_REVOKE_VIEW                                                                                            \
-    "SELECT CONCAT('REVOKE SELECT ON ', Db, '." MY_OWN_VARIABLES " FROM ', " SQL_ACCOUNT ")"                     \
-    " FROM mysql.tables_priv WHERE Db = '%s' AND Table_name = '" MY_OWN_VARIABLES "' AND Table_priv & 1"
+#define S_REVOKE_OWN_TABLES                                                                                      \
+    "SELECT CONCAT('REVOKE SELECT ON ', Db, '.', Table_name, ' FROM ', " SQL_ACCOUNT ") FROM mysql.tables_priv"  \
+    " WHERE Db = '%s' AND Table_name IN ('" MY_OWN_VARIABLES "', 'log_position', 'stand_in') AND Table_priv & 1"
 #define S_REVOKE_DATABASE                                                                                        \
     "SELECT CONCAT('REVOKE ', CONCAT_WS(', ', 'CREATE TEMPORARY TABLES', IF(Select_priv = 'Y', 'SELECT', NULL)," \
     " IF(Insert_priv = 'Y', 'INSERT', NULL), IF(Update_priv = 'Y', 'UPDATE', NULL),"                             \
@@ -118,7 +118,7 @@ static void s_remove_accounts (administrator_t *self)
     administrator_read_accounts (self);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_ROUTINES "Db = '%s'", self->schema);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_TABLES "Table_name IN " MY_TABLES);
-    administrator_each (self, "*T", administrator_change_row, S_REVOKE_VIEW, self->schema);
+    administrator_each (self, "*T", administrator_change_row, S_REVOKE_OWN_TABLES, self->schema);
 
     /* MySQL does not drop an account that is the definer of a view. */
     if (!self->is_mariadb)

@@ -6,13 +6,15 @@
  */
 #include "config.h"
 
+#include "base/version.h"
+
 #include "mysql/admin/admin.h"
 
 /* clang-format off */
 const my_right_t my_rights[] = {
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_mark"},
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_verify"},
-    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_begin"},
+    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, "txcoord_begin", .since = SCHEMA_0_6},
     {FOR_GROUP | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_secret"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_check"},
@@ -22,7 +24,7 @@ const my_right_t my_rights[] = {
     {FOR_WORK, "CREATE TEMPORARY TABLES", MY_ON_DATABASE, .object = "*"},
 
     /* The agent looks whether a branch has left user variables in its session. */
-    {FOR_WORK, "SELECT", MY_ON_VIEW, MY_OWN_VARIABLES, .is_mysql_only = true},
+    {FOR_WORK, "SELECT", MY_ON_VIEW, MY_OWN_VARIABLES, .is_mysql_only = true, .since = SCHEMA_0_6},
     {FOR_WORK | FOR_RECOVERY, "XA_RECOVER_ADMIN", MY_ON_SERVER, "*", .is_mysql_only = true},
 
     {FOR_RECOVERY, "SELECT, INSERT, UPDATE, DELETE", MY_ON_TABLE, "txcoord_branch",
@@ -37,12 +39,24 @@ const my_right_t my_rights[] = {
     {FOR_RECOVERY | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_tell_secret"},
 
     /* Only MariaDB has these procedures, and only if the administrator could give their definer its rights. */
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_state"},
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_save"},
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_read"},
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_files"},
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_end"},
-    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_binlog_stand_in"},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_state", .is_for_repair = true, .since = SCHEMA_0_6},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_save", .is_for_repair = true, .since = SCHEMA_0_6},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_read", .is_for_repair = true, .since = SCHEMA_0_6},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_files", .is_for_repair = true, .since = SCHEMA_0_6},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_end", .is_for_repair = true, .since = SCHEMA_0_6},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_stand_in", .is_for_repair = true, .since = SCHEMA_0_6},
+
+    /* An account sees only the objects on which it has a right.  With these, txctl doctor notices that one is gone.
+     * They allow nothing that the recovery account could not do anyway. */
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_verify", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_mark", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_begin", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_one_phase", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_now", .is_for_repair = true, .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_allow", .is_for_repair = true, .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "SELECT", MY_ON_OWN_TABLE, "log_position", .is_for_repair = true, .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "SELECT", MY_ON_OWN_TABLE, "stand_in", .is_for_repair = true, .since = SCHEMA_0_7},
 
     /* With these two, the agent sees the sessions of applications, and who waits for whose locks.  It also sees that
      * a session is gone before it ends the session's prepared branch. */

@@ -130,6 +130,8 @@ static void s_refuse_unknown_schema (administrator_t *self)
     my_value (self->conn, "SELECT MAX(version) FROM txcoord_database", version, sizeof version, self->error);
     if (strtoull (version, NULL, 10) > SCHEMA_VERSION)
         schema_refuse (strtoull (version, NULL, 10), self->error);
+    else
+        self->former_version = (uint32_t) atoi (version);
 }
 
 #define S_SECRET "{secret}"
@@ -311,7 +313,7 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
         s_print_comment (self, statement);
         s_replace_procedure (self, name, text, self->may_name_definer ? self->definer->sql : "CURRENT_USER");
     }
-    administrator_grant_procedure (self, name, is_new);
+    administrator_grant_object (self, name, is_new);
 }
 
 /* --- the repair of the binary log ------------------------------------------------------------- */
@@ -342,7 +344,7 @@ static void s_make_binlog_procedure (administrator_t *self, const s_statement_t 
         s_replace_procedure (self, name, text, definer);
     }
     administrator_change (self, "GRANT EXECUTE ON PROCEDURE %s.%s TO %s", self->schema, name, definer);
-    administrator_grant_procedure (self, name, is_new);
+    administrator_grant_object (self, name, is_new);
 }
 
 /* Another administrator may have created the procedure, which a new recovery account then needs, too. */
@@ -352,7 +354,42 @@ static void s_grant_existing_procedure (administrator_t *self, const s_statement
     char name[32];
     snprintf (name, sizeof name, "%.*s", (int) strcspn (text, " "), text);
     if (administrator_ask (self, S_COUNT_PROCEDURE, self->schema, name))
-        administrator_grant_procedure (self, name, false);
+        administrator_grant_object (self, name, false);
+}
+
+static bool s_has_own_table (administrator_t *self, const char *name)
+{
+    return administrator_ask (
+        self,
+        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '%s'",
+        self->schema, name);
+}
+
+static const struct {
+    const char *name, *columns, *privileges;
+} s_binlog_tables[] = {
+    {"log_position",
+     "\n    server INT UNSIGNED, rm VARBINARY(31), run BIGINT NOT NULL, replicated BINARY(32) NOT NULL,\n"
+     "    saved_file BIGINT NOT NULL, saved_offset BIGINT NOT NULL, noted_file BIGINT NOT NULL,\n"
+     "    noted_offset BIGINT NOT NULL, problem BLOB, PRIMARY KEY (server, rm)",
+     "SELECT, INSERT, UPDATE, DELETE"},
+    {"stand_in", "n BIGINT AUTO_INCREMENT PRIMARY KEY, branch BLOB", "SELECT, INSERT"}};
+
+/* definer: NULL if this administrator can only grant the tables that exist. */
+static void s_make_binlog_tables (administrator_t *self, const char *definer)
+{
+    for (size_t i = 0; i < sizeof s_binlog_tables / sizeof *s_binlog_tables; i++) {
+        const char *name = s_binlog_tables[i].name;
+        bool is_new = !s_has_own_table (self, name);
+        if (definer) {
+            administrator_change (self, "CREATE TABLE IF NOT EXISTS %s.%s (%s) ENGINE = InnoDB", self->schema,
+                                  name, s_binlog_tables[i].columns);
+            administrator_change (self, "GRANT %s ON %s.%s TO %s@localhost", s_binlog_tables[i].privileges,
+                                  self->schema, name, definer);
+        }
+        if (definer || !is_new)
+            administrator_grant_object (self, name, is_new);
+    }
 }
 
 /* The owner of the application's database can run code as the definer of the other procedures.  So these have
@@ -366,6 +403,7 @@ static void s_make_binlog_repair (administrator_t *self)
     if (!self->is_mariadb)
         return;
     if (!self->may_name_definer || !may_grant) {
+        s_make_binlog_tables (self, NULL);
         s_each_statement (self, my_binlog_sql, s_grant_existing_procedure);
         return;
     }
@@ -378,21 +416,11 @@ static void s_make_binlog_repair (administrator_t *self)
     administrator_make_locked_account (self, definer);
     administrator_change (self, "GRANT BINLOG MONITOR, BINLOG ADMIN ON *.* TO %s@localhost", definer);
 
-    administrator_change (
-        self,
-        "CREATE TABLE IF NOT EXISTS %s.log_position (\n"
-        "    server INT UNSIGNED, rm VARBINARY(31), run BIGINT NOT NULL, replicated BINARY(32) NOT NULL,\n"
-        "    saved_file BIGINT NOT NULL, saved_offset BIGINT NOT NULL, noted_file BIGINT NOT NULL,\n"
-        "    noted_offset BIGINT NOT NULL, problem BLOB, PRIMARY KEY (server, rm)) ENGINE = InnoDB",
-        self->schema);
-    administrator_change (self,
-                          "CREATE TABLE IF NOT EXISTS %s.stand_in (n BIGINT AUTO_INCREMENT PRIMARY KEY, "
-                          "branch BLOB) ENGINE = InnoDB",
-                          self->schema);
-    administrator_change (self, "GRANT SELECT, INSERT, UPDATE ON %s.log_position TO %s@localhost",
-                          self->schema, definer);
-    administrator_change (self, "GRANT SELECT, INSERT ON %s.stand_in TO %s@localhost", self->schema, definer);
+    s_make_binlog_tables (self, definer);
     s_each_statement (self, my_binlog_sql, s_make_binlog_procedure);
+    administrator_change (
+        self, "CALL %s.txcoord_binlog_watch (EXISTS (SELECT 1 FROM\n    " MY_AGENTS " AND DB = DATABASE()))",
+        self->schema);
 }
 
 /* --- the run ---------------------------------------------------------------------------------- */
@@ -486,12 +514,12 @@ static void s_set_up (administrator_t *self)
 
     s_make_tables (self);
     s_each_statement (self, my_procedures_sql, s_make_procedure);
-    administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_VERSION);
     if (self->request->extra_sql)
         administrator_change (self, "%s", self->request->extra_sql);
 
     s_tell_settings (self);
     administrator_grant (self);
+    administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_VERSION);
     s_make_binlog_repair (self); /* This comes last, so that a script is complete without it. */
     s_tell_consequences (self);
     s_tell_restart (self);

@@ -21,6 +21,12 @@
 
 enum { PG_DEFAULT_CONNECTIONS = 64 }; /* the default of the agent's key connections */
 
+/* The objects of sql/postgresql/schema.sql, as lists in SQL, by the release that has added them. */
+#define PG_RELATIONS_0_5 "'identity', 'secret', 'branch', 'branch_xid', 'swept', 'participant', 'enlisted'"
+#define PG_ROUTINES_0_5  "'version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch'"
+#define PG_RELATIONS_0_6 "'serializable'"
+#define PG_ROUTINES_0_6  "'mark_serializable', 'is_overtaken', 'check_order', 'validate'"
+
 /* --- rights.c ------------------------------------------------------- */
 
 /* A role's label (accounts.h) is its comment, such as: txctl setup --recovery {bank} */

@@ -14,6 +14,12 @@
 #include "base/check.h"
 #include "shared/schema.h"
 
+/* The true version of the schema.  That of 0.6 stores 1, but has new objects. */
+#define S_VERSION                                                                                            \
+    "CASE WHEN txcoord.version() = 1 AND (to_regclass('txcoord.serializable') IS NOT NULL"                   \
+    " OR to_regproc('txcoord.validate') IS NOT NULL) THEN 2 ELSE txcoord.version() END"
+_Static_assert(SCHEMA_0_5 == 1 && SCHEMA_0_6 == 2, "S_VERSION and s_examine_schema have these numbers");
+
 /* --- settings and privileges -------------------------------------------------------- */
 
 enum {
@@ -307,6 +313,23 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
     return status;
 }
 
+/* The check "rights" reports a schema without a version. */
+static txc_rm_status_t s_examine_schema (txc_rm_conn_t *conn, const findings_t *findings,
+                                         txc_rm_error_t *error)
+{
+    static const char sql[] =
+        "SELECT string_agg(name, ', ') FROM (VALUES (1, ARRAY[" PG_RELATIONS_0_5 ", " PG_ROUTINES_0_5 "]),"
+        " (2, ARRAY[" PG_RELATIONS_0_6 ", " PG_ROUTINES_0_6 "])) added (since, names), unnest(names) name"
+        " WHERE since <= " S_VERSION " AND to_regclass('txcoord.' || name) IS NULL AND NOT EXISTS"
+        " (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord') AND proname = name)";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1T", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        schema_report (findings, PQgetvalue (result, 0, 0));
+    PQclear (result);
+    return status == TXC_RM_LOST ? status : TXC_RM_OK;
+}
+
 /* A burst can fill all of max_prepared_transactions for a moment, so only old prepared transactions count. */
 static txc_rm_status_t s_examine_room (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
@@ -485,6 +508,8 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
     PQclear (jobs);
 
     if (status == TXC_RM_OK)
+        status = s_examine_schema (conn, findings, error);
+    if (status == TXC_RM_OK)
         status = s_examine_privileges (conn, findings, error);
     if (status == TXC_RM_OK)
         status = s_examine_forgers (conn, findings, error);
@@ -496,7 +521,7 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
 /* --- identity ------------------------------------------------------------------------- */
 
 static const char s_identify[] =
-    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, txcoord.version()";
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " S_VERSION;
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
@@ -506,7 +531,9 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         return status;
 
     /* The right to end a session depends on its role, so the library checks it for each connection. */
-    *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
+    *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0),
+                                    .ends_sessions = true,
+                                    .schema_version = (uint32_t) pg_get_int8 (result, 0, 2)};
 
     if (!schema_is_served (pg_get_int8 (result, 0, 2), error))
         status = TXC_RM_RETRY;

@@ -179,6 +179,12 @@ static bool s_takes_statements (const rm_entry_t *entry)
     return entry->code != TXC_ENOTREADY && entry->code != TXC_EDOWN;
 }
 
+/* True if the branch cannot begin in the entry's database. */
+static bool s_needs_setup (const client_branch_t *branch, const rm_entry_t *entry)
+{
+    return !branch->route && branch->needs_schema_0_6 && client_directory_lacks_schema_0_6 (entry);
+}
+
 /* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
 static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
@@ -200,7 +206,9 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         return false;
     }
 
-    if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
+    /* Only a new directory refuses the branch, because txctl setup may have run since the last one. */
+    if (!s_takes_statements (entry) || s_needs_setup (branch, entry) ||
+        (branch->refused && client_directory_is_requested (self->directory))) {
         client_directory_request (self->directory);
         return false;
     }
@@ -577,6 +585,9 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
             s_fail (self, tx, &error);
     } else if (entry && entry->code == TXC_EDOWN && !list_is_empty (&branch->statements)) {
         client_directory_down (entry, &error);
+        s_fail (self, tx, &error);
+    } else if (entry && s_needs_setup (branch, entry) && !list_is_empty (&branch->statements)) {
+        client_directory_old_schema (entry, &error);
         s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);

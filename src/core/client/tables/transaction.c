@@ -231,6 +231,7 @@ void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_sta
     statement->seq = ++branch->seq;
     statement->isolation = tx->isolation;
     branch->keeps_order = tx->isolation == ISOLATION_SERIALIZABLE;
+    branch->needs_schema_0_6 = branch->keeps_order;
     list_append (&branch->statements, &statement->link);
 }
 

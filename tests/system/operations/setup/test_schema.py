@@ -90,7 +90,7 @@ def test_nobody_uses_or_changes_a_newer_schema(cluster, server, kind):
             set_up(server.url(), *options)
     cluster.start_agent(kind)
     await_refusal(cluster, kind, "has version 12")
-    server.rows(SET_VERSION[kind].format(1))
+    server.rows(SET_VERSION[kind].format(3))
     cluster.wait_ready()
 
 
@@ -107,6 +107,6 @@ def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(clus
         psql(*install)
     psql("-c", MAKE_NEW["pg"])
 
-    psql("-c", SET_VERSION["pg"].format(2))
+    psql("-c", SET_VERSION["pg"].format(4))
     with pytest.raises(Failure, match="newer"):
         psql(*install)

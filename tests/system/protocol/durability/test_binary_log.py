@@ -12,6 +12,7 @@ import textwrap
 import time
 from pathlib import Path
 
+import pymysql
 import pytest
 
 from cluster import Failure, poll
@@ -96,9 +97,9 @@ def lose_prepare(server, number, rm=MY):
     server.sql(f"SET sql_log_bin = 0; XA ROLLBACK {name(number, rm)}; FLUSH ENGINE LOGS")
 
 
-def lose_end(server, number, end):
+def lose_end(server, number, end, settings="sql_log_bin = 1"):
     prepare(server, number)
-    server.sql(f"XA {end} {name(number)}; SET sql_log_bin = 0; DELETE FROM kept WHERE id = {-number}")
+    server.sql(f"SET {settings}; XA {end} {name(number)}; SET sql_log_bin = 0; DELETE FROM kept WHERE id = {-number}")
     prepare(server, number, logged=False)
 
 
@@ -127,6 +128,59 @@ def test_both_mismatches_are_repaired_in_a_rotated_log_with_a_torn_end(site):
     site.replica.sql("START REPLICA")
     check_replica(site)
     assert {number for number in site.kept(MY) if number < 0} == {-1}
+
+
+# SHOW BINLOG EVENTS puts each of these settings of a session before the text of its events.
+SHOWN_SETTINGS = ["foreign_key_checks = 0", "unique_checks = 0", "sql_auto_is_null = 1", "check_constraint_checks = 0",
+                  "sql_if_exists = 1", "system_versioning_insert_history = 1"]
+
+
+def test_the_settings_of_a_session_do_not_hide_the_end_of_its_branch(site):
+    site.primary.sql("SET GLOBAL log_bin_compress = 1, log_bin_compress_min_len = 10")
+    for number, settings in enumerate([*SHOWN_SETTINGS, ", ".join(SHOWN_SETTINGS)], 1):
+        for signed, end in (number, "COMMIT"), (number + 10, "ROLLBACK"):
+            xid = name(signed)
+            site.primary.sql(f"SET {settings}; XA START {xid}; {INSERT(-signed)}; XA END {xid}; XA PREPARE {xid}; "
+                             f"XA {end} {xid}")
+    lose_end(site.primary, 20, "COMMIT", ", ".join(SHOWN_SETTINGS))
+    site.primary.stop()
+    site.restart(["mariadb"])
+    check_replica(site)
+    assert repairs(site) == (1, 0)
+
+
+def test_the_text_of_a_statement_is_not_taken_for_the_end_of_a_branch(site):
+    gtrid, bqual, format_id = name(1).replace("'", "").split(",")
+    end = f"XA COMMIT X'{gtrid.encode().hex()}',X'{bqual.encode().hex()}',{format_id}"
+    lose_prepare(site.primary, 1)
+    site.primary.sql(f"CREATE DATABASE `a; {end[:40]}`; CREATE TABLE notes (note TEXT)")
+    for database in None, "bank", f"a; {end[:40]}":
+        with pymysql.connect(unix_socket=site.primary.socket, user="root", database=database, autocommit=True) as user:
+            for settings in "binlog_format = ROW", "binlog_format = STATEMENT", "foreign_key_checks = 0":
+                query(user, f"SET {settings}")
+                query(user, f"set statement sql_if_exists=1 for insert into bank.notes values (1) -- ; {end}")
+                query(user, f'/* {end} */ INSERT INTO bank.notes VALUES ("; {end}")')
+    crash(site)
+    check_replica(site)
+    assert repairs(site) == (0, 1)
+
+
+def test_a_crash_right_after_the_setup_of_an_upgrade_is_repaired(site):
+    """The agent is stopped meanwhile, so that it cannot save a position of its own."""
+    names = site.primary.sql(f"SELECT name FROM mysql.proc WHERE db = '{SCHEMA}' AND name LIKE 'txcoord_binlog%'")
+    site.primary.sql("".join(f"DROP PROCEDURE {procedure};" for procedure in names.split()) +
+                     "DROP TABLE log_position, stand_in", database=SCHEMA)
+    site.cluster.processes["agent_my"].suspend()
+    site.primary.install()
+    lose_prepare(site.primary, 1)
+    lose_end(site.primary, 2, "COMMIT")
+    crash(site, site.cluster.processes["agent_my"].kill)
+    site.primary.install()  # A second setup must keep the position of the first one.
+    site.restart(["agent_my"])
+    check_replica(site)
+    assert repairs(site) == (1, 1)
+    site.primary.sql(f"CALL {SCHEMA}.txcoord_binlog_save ('{MY}', NULL)")
+    assert site.primary.sql(f"SELECT COUNT(*) FROM {SCHEMA}.log_position WHERE rm = ''") == "0", "the setup's row goes"
 
 
 def test_an_interrupted_repair_is_completed_and_other_names_stay(site):
