@@ -67,6 +67,7 @@ static const txc_rm_branch_t s_branch = {
 static const txc_rm_recovery_t s_recovery = {
     .list_prepared = my_xa_recover,
     .finish = my_finish,
+    .await_replicas = my_await_replicas,
 };
 
 static const txc_rm_markers_t s_markers = {

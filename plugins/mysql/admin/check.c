@@ -58,20 +58,18 @@ typedef struct s_rule {
     const char *query, *text;
 } s_rule_t;
 
-#define S_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
-
 static const s_rule_t s_rules[] = {
     /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
     {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
      "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
      "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/topologies.md"},
     /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
-    {S_MYSQL, TXC_ECONFIG, "SELECT " S_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
+    {S_MYSQL, TXC_ECONFIG, "SELECT " MY_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
      "Group Replication runs with several primaries: run SELECT "
      "group_replication_switch_to_single_primary_mode()"},
     /* A member that has not joined its group can be writable. */
     {S_MYSQL, TXC_ERMFAIL,
-     "SELECT " S_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
+     "SELECT " MY_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
      " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
      "the server belongs to a group of Group Replication, and is not its primary: configure an address that "
      "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
@@ -525,6 +523,8 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
      * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
     identity->needs_prepare = conn->mariadb && identity->logs_prepares;
 
+    if (rc == 0 && identity->logs_prepares)
+        rc = my_needs_barrier (conn, &identity->is_replicated, error);
     if (rc == 0)
         rc = my_tell_schema_version (conn, (uint32_t) conn->identified.version, &identity->schema_version,
                                      error);

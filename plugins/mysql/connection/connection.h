@@ -189,6 +189,17 @@ typedef struct my_identified {
     txc_rm_identity_t identity;
 } my_identified_t;
 
+/* A reading of the server's semi-synchronous replication (recovery/replicas.c). */
+typedef struct my_semi_sync {
+    uint64_t read_ms; /* just before the query */
+    bool is_on;       /* it is enabled, and has not become asynchronous */
+    bool is_after_sync;
+    bool says_source; /* the server's names have "source" in place of "master" */
+    uint64_t n_replicas;
+    uint64_t n_acknowledged, n_unacknowledged; /* waits that have ended */
+    uint64_t n_times_off;
+} my_semi_sync_t;
+
 /* A transaction of InnoDB for which others have waited (recovery/blockers.c). */
 typedef struct my_blocker {
     uint64_t transaction;
@@ -213,6 +224,7 @@ struct txc_rm_conn {
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     my_live_t live;
     my_identified_t identified;
+    my_semi_sync_t proven; /* with which my_await_replicas has last succeeded; all 0 after a failure */
     my_blocker_t blockers[MY_BLOCKERS_MAX];
     uint64_t
         save_binlog_ms; /* when the position in the binary log is saved next; 0: never by this connection */

@@ -93,14 +93,19 @@ static int s_read_state (txc_rm_conn_t *conn, const txc_rm_key_t *key, s_state_t
                       s_share_lock (conn));
 }
 
-/* InnoDB shows a commit to other sessions before the commit is on disk.  A crash would bring a prepared
- * branch back, but would lose a commit in one phase.  InnoDB writes its log in order, so this function
- * commits a change, and thereby waits for all earlier commits.  It raises a counter in the one row that the
- * table always has.  OK, RETRY, LOST. */
-static txc_rm_status_t s_await_disk (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* InnoDB writes its log in order, so any change will do.  This one raises a counter in the one row that the
+ * table always has. */
+txc_rm_status_t my_await_disk (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    int rc = my_run (conn, error,
-                     S_INSERT "(0, 0, 0, 0, '', 'permanent') ON DUPLICATE KEY UPDATE holder = holder + 1");
+    buffer_t sql = {0};
+    my_append_text (&sql,
+                    S_INSERT "(0, 0, 0, 0, '', 'permanent') ON DUPLICATE KEY UPDATE holder = holder + 1");
+    int rc = my_run_built (conn, &sql, "a write that waits for earlier commits", error);
+
+    /* MariaDB 11.8 can skip a change that is killed, and report success. */
+    if (rc == 0 && mysql_affected_rows (conn->my) == 0)
+        return my_fail (error, TXC_RM_RETRY, TXC_ERM,
+                        "a write that waits for earlier commits was interrupted");
     return my_status (conn, rc, error);
 }
 
@@ -131,8 +136,10 @@ txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
     if (rc != 0)
         return my_status (conn, rc, error);
 
+    /* InnoDB shows a commit to other sessions before the commit is on disk.  A crash would bring a prepared
+     * branch back, but would lose a commit in one phase. */
     if (state == S_ONE_PHASE)
-        return s_await_disk (conn, error);
+        return my_await_disk (conn, error);
     if (state == S_COMMITTED)
         return TXC_RM_OK;
     return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the database has no marker of a commit of the branch");

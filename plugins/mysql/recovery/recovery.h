@@ -10,6 +10,7 @@
  *     proof.c         tells the markers of the agent's branches from forged ones
  *     sessions.c      the sessions of applications, and lock waits
  *     binlog.c        makes MariaDB agree with its binary log after a crash
+ *     replicas.c      makes sure that a replica has all that is prepared or committed
  *     blockers.c      tells which prepared branch a session waits for
  */
 #ifndef MYSQL_RECOVERY_H
@@ -53,6 +54,9 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
 txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
                           const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error);
+
+/* Commits a small change, and thereby waits until all earlier commits are on disk: OK, RETRY, LOST. */
+txc_rm_status_t my_await_disk (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* Runs a statement that was built with my_append, and frees it.  mysql_affected_rows then has its count.
  * what: names the statement in an error. */
@@ -124,6 +128,16 @@ txc_rm_status_t my_binlog_repair (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, voi
 
 /* Call this regularly.  It moves the position at which the next repair begins.  Returns 0, or MY_LOST. */
 int my_binlog_advance (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- replicas.c ----------------------------------------------------------------- */
+
+/* True if a server of MySQL is configured for Group Replication.  Without that plugin, the query fails. */
+#define MY_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
+
+/* Tells whether a server with a binary log needs my_await_replicas.  Returns 0, or MY_LOST. */
+int my_needs_barrier (txc_rm_conn_t *conn, bool *needs, txc_rm_error_t *error);
+
+txc_rm_status_t my_await_replicas (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- blockers.c ----------------------------------------------------------------- */
 
