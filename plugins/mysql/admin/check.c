@@ -58,20 +58,18 @@ typedef struct s_rule {
     const char *query, *text;
 } s_rule_t;
 
-#define S_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
-
 static const s_rule_t s_rules[] = {
     /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
     {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
      "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
      "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/topologies.md"},
     /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
-    {S_MYSQL, TXC_ECONFIG, "SELECT " S_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
+    {S_MYSQL, TXC_ECONFIG, "SELECT " MY_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
      "Group Replication runs with several primaries: run SELECT "
      "group_replication_switch_to_single_primary_mode()"},
     /* A member that has not joined its group can be writable. */
     {S_MYSQL, TXC_ERMFAIL,
-     "SELECT " S_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
+     "SELECT " MY_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
      " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
      "the server belongs to a group of Group Replication, and is not its primary: configure an address that "
      "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
@@ -221,6 +219,8 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
     if (!schema_is_served (version, checking->error))
         return TXC_RM_ERROR;
 
+    if (version != checking->conn->identified.version)
+        checking->conn->identified.until_ms = 0;
     checking->conn->identified.version = version;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
@@ -499,6 +499,13 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
             return TXC_RM_LOST;
     }
 
+    /* The check "rights" reports a version that cannot be read, or is not served. */
+    uint64_t database;
+    if (s_read_identity (&recovery, &database) == TXC_RM_OK)
+        my_examine_schema (conn, (uint32_t) conn->identified.version, findings, error);
+    if (conn->lost)
+        return TXC_RM_LOST;
+
     status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
     return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
@@ -515,6 +522,12 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     /* With a binary log, MariaDB answers XA COMMIT ... ONE PHASE when InnoDB has only flushed the branch as
      * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
     identity->needs_prepare = conn->mariadb && identity->logs_prepares;
+
+    if (rc == 0 && identity->logs_prepares)
+        rc = my_needs_barrier (conn, &identity->is_replicated, error);
+    if (rc == 0)
+        rc = my_tell_schema_version (conn, (uint32_t) conn->identified.version, &identity->schema_version,
+                                     error);
     return rc;
 }
 
