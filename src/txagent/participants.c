@@ -44,6 +44,8 @@ txc_rm_status_t participants_read (job_t *job)
     buffer_t rows = {0};
     txc_rm_status_t status =
         job->target->plugin->markers->read_participants (job->conn, s_add_row, &rows, &job->error);
+    if (status == TXC_RM_OK && rows.size > 0)
+        status = job_await_replicas (job);
     job->item->done.body = participant_rows_finish (&rows);
     return status;
 }
@@ -81,5 +83,5 @@ txc_rm_status_t participants_write (job_t *job)
     txc_rm_status_t status = job->target->plugin->markers->write_participants (
         job->conn, ARRAY_COUNT (txc_rm_change_t, changes), ARRAY_OF (txc_rm_change_t, changes), &job->error);
     free (changes.bytes);
-    return status;
+    return status == TXC_RM_OK ? job_await_replicas (job) : status;
 }

@@ -112,6 +112,10 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     const txc_rm_markers_t *markers = job->target->plugin->markers;
     txc_rm_status_t status =
         markers ? markers->settle (job->conn, &job->xid->key, refuse, &job->error) : TXC_RM_UNKNOWN;
+
+    /* No barrier of the leader follows a commit in one phase. */
+    if (status == TXC_RM_OK && job->item->work.refuse)
+        status = job_await_replicas (job);
     job->item->done.marked = status == TXC_RM_OK || status == TXC_RM_HELD;
     return status;
 }

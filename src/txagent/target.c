@@ -129,6 +129,14 @@ txc_rm_status_t prepare_answer (txc_rm_status_t status)
     return is_known ? status : TXC_RM_LOST;
 }
 
+txc_rm_status_t job_await_replicas (job_t *self)
+{
+    const txc_rm_recovery_t *recovery = self->target->plugin->recovery;
+    if (!self->item->work.awaits_replicas || !recovery->await_replicas)
+        return TXC_RM_OK;
+    return recovery->await_replicas (self->conn, &self->error);
+}
+
 txc_rm_status_t job_fail (job_t *self, txc_rm_status_t status, int code, const char *text)
 {
     self->error = (txc_rm_error_t){.code = code};

@@ -67,6 +67,9 @@ txc_rm_status_t prepare_answer (txc_rm_status_t status);
 /* Sets an error of the agent's own, and returns status. */
 txc_rm_status_t job_fail (job_t *self, txc_rm_status_t status, int code, const char *text);
 
+/* With work.awaits_replicas, makes sure that a failover keeps all that the job has seen: OK, RETRY, LOST. */
+txc_rm_status_t job_await_replicas (job_t *self);
+
 /* Reads a branch that the plugin lists.  Returns false if txcoord has not made this branch. */
 bool target_parse (const txc_rm_found_t *branch, listed_t *listed);
 

@@ -78,6 +78,7 @@ work_t *context_work (context_t *self, work_op_t op, const branch_id_t *id, uint
     work->id = *id;
     work->branch = number;
     work->lock = self->rms[id->rm].lock;
+    work->awaits_replicas = self->rms[id->rm].awaits_replicas;
     return work;
 }
 

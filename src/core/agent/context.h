@@ -87,6 +87,7 @@ typedef struct rm_facts {
 
     /* Written by replication.c: */
     uint8_t standby_mode; /* standby_mode_t */
+    bool awaits_replicas; /* see work_t */
 
     /* Written by servers.c: */
     attach_plan_t attach;

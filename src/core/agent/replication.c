@@ -426,6 +426,7 @@ void replication_scanned (replication_t *self, const work_done_t *done, uint64_t
 
     self->may_split = done->scan.may_split;
     self->has_replicas = done->scan.is_replicated;
+    self->facts->awaits_replicas = self->has_replicas && !self->may_split;
     s_take_standbys (self, &done->standbys, began_ms);
     s_publish (self);
 }

@@ -205,6 +205,8 @@ typedef struct work {
     bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
     bool commit;         /* END */
     bool refuse;         /* SETTLE */
+    /* SETTLE with `refuse`, READ_ROWS, WRITE_ROWS: a commit or a row counts only when a replica has it. */
+    bool awaits_replicas;
     bool for_vote;       /* SETTLE, REPLICATION: the leader waits for the answer, to decide */
     bool validates;      /* SETTLE: nobody is known to have validated the branch after its prepare */
     bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */

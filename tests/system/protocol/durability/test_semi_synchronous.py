@@ -5,6 +5,7 @@ In each test the replica freezes, so that a prepare waits.  Then something else 
 """
 import contextlib
 import re
+import signal
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -233,6 +234,50 @@ def test_a_prepare_that_no_replica_has_is_not_committed(server, commit, fault):
 def test_control_without_the_barrier_the_transaction_is_mixed():
     with Pair(failover="asynchronous_failover") as pair:
         assert interrupt_a_transfer(pair, enlisted, kill_query) == (2, 1)
+
+
+@pytest.mark.environment("durability")
+def test_a_commit_in_one_phase_is_settled_only_when_a_replica_has_it():
+    """MariaDB with a binary log has no such commit."""
+    with Pair("mysql_8_4") as pair:
+        through_agents(pair)
+        pair.freeze_replica()
+        with (pymysql.connect(unix_socket=pair.mariadb.socket, database="bank", user="app") as connection,
+              contextlib.closing(pair.client.begin(timeout=60)) as tx):
+            tx.enlist(MY, connection)
+            query(connection, CHANGE)
+            call = pair.start(lambda _: tx.commit(wait=60))
+            poll(lambda: pair.runs("XA COMMIT") and pair.waiting(), 30, "the commit waits")
+            pair.mariadb.kill()
+            pair.mariadb.options.append(f"--{pair.prefix}-enabled=0")
+            pair.mariadb.start()
+            assert balances(pair) == (1, 2), "the server has completed the commit"
+            before = writes_of_the_agent(pair)
+            poll(lambda: call.done() or writes_of_the_agent(pair) > before + 2, 60, "the agent reads the marker again")
+            assert not call.done()
+
+            pair.replica.signal(signal.SIGCONT)
+            pair.set("enabled", 1)
+            pair.replica.sql("STOP REPLICA; START REPLICA")
+            assert call.result() is None
+
+
+@pytest.mark.slow
+def test_a_participant_acts_only_on_a_row_that_a_replica_has():
+    def readings():
+        return int(pair.mariadb.sql("SELECT COALESCE(MAX(readings), 0) FROM txcoord_participant"))
+
+    with Pair() as pair:
+        through_agents(pair, mode="3pc")
+        poll(lambda: pair.mariadb.sql("SELECT COUNT(*) FROM txcoord_participant") == "0", 30, "the row is deleted")
+        pair.freeze_replica()
+        call = pair.start(lambda _: through_agents(pair, mode="3pc"))
+        with kill_query(pair):
+            poll(lambda: readings() > 1, 20, "the agent doubts its row, and reads it again")
+        pair.replica.signal(signal.SIGCONT)
+        assert isinstance(call.result(), txcoord.Error)
+        poll(lambda: not pair.postgres.prepared() and not pair.mariadb.prepared(), 60, "nothing is prepared")
+        assert balances(pair) == (1, 1)
 
 
 # --- the usual case
