@@ -29,31 +29,37 @@ class Patroni:
     """Two servers of PostgreSQL under Patroni, and etcd in the hub.  Clients name both hosts."""
 
     rm, hosts = "bank_pg", (1, 2)
+    TIMES = {"ttl": 15, "loop_wait": 2, "retry_timeout": 5}  # shorter than the defaults
 
     def __init__(self, cluster, network, synchronous):
         self.cluster, self.network, self.synchronous = cluster, network, synchronous
         self.conninfo = f"host={','.join(map(network.address, self.hosts))} dbname=bank target_session_attrs=read-write"
         self.servers, self.managers = {1: cluster.postgres}, {}
+        self.primary, self.standby = self.hosts
 
     def start(self):
         first = self.servers[1]
         first.stop()
         self.servers[2] = twin(first, self.cluster.path("pg2"))
-        shutil.rmtree(self.servers[2].data)  # Patroni fills it from the primary
         url = f"http://{self.network.address(HUB)}:2379"
         self.cluster.others.append(Process(
             ["etcd", "--data-dir", self.cluster.path("etcd"), "--enable-v2", "--listen-client-urls", url,
              "--advertise-client-urls", url], self.cluster.path("etcd.log")))
         self._start_manager(1)
         poll(lambda: self._ask(1, "primary"), 90, "Patroni has a primary")
-        self._start_manager(2)
-        poll(lambda: self._ask(2, "synchronous" if self.synchronous else "replica"), 90, "Patroni has a standby")
-        first.await_replicas()
+        self._start_standby()
+
+    def _start_standby(self):
+        shutil.rmtree(self.servers[self.standby].data)  # Patroni fills it from the primary
+        self._start_manager(self.standby)
+        poll(lambda: self._ask(self.standby, "synchronous" if self.synchronous else "replica"), 90,
+             "Patroni has a standby")
+        self.servers[self.primary].await_replicas()
 
     def _start_manager(self, host):
         server, address = self.servers[host], self.network.address(host)
-        shared = {"ttl": 15, "loop_wait": 2, "retry_timeout": 5, "synchronous_mode": self.synchronous,
-                  "postgresql": {"use_pg_rewind": True, "parameters": {"max_prepared_transactions": 50}}}
+        shared = {**self.TIMES, "synchronous_mode": self.synchronous,
+                  "postgresql": {"use_pg_rewind": bool(self.TIMES), "parameters": {"max_prepared_transactions": 50}}}
         config = self.cluster.write(f"patroni{host}.yml", json.dumps({
             "scope": "bank", "name": f"host{host}", "bootstrap": {"dcs": shared}, "watchdog": {"mode": "off"},
             "etcd": {"host": f"{self.network.address(HUB)}:2379"},
@@ -85,8 +91,20 @@ class Patroni:
         self.fail_over()
 
     def fail_over(self):
-        poll(lambda: self._ask(2, "primary"), 90, "Patroni promotes the standby")
-        self.cluster.postgres = self.servers[2]
+        poll(lambda: self._ask(self.standby, "primary"), 90, "Patroni promotes the standby")
+        self.primary, self.standby = self.standby, self.primary
+        self.cluster.postgres = self.servers[self.primary]
+
+    def replace_standby(self):
+        self.kill(self.standby)
+        poll(lambda: not self.network.pids(self.standby), 30, "its processes end")
+        self.network.heal()
+        self._start_standby()
+
+    def restart_standby(self):
+        if not self._ask(self.standby, "restart", {"role": "replica"}):
+            raise Failure(f"Patroni refuses the restart:\n{self.cluster.tail(f'patroni{self.standby}')}")
+        self.servers[self.primary].await_replicas()
 
     def kill(self, host):
         """Kills all processes of the host.  The postmaster is no child of Patroni."""
@@ -98,6 +116,12 @@ class Patroni:
     def end(self):
         for host in self.managers:
             self.kill(host)
+
+
+class DefaultPatroni(Patroni):
+    """Nothing but max_prepared_transactions differs from Patroni's defaults."""
+
+    TIMES = {}
 
 
 class _BehindOneAddress:
@@ -138,17 +162,24 @@ class _BehindOneAddress:
 
 
 class MariaDbPair(_BehindOneAddress):
-    """A primary and a replica.  MariaDB has no manager of failovers, so this class does that work."""
+    """A primary and a replica.  MariaDB has no manager of failovers, so this class does that work.
 
-    hosts = (1, 2)
+    A third server follows the replica, which can so be semi-synchronous as soon as it is promoted.
+    """
+
+    hosts = (1, 2, 3)
     NOTICE = 3  # seconds until a manager gives the primary up
     READ_ONLY = 2  # seconds of a switchover in which clients reach the old primary, which refuses to write
 
     def start(self):
         self._start_servers(lambda host: ["--log-slave-updates", f"--read-only={int(host != 1)}",
                                           f"--rpl-semi-sync-slave-enabled={int(self.synchronous)}"])
-        primary, replica = self.servers.values()
-        replica.sql(f"CHANGE MASTER TO master_host = '{self.network.address(1)}', master_user = 'replica', "
+        self._follow(2)
+        self._follow(1)
+
+    def _follow(self, host):
+        primary, replica = self.servers[host], self.servers[host + 1]
+        replica.sql(f"CHANGE MASTER TO master_host = '{self.network.address(host)}', master_user = 'replica', "
                     "master_use_gtid = slave_pos; START SLAVE")
         if self.synchronous:
             primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, rpl_semi_sync_master_timeout = "
@@ -158,7 +189,7 @@ class MariaDbPair(_BehindOneAddress):
         primary.await_replica(replica)
 
     def switch_over(self):
-        primary, replica = self.servers.values()
+        primary, replica = self.servers[1], self.servers[2]
         primary.sql("SET GLOBAL read_only = 1")
         time.sleep(self.READ_ONLY)
         primary.await_replica(replica)

@@ -1,164 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transfers go on while a replicated database changes its primary: Patroni, MariaDB's replication, and Group
-Replication.
-
-A cell is one topology and one fault, in an installation of its own.  Agents run the SQL of some transfers, and others
-run on enlisted connections.  A plain client writes to the same database without txcoord, and its outage is the
-yardstick.  The cells measure time, so they need a machine that is not overloaded.
-
-MySQL comes from conda-forge.  With TXC_KEEP=1 a cell keeps its directory, which has all logs.
+Replication.  Each topology meets each fault in an installation of its own (replicated_site.py).
 """
-import collections
 import contextlib
-import json
-import logging
 import os
-import threading
 import time
 
-import psycopg2
-import pymysql
 import pytest
 
-import databases
-import txcoord
-import txcoord.psycopg2
-from cluster import Cluster, Failure, poll
-from network import HUB, SERVICE_ADDRESS, Network, missing
-from programs import from_conda
+from cluster import poll
+from network import HUB, Network
 from replicated import GroupReplication, MariaDbPair, Patroni
-from transfer import prepared
-from txcoord import Code
+from replicated_site import await_commits, installation, judge, start_clients, start_daemons, stop_clients
 
 pytestmark = [pytest.mark.environment("topologies")]
 
-MYSQL = "mysql-server=8.4"
 GALERA = "/usr/lib/galera/libgalera_smm.so"
-PAUSE = 0.1  # seconds between two transactions of a client
 # For so many seconds before a failure, the primary reaches no replica.  Asynchronous replication then loses commits.
 LAG = 1
-MARGIN = 5  # seconds by which an outage may be longer than that of the plain client
-OUTAGE = 15  # the default of transaction/outage, in seconds; after it, calls fail with EDOWN
-DRIVER_ERRORS = (psycopg2.Error, pymysql.Error)
 
 # name: the class, and whether the primary waits for a replica
 TOPOLOGIES = {"patroni-sync": (Patroni, True), "patroni-async": (Patroni, False),
               "mariadb-semisync": (MariaDbPair, True), "mariadb-async": (MariaDbPair, False),
               "group-replication": (GroupReplication, True)}
-
-
-# --- clients
-
-
-def connect(cluster, topology, rm):
-    """Opens a connection of the application.  It has the short time-outs of a program that expects failovers."""
-    if rm == "bank_pg":
-        conninfo = topology.conninfo if rm == topology.rm else cluster.postgres.conninfo()
-        return psycopg2.connect(conninfo, user="shop", connect_timeout=2, tcp_user_timeout=5000, keepalives_idle=2,
-                                keepalives_interval=1, connection_factory=txcoord.psycopg2.Connection)
-    where = {"host": SERVICE_ADDRESS} if rm == topology.rm else {"unix_socket": cluster.mariadb.socket}
-    return pymysql.connect(**where, user="shop", database="bank", connect_timeout=2, read_timeout=5)
-
-
-class Client(threading.Thread):
-    """Repeats one transaction on an account of its own, and notes when it has committed."""
-
-    def __init__(self, cluster, topology, account):
-        super().__init__(daemon=True)
-        self.cluster, self.topology, self.account = cluster, topology, account
-        self.connections = {}
-        self.commits = []  # times
-        self.told = {}  # gtrid: outcome
-        self.final_errors = collections.Counter()  # those that tell the program not to try again
-        self.stopped = False
-
-    def connection(self, rm):
-        if rm not in self.connections:
-            self.connections[rm] = connect(self.cluster, self.topology, rm)
-        return self.connections[rm]
-
-    def drop_dead_connections(self):
-        """Keeps every connection that answers, as a pool does."""
-        for rm, connection in list(self.connections.items()):
-            try:
-                connection.ping(reconnect=False) if rm == "bank_my" else connection.reset()
-            except DRIVER_ERRORS:
-                del self.connections[rm]
-
-    def run(self):
-        while not self.stopped:
-            if self.commits_once():
-                self.commits.append(time.monotonic())
-            else:
-                self.drop_dead_connections()
-            time.sleep(PAUSE)
-
-    def outage(self):
-        return max(later - earlier for earlier, later in zip(self.commits, self.commits[1:]))
-
-
-class Plain(Client):
-    def commits_once(self):
-        try:
-            connection = self.connection(self.topology.rm)
-            connection.cursor().execute(f"UPDATE acct SET bal = bal + 1 WHERE id = {self.account}")
-            connection.commit()
-            return True
-        except DRIVER_ERRORS:
-            return False
-
-
-class Executed(Client):
-    """The agents run its statements."""
-
-    def run(self):
-        with txcoord.Client(self.cluster.endpoint) as self.client:
-            super().run()
-
-    def execute(self, tx, rm, statements):
-        for sql in statements:
-            tx.execute(rm, sql, last=sql is statements[-1] and self.account % 2 == 0)
-
-    def commits_once(self):
-        with contextlib.closing(self.client.begin(timeout=60)) as tx:
-            told, began, said = Code.ROLLED_BACK, time.monotonic(), ""
-            try:
-                for rm, sign in (("bank_pg", "-"), ("bank_my", "+")):
-                    self.execute(tx, rm, [f"UPDATE acct SET bal = bal {sign} 1 WHERE id = {self.account}",
-                                          f"INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ('{tx.gtrid}', "
-                                          "0, 0, 1)"])
-                    time.sleep(PAUSE / 2)  # so that most faults meet an open branch
-                tx.commit()
-                told = Code.OK
-            except txcoord.Error as error:
-                said = error
-                told = error.code if isinstance(error, txcoord.OutcomeError) else told
-                if told == Code.ROLLED_BACK and not error.retryable:
-                    self.final_errors[f"{error.code!r} {error.native or ''} {error}".replace(tx.gtrid, "")] += 1
-            except DRIVER_ERRORS as error:
-                said = error
-            self.told[tx.gtrid] = told
-            logging.info("%s %d: %s %s after %.1f s %s", type(self).__name__, self.account, tx.gtrid, told.name,
-                         time.monotonic() - began, said)
-        return told == Code.OK
-
-
-class Enlisted(Executed):
-    """It runs its statements on its own connections."""
-
-    def execute(self, tx, rm, statements):
-        tx.enlist(rm, self.connection(rm))
-        for sql in statements:
-            self.connection(rm).cursor().execute(sql)
-
-
-def await_commits(clients, count, what):
-    since = time.monotonic()
-    try:
-        poll(lambda: all(len(one.commits) >= count and one.commits[-count] > since for one in clients), 90, what)
-    except Failure as failure:
-        waiting = [(type(one).__name__, dict(one.final_errors)) for one in clients if one.commits[-1:] < [since]]
-        raise Failure(f"{failure}: {waiting}") from None
 
 
 # --- faults
@@ -190,115 +54,19 @@ def partition(topology):
     topology.fail_over()
 
 
-# --- a cell
-
-
-@contextlib.contextmanager
-def installation(kind=None, synchronous=True):
-    """Yields a cluster whose daemons have not started yet, and its replicated database.
-
-    Agents have their default times.
-    """
-    assert not missing(), f"this test needs {missing()}"
-    network = Network(3)
-    settings = {"connections": 8, "lease": "10s", "inquiry": "2s", "heartbeat": "1s", "scan": "10s"}
-    with contextlib.ExitStack() as stack:
-        stack.callback(network.remove)
-        if kind is GroupReplication:
-            patch = stack.enter_context(pytest.MonkeyPatch.context())
-            patch.setattr(databases, "MYSQLD", f"{from_conda(MYSQL)}/bin/mysqld")
-        stack.enter_context(network.entered(HUB))
-        cluster = stack.enter_context(Cluster(settings=settings, keep="TXC_KEEP" in os.environ))
-        if cluster.keep:
-            print(cluster.folder, flush=True)
-        cluster.start_databases(rows=10)
-        cluster.postgres.psql("-c", "CREATE ROLE shop LOGIN", "-c", "GRANT ALL ON acct, ledger TO shop")
-        cluster.postgres.install(app="shop")
-        cluster.mariadb.sql("CREATE USER shop; GRANT ALL ON acct TO shop; GRANT ALL ON ledger TO shop")
-        cluster.mariadb.install(host="%", app="shop", whole_database=False)
-        cluster.mariadb.sql("DROP USER txagent@localhost, txagent_recovery@localhost")
-        topology = kind and kind(cluster, network, synchronous)
-        if topology:
-            stack.callback(topology.end)
-            topology.start()
-        yield cluster, topology
-
-
-def replace_in_agent(cluster, kind, old, new):
-    cluster.sections[kind] = cluster.agent_config(kind).split("\nrm\n")[1].replace(old, new)
-
-
-def start_daemons(cluster, topology):
-    if topology.rm == "bank_pg":
-        replace_in_agent(cluster, "pg", cluster.postgres.conninfo("txagent"), f"{topology.conninfo} user=txagent")
-    else:
-        replace_in_agent(cluster, "my", f'socket = "{cluster.mariadb.socket}"', f"host = {SERVICE_ADDRESS}")
-    cluster.start_daemons()
-
-
-def listed_as_lost(cluster):
-    """The commits that `txctl lost` lists for any database."""
-    listed = set()
-    for rm in ("bank_pg", "bank_my"):
-        code, out, err = cluster.txctl("--json", "lost", rm)
-        assert code in (0, 3), f"txctl lost: {err}"
-        listed |= {one["gtrid"] for one in json.loads(out)["lost"]}
-    return listed
-
-
-def final_outcomes(cluster, clients):
-    told = {gtrid: outcome for one in clients for gtrid, outcome in one.told.items()}
-    with txcoord.Client(cluster.endpoint) as client:
-        return {gtrid: client.outcome(gtrid) if outcome == Code.UNKNOWN else outcome for gtrid, outcome in told.items()}
-
-
-def judge(cluster, clients, may_lose):
-    """Prints the figures of a cell, and checks them."""
-    poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared any more")
-    poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 30, "nothing is in doubt")
-    in_pg, in_my = ({row[0] for row in server.rows("SELECT gtrid FROM ledger")}
-                    for server in (cluster.postgres, cluster.mariadb))
-    torn, listed, told = in_pg ^ in_my, listed_as_lost(cluster), final_outcomes(cluster, clients)
-    outages = {kind: max(one.outage() for one in clients if type(one) is kind) for kind in (Plain, Executed, Enlisted)}
-    print(f"    {len(in_pg & in_my)} transfers, {len(torn)} torn, {len(listed)} listed; outage: " +
-          ", ".join(f"{kind.__name__.lower()} {seconds:.1f} s" for kind, seconds in outages.items()), flush=True)
-    assert listed == torn, \
-        f"txctl lost lists the torn transfers, and no others: {({gtrid: told[gtrid] for gtrid in listed ^ torn})}"
-    assert bool(torn) == may_lose, ("the fault has cost commits" if may_lose else "no transfer is torn", torn)
-    wrong = {gtrid: outcome for gtrid, outcome in told.items()
-             if gtrid not in torn and outcome != (Code.OK if gtrid in in_pg else Code.ROLLED_BACK)}
-    assert not wrong, f"every other outcome is true: {wrong}"
-    assert all(told[gtrid] != Code.ROLLED_BACK for gtrid in torn), "no torn transfer is called rolled back"
-    final_errors = sum((one.final_errors for one in clients), collections.Counter())
-    if max(outages.values()) >= OUTAGE:
-        final_errors = {text: count for text, count in final_errors.items() if "EDOWN" not in text}
-    assert not final_errors, f"every other error is retryable: {dict(final_errors)}"
-    assert max(outages.values()) <= outages[Plain] + MARGIN, \
-        f"the outage is at most {MARGIN} s longer than the plain client's"
-
-
 @pytest.mark.parametrize("fault", [switchover, kill, partition])
 @pytest.mark.parametrize("kind, synchronous", TOPOLOGIES.values(), ids=list(TOPOLOGIES))
 def test_a_change_of_primary(kind, synchronous, fault):
+    may_lose = kind is MariaDbPair and not synchronous
     with installation(kind, synchronous) as (cluster, topology):
-        start_daemons(cluster, topology)
-        logging.basicConfig(filename=cluster.path("clients.log"), level=logging.INFO, format="%(asctime)s %(message)s",
-                            force=True)
-        clients = [one(cluster, topology, account)
-                   for account, one in enumerate((Plain, Executed, Executed, Enlisted, Enlisted))]
-        for client in clients:
-            client.start()
-        await_commits(clients, 10, "all clients commit")
+        start_daemons(cluster, topology, may_lose)
+        clients = start_clients(cluster, topology)
         fault(topology)
         await_commits(clients, 5, "all clients commit again")
         topology.network.heal()  # an old primary that has survived is reached again
         await_commits(clients, 15, "all clients go on")
-        for client in clients:
-            client.stopped = True
-        for client in clients:
-            client.join(90)
-            assert not client.is_alive(), "the client ends"
-        judge(cluster, clients, may_lose=not synchronous and fault is not switchover)
+        stop_clients(clients)
+        judge(cluster, clients, may_lose and fault is not switchover)
 
 
 # --- servers that must be refused
