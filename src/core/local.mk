@@ -21,8 +21,8 @@ noinst_LTLIBRARIES += src/core/paxos/libpaxos.la
 paxos_sources = \
 	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/checkpoint.c src/core/paxos/election.c src/core/paxos/handover.c \
 	src/core/paxos/learner.c src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h \
-	src/core/paxos/private.h src/core/paxos/proposer.c src/core/paxos/values.c src/core/paxos/values.h \
-	src/core/paxos/witnesses.c
+	src/core/paxos/private.h src/core/paxos/progress.c src/core/paxos/proposer.c src/core/paxos/roll_call.c \
+	src/core/paxos/values.c src/core/paxos/values.h src/core/paxos/witnesses.c
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
 # key-value entries, locks, watches, caches

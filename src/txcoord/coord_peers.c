@@ -110,12 +110,23 @@ static void s_report_removal (const coord_t *self, const replica_status_t *statu
                      status->id);
 }
 
+static void s_report_lost_disk (const replica_status_t *status)
+{
+    if (!status->voter && s_lists (status->members, status->n_members, status->id))
+        report_line (
+            REPORT_ERROR, NULL,
+            "replica %u has lost what it had confirmed to the group, and never votes again: its log is "
+            "an older copy, or a new one. Stop it, and give it a new number (txctl replace)",
+            status->id);
+}
+
 void coord_peers_update (coord_t *self, const replica_status_t *status)
 {
     if (s_are_connections_current (self, status))
         return;
 
     s_report_removal (self, status);
+    s_report_lost_disk (status);
     self->are_peers_current = true;
     self->cluster = status->cluster;
     self->disk = status->disk;
@@ -208,9 +219,13 @@ void coord_peers_send (coord_t *self, const msg_t *message)
         sent.paxos.your_disk = s_disk_of (self, (uint32_t) message->route);
     }
 
+    /* The outgoing connection to a machine that has just returned can be dead for some more seconds.  This
+     * replica would then seem to be down, so it answers a roll call on the connection of the question. */
+    bool answers_roll_call = message->type == MSG_PAXOS_PREVOTED && !message->epoch.round;
     uint64_t route = 0;
     if (peer)
-        route = peer->route ? peer->route : peer->answers;
+        route = peer->route && !answers_roll_call ? peer->route : peer->answers;
+
     /* Relayed messages share this link with the log, and must not hold it up.  Their senders repeat them. */
     enum { RELAY_BACKLOG_MAX = 4 << 20 };
     if (message->relay.step != RELAY_NONE && net_unsent (self->net, route) > RELAY_BACKLOG_MAX)

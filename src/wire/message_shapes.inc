@@ -502,7 +502,8 @@ SHAPE (s_prevote, prevote,
        {SHAPE_U64 (settings, paxos.settings)},
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
-       {SHAPE_U64 (from, paxos.prevote.from)})
+       {SHAPE_U64 (from, paxos.prevote.from)},
+       {SHAPE_U64 (run, paxos.prevote.run)})
 #undef WIRE
 #undef CORE
 
@@ -512,12 +513,19 @@ SHAPE (s_prevoted, prevoted,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_I32 (code, paxos.prevoted.code)},
        {SHAPE_U64 (cluster, paxos.cluster)},
+       {SHAPE_BODY (BODY_MAX)},
        {SHAPE_U32 (replica, paxos.replica), .required = true},
        {SHAPE_U64 (chosen_slot, paxos.chosen_slot)},
        {SHAPE_U64 (settings, paxos.settings)},
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
-       {SHAPE_SUB (promised, paxos.prevoted.promised, epoch_t)})
+       {SHAPE_SUB (promised, paxos.prevoted.promised, epoch_t)},
+       {SHAPE_U64 (run, paxos.prevoted.run)},
+       {SHAPE_U64 (from, paxos.prevoted.from)},
+       {SHAPE_U64 (to, paxos.prevoted.to)},
+       {SHAPE_U64 (last, paxos.prevoted.last)},
+       {SHAPE_U64 (your_round, paxos.prevoted.your_round)},
+       {SHAPE_U64 (your_slot, paxos.prevoted.your_slot)})
 #undef WIRE
 #undef CORE
 
@@ -580,7 +588,9 @@ SHAPE (s_accepted, accepted,
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
        {SHAPE_U64 (from, paxos.accepted.from)},
-       {SHAPE_U64 (to, paxos.accepted.to)})
+       {SHAPE_U64 (to, paxos.accepted.to)},
+       {SHAPE_U64 (run, paxos.accepted.run)},
+       {SHAPE_U64 (stored_slot, paxos.accepted.stored_slot)})
 #undef WIRE
 #undef CORE
 
@@ -609,8 +619,10 @@ SHAPE (s_heartbeat, heartbeat,
        {SHAPE_U64 (your_disk, paxos.your_disk)},
        {SHAPE_U64 (number, paxos.heartbeat.number)},
        {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
+       {SHAPE_U64 (run, paxos.heartbeat.run)},
        {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
-       {SHAPE_BOOL (takes_relayed, paxos.heartbeat.takes_relayed)})
+       {SHAPE_BOOL (takes_relayed, paxos.heartbeat.takes_relayed)},
+       {SHAPE_U64 (stored_slot, paxos.heartbeat.stored_slot)})
 #undef WIRE
 #undef CORE
 
@@ -630,7 +642,8 @@ SHAPE (s_grant, grant,
        {SHAPE_U64 (run, paxos.heartbeat.run)},
        {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
        {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)},
-       {SHAPE_U32 (version, paxos.heartbeat.version)})
+       {SHAPE_U32 (version, paxos.heartbeat.version)},
+       {SHAPE_U64 (stored_slot, paxos.heartbeat.stored_slot)})
 #undef WIRE
 #undef CORE
 

@@ -44,13 +44,9 @@ entry_t *paxos_log (paxos_t *self, entry_form_t form, bool forced, uint8_t kind,
     return entry;
 }
 
-void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
-                   uint32_t size, bool forced)
+paxos_slot_t *paxos_store (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
+                           uint32_t size, bool forced)
 {
-    INVARIANT (self->voter && slot > self->chosen);
-    INVARIANT (epoch_compare (ballot, self->promised) >= 0);
-    INVARIANT (self->role < PAXOS_PREPARING || epoch_compare (ballot, self->ballot) == 0);
-
     entry_t *entry = paxos_log (self, ENTRY_ACCEPTED, forced, kind, bytes, size);
     entry->slot = slot;
     entry->epoch = ballot;
@@ -60,7 +56,18 @@ void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, c
     at->number = entry->number;
     at->acks = 0;
     at->forced = forced;
-    paxos_await_durable (self, &(paxos_pending_t){entry->number, slot, ballot, ENTRY_ACCEPTED});
+    return at;
+}
+
+void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
+                   uint32_t size, bool forced)
+{
+    INVARIANT (paxos_may_vote (self) && slot > self->chosen);
+    INVARIANT (epoch_compare (ballot, self->promised) >= 0);
+    INVARIANT (self->role < PAXOS_PREPARING || epoch_compare (ballot, self->ballot) == 0);
+
+    paxos_slot_t *at = paxos_store (self, slot, ballot, kind, bytes, size, forced);
+    paxos_await_durable (self, &(paxos_pending_t){at->number, slot, ballot, ENTRY_ACCEPTED});
 
     if (ballot.replica == self->config.id && !paxos_is_alone (self))
         paxos_note_unsent (self, forced);
@@ -112,9 +119,9 @@ int paxos_on_prepare (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_EPROTO, "not a ballot of its sender, or no slot");
 
     paxos_note_peer_ahead (self, from, message->paxos.chosen_slot);
-    if (!self->voter)
+    if (!paxos_may_vote (self))
         return update_refuse (self->update, message, TXC_ENOTREADY,
-                              "this replica has no vote: its disk was never a member's");
+                              "this replica has no vote: it is no member, or its roll call is running");
 
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
@@ -169,6 +176,8 @@ static void s_send_accepted (paxos_t *self, const s_range_t *range)
     message->epoch = range->ballot;
     message->paxos.accepted.from = range->from;
     message->paxos.accepted.to = range->to;
+    message->paxos.accepted.run = self->run;
+    message->paxos.accepted.stored_slot = self->stored_slot;
 }
 
 static void s_range_add (paxos_t *self, s_range_t *range, uint64_t slot, epoch_t ballot)
@@ -207,7 +216,7 @@ int paxos_on_accept (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     if (message->epoch.replica != from->id || !paxos_can_decode_values (self, message->body))
         return update_refuse (self->update, message, TXC_EPROTO,
                               "not a ballot of its sender, or values that cannot be read");
-    if (!self->voter)
+    if (!paxos_may_vote (self))
         return update_refuse (self->update, message, TXC_ENOTREADY, "this replica has no vote");
 
     int order = epoch_compare (message->epoch, self->promised);
@@ -255,6 +264,8 @@ void paxos_durable (paxos_t *self, uint64_t number)
             continue;
         }
 
+        if (done.slot > self->stored_slot)
+            self->stored_slot = done.slot;
         const paxos_slot_t *at = paxos_slot (self, done.slot);
         if (at && at->number == done.number)
             paxos_acknowledge (self, &self->peers[0], done.slot, done.ballot);

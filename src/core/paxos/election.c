@@ -202,23 +202,22 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 
     /* The others have elected this leader without this replica's promise, possibly by the majority of earlier
      * members. */
-    if (order > 0 && self->voter && !paxos_lease_allows (self, from, EPOCH_NONE))
+    if (order > 0 && paxos_may_vote (self) && !paxos_lease_allows (self, from, EPOCH_NONE))
         return update_refuse (self->update, message, TXC_ELOCKED, "another leader has a lease");
 
     paxos_follow (self, from->id);
-    if (order > 0 && self->voter)
+    if (order > 0 && paxos_may_vote (self))
         paxos_promise (self, message->epoch);
 
     /* A grant of a lease is only in memory, so the promise must be on disk before it.  After a restart, a
      * delayed heartbeat of an earlier leader is then below the promise, and cannot get a second lease. */
-    if (self->voter && self->promised_number <= self->durable) {
+    if (paxos_may_vote (self) && self->promised_number <= self->durable) {
         self->granted_until_ms = self->now_ms + self->config.lease_ms;
         self->granted_to = message->epoch;
         msg_t *reply = paxos_send (self, from, MSG_PAXOS_GRANT);
         reply->epoch = message->epoch;
         reply->paxos.heartbeat = message->paxos.heartbeat;
         paxos_tell_condition (self, reply);
-        reply->paxos.heartbeat.run = self->run;
     }
 
     paxos_note_chosen (self, from, message->epoch, message->paxos.chosen_slot);
@@ -249,7 +248,7 @@ int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 
 static void s_prevote (paxos_t *self)
 {
-    ASSERT (self->voter && self->role <= PAXOS_PREVOTING);
+    ASSERT (paxos_may_vote (self) && self->role <= PAXOS_PREVOTING);
     self->role = PAXOS_PREVOTING;
     self->leader = 0;
     self->election_due_ms = self->now_ms + self->config.election_ms / 2 + s_random_delay_ms (self);
@@ -274,7 +273,7 @@ int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     paxos_note_peer_ahead (self, from, message->paxos.chosen_slot);
 
     /* A candidate that still needs a checkpoint is refused: it could not lead soon. */
-    bool would_promise = self->voter && message->paxos.prevote.from >= self->first &&
+    bool would_promise = paxos_may_vote (self) && message->paxos.prevote.from >= self->first &&
                          paxos_lease_allows (self, from, EPOCH_NONE);
     if (s_is_writing_promise (self))
         would_promise = false; /* Another election is running, and a new one would undo it. */
@@ -356,7 +355,7 @@ void paxos_election_tick (paxos_t *self)
 
     if (self->election_due_ms > self->now_ms || self->role >= PAXOS_RECOVERING)
         return;
-    if (!self->voter) {
+    if (!paxos_may_vote (self)) {
         /* A replica without a vote never campaigns, but must stop naming a leader that has become silent. */
         self->leader = 0;
         self->election_due_ms = NEVER_MS;

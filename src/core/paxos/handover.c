@@ -51,6 +51,8 @@ void paxos_tell_condition (const paxos_t *self, msg_t *message)
 {
     msg_paxos_heartbeat_t *fields = &message->paxos.heartbeat;
     fields->handover_round = self->now_ms < self->rest_until_ms ? self->handover_round : 0;
+    fields->run = self->run;
+    fields->stored_slot = self->stored_slot;
     fields->takes_relayed = message->type == MSG_PAXOS_HEARTBEAT;
     if (message->type != MSG_PAXOS_GRANT)
         return;
@@ -236,7 +238,7 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
 int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_TRANSFER);
-    if (!self->voter || message->epoch.replica != from->id ||
+    if (!paxos_may_vote (self) || message->epoch.replica != from->id ||
         epoch_compare (message->epoch, self->promised) < 0)
         return update_refuse (self->update, message, TXC_ESTALE,
                               "no vote here, or the ballot is below the promise");

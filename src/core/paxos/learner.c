@@ -40,6 +40,11 @@ void paxos_acknowledge (paxos_t *self, paxos_peer_t *peer, uint64_t slot, epoch_
 int paxos_on_accepted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_ACCEPTED);
+
+    /* Under the ballot of an earlier run, this replica's own value may be a copy, which is no vote. */
+    if (epoch_compare (message->epoch, self->ballot) != 0)
+        return update_refuse (self->update, message, TXC_ESTALE, "not this replica's latest ballot");
+
     uint64_t slot =
         message->paxos.accepted.from > self->chosen ? message->paxos.accepted.from : self->chosen + 1;
     if (message->paxos.chosen_slot > from->chosen)

@@ -7,7 +7,8 @@
  *
  * A member is a number and a disk.  A replica with another disk has forgotten
  * its promises, and never votes.  It can come back with a new number, higher
- * than any that was used before.
+ * than any that was used before.  A disk that turns out to be an older copy gets
+ * another number, and so counts as lost.
  *
  * The members of a new group know only each other's numbers.  So the first
  * leader needs all of them for its election, and for the first values, which
@@ -388,15 +389,27 @@ static void s_disk_take (paxos_t *self, const rec_t *record)
         paxos_members_set (self, 0, record);
 }
 
-void paxos_disk_entry (paxos_t *self)
+static rec_t *s_disk_record (paxos_t *self, uint64_t disk)
 {
-    uint8_t bytes[RECORD_MAX];
     rec_t *record = &self->scratch;
-    ASSERT (self->entries == 0);
     rec_clear (record);
     record->type = REC_MEMBERS;
-    record->disk.number = self->config.new_disk;
+    record->disk.number = disk;
     record->disk.replica = self->config.id;
+    return record;
+}
+
+static void s_disk_log (paxos_t *self, const rec_t *record)
+{
+    uint8_t bytes[RECORD_MAX];
+    size_t size = self->config.codec->encode (record, bytes);
+    self->disk_entry = paxos_log (self, ENTRY_DISK, true, REC_MEMBERS, bytes, size)->number;
+}
+
+void paxos_disk_entry (paxos_t *self)
+{
+    ASSERT (self->entries == 0);
+    rec_t *record = s_disk_record (self, self->config.new_disk);
 
     if (self->config.format) {
         record->n_members = self->config.n_members;
@@ -413,9 +426,31 @@ void paxos_disk_entry (paxos_t *self)
                 record->members[i].disk = self->config.new_disk;
     }
 
-    size_t size = self->config.codec->encode (record, bytes);
-    self->disk_entry = paxos_log (self, ENTRY_DISK, true, REC_MEMBERS, bytes, size)->number;
+    s_disk_log (self, record);
     s_disk_take (self, record);
+}
+
+/* Returns the number that the disk gets when it is given up.  It follows from the present number, so that a
+ * replay can tell this entry from an earlier one that the checkpoint already covers. */
+static uint64_t s_next_disk (const paxos_t *self)
+{
+    return mix64 (self->disk) | 1;
+}
+
+static void s_disk_renumber (paxos_t *self)
+{
+    self->disk = s_next_disk (self);
+    self->voter = false;
+    self->voters &= ~paxos_bit (self, &self->peers[PAXOS_SELF]);
+}
+
+void paxos_give_up_disk (paxos_t *self)
+{
+    ASSERT (self->voter);
+    paxos_follow (self, 0);
+    s_disk_renumber (self);
+    s_disk_log (self, s_disk_record (self, self->disk));
+    self->join_due_ms = self->now_ms;
 }
 
 /* True if the log that is being replayed belongs to this replica. */
@@ -435,7 +470,9 @@ int paxos_disk_replay (paxos_t *self, const entry_t *entry)
     if (!paxos_log_belongs_to (self, record->disk.replica))
         return TXC_ECONFIG;
 
-    if (!self->disk) /* otherwise the checkpoint has the right one */
+    if (!self->disk)
         s_disk_take (self, record);
+    else if (record->disk.number == s_next_disk (self))
+        s_disk_renumber (self);
     return TXC_OK;
 }

@@ -23,7 +23,7 @@ paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks)
     self->n_blocks = 1;
     self->blocks = mem_calloc (self->n_blocks, sizeof (*self->blocks));
     self->election_due_ms = self->heartbeat_due_ms = NEVER_MS;
-    self->fetch_due_ms = self->join_due_ms = self->transfer_due_ms = NEVER_MS;
+    self->fetch_due_ms = self->join_due_ms = self->transfer_due_ms = self->roll_call.due_ms = NEVER_MS;
     list_init (&self->held);
     paxos_peer_add (self, config->id);
     return self;
@@ -69,7 +69,7 @@ static void s_check (const paxos_t *self)
 
     /* A candidate or leader becomes a follower before it promises a ballot of another replica. */
     INVARIANT (self->role < PAXOS_PREPARING ||
-               (self->voter && epoch_compare (self->ballot, self->promised) == 0));
+               (paxos_may_vote (self) && epoch_compare (self->ballot, self->promised) == 0));
     INVARIANT (self->role != PAXOS_LEADING || self->next_slot > self->last);
 
     /* Values are held behind a membership that is not chosen, and nowhere else. */
@@ -107,6 +107,7 @@ static uint64_t s_age_ms (const paxos_backlog_t *backlog, uint64_t now_ms)
 
 void paxos_end (paxos_t *self, bool more)
 {
+    paxos_roll_call_review (self);
     paxos_send_confirmation (self);
 
     /* Values that are proposed at the same moment are sent together, so messages wait for the next tick.  But
@@ -321,9 +322,12 @@ void paxos_start (paxos_t *self)
     self->started = true;
 
     s_see_accepted (self);
-    if (!self->disk)
+    bool is_new = !self->disk;
+    if (is_new)
         paxos_disk_entry (self);
     paxos_advance (self);
+    self->stored_slot = self->last;
+    self->at_start = (paxos_progress_t){self->disk, self->run, self->promised.round, self->last};
 
     if (paxos_is_alone (self)) {
         paxos_campaign (self, 0);
@@ -335,6 +339,8 @@ void paxos_start (paxos_t *self)
     self->granted_until_ms = self->now_ms + self->config.lease_ms;
     paxos_election_reset (self);
     self->join_due_ms = self->now_ms;
+    if (!is_new)
+        paxos_roll_call_begin (self);
 }
 
 void paxos_tick (paxos_t *self)
@@ -342,6 +348,7 @@ void paxos_tick (paxos_t *self)
     paxos_election_tick (self);
     paxos_catchup_tick (self);
     paxos_join_tick (self);
+    paxos_roll_call_tick (self);
 }
 
 static uint64_t s_min (uint64_t a, uint64_t b)
@@ -359,6 +366,7 @@ uint64_t paxos_next_ms (const paxos_t *self)
         next = self->unsent_forced ? self->now_ms : s_min (next, self->unsent_due_ms);
     next = s_min (next, self->fetch_due_ms);
     next = s_min (next, self->join_due_ms);
+    next = s_min (next, self->roll_call.due_ms);
     return s_min (next, self->transfer_due_ms);
 }
 
@@ -395,13 +403,21 @@ int paxos_message (paxos_t *self, const msg_t *message)
     if (paxos_is_impostor (self, from) && !s_is_query (message->type))
         return update_refuse (self->update, message, TXC_EFOREIGN, "its disk is not the member's");
 
+    paxos_note_progress (from, message);
+    if (paxos_has_missed_growth (self, message))
+        paxos_give_up_disk (self);
+
     /* An absurdly high round is ignored, because it would leave no ballots for later leaders. */
     if (message->epoch.round > self->max_round && message->epoch.round < ROUND_MAX / 2)
         self->max_round = message->epoch.round;
     switch (message->type) {
     case MSG_PAXOS_PREVOTE:
+        if (!message->epoch.round)
+            return paxos_on_roll_call (self, from, message);
         return paxos_on_prevote (self, from, message);
     case MSG_PAXOS_PREVOTED:
+        if (!message->epoch.round)
+            return paxos_on_roll_answer (self, from, message);
         return paxos_on_prevoted (self, from, message);
     case MSG_PAXOS_PREPARE:
         return paxos_on_prepare (self, from, message);

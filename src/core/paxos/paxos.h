@@ -182,6 +182,8 @@ uint64_t paxos_latest_write_ms (const paxos_t *self, uint64_t now_ms);
 /* Returns for how long this replica has lacked a chosen value, or the leader has waited for a majority. */
 uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms);
 bool paxos_is_voter (const paxos_t *self);
+/* True from the start until this replica has what the other members have.  Until then it does not vote. */
+bool paxos_is_calling_roll (const paxos_t *self);
 /* On a leader: true if this other member has answered a heartbeat within the election time-out. */
 bool paxos_is_alive (const paxos_t *self, uint32_t id);
 /* On a leader: returns the highest version of the cluster that this member knows.  0: it was not heard. */

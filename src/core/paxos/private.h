@@ -11,6 +11,8 @@
  *   handover.c  handing leadership over
  *   catchup.c   chosen values and checkpoints for replicas that are behind
  *   members.c   the members of the group
+ *   roll_call.c  what a replica recovers from the others after its start
+ *   progress.c  what the replicas remember of each other's disks
  *   witnesses.c  which replicas can vouch for the log
  *   checkpoint.c  the state of acceptor and learner as bytes
  */
@@ -63,6 +65,23 @@ typedef struct paxos_run {
     uint64_t chosen;     /* its commit index */
 } paxos_run_t;
 
+/* What one run of a replica has had on its disk. */
+typedef struct paxos_progress {
+    uint64_t disk, run;
+    uint64_t round; /* of its promise */
+    uint64_t slot;  /* the highest one with a value */
+} paxos_progress_t;
+
+enum { PAXOS_RUNS_KEPT = 2 };
+
+/* A member's answers to this replica's roll call. */
+typedef struct paxos_answer {
+    uint64_t next;   /* the next slot to copy from the member; 0: no answer was taken yet */
+    uint64_t last;   /* the member's last slot at its first answer */
+    uint64_t chosen; /* its commit index; the values up to here are fetched instead of copied */
+    uint32_t missed; /* questions in a row that a majority has answered, and this member has not */
+} paxos_answer_t;
+
 /* How well a replica could lead. */
 typedef struct paxos_condition {
     bool is_low;     /* its log is almost full */
@@ -85,6 +104,8 @@ typedef struct paxos_peer {
     uint32_t id;
     member_t member; /* from the latest list of members, or from its own request to join */
     uint64_t heard_ms;
+    paxos_progress_t progress[PAXOS_RUNS_KEPT]; /* the run that was heard last comes first */
+    paxos_answer_t answer;
     /* for a candidate: */
     bool prevoted;
     bool promised;         /* all parts of its promise have arrived */
@@ -162,6 +183,15 @@ struct paxos {
     size_t pending_head, n_pending, pending_room;
     uint64_t promised_number; /* of the log entry with the promise */
     uint64_t promise_from;    /* the first slot that the promised candidate asked for */
+    uint64_t stored_slot;     /* the highest slot for which the disk has a value */
+
+    /* after the start */
+    paxos_progress_t at_start;
+    struct {
+        bool is_running;
+        uint32_t heard; /* the bits of the members that have answered since silence was last counted */
+        uint64_t due_ms;
+    } roll_call;
 
     /* the learner */
     uint64_t chosen;      /* every slot up to it is chosen and applied */
@@ -264,7 +294,10 @@ entry_t *paxos_log (paxos_t *self, entry_form_t form, bool forced, uint8_t kind,
                     size_t size);
 /* Notes what to do when the latest log entry becomes durable. */
 void paxos_await_durable (paxos_t *self, const paxos_pending_t *pending);
-/* Accepts a value on this replica: the log entry and the slot. */
+/* Puts a value with its ballot into the log and into its slot. */
+paxos_slot_t *paxos_store (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
+                           uint32_t size, bool forced);
+/* Stores a value, and acknowledges it when it is durable. */
 void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
                    uint32_t size, bool forced);
 void paxos_promise (paxos_t *self, epoch_t ballot);
@@ -320,6 +353,21 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
 void paxos_note_handover (paxos_t *self, uint64_t round);
 int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 
+/* --- the roll call */
+bool paxos_may_vote (const paxos_t *self); /* it is a member, and its roll call is over */
+void paxos_roll_call_begin (paxos_t *self);
+void paxos_roll_call_tick (paxos_t *self);
+void paxos_roll_call_review (paxos_t *self); /* ends the roll call, if nothing is missing any more */
+int paxos_on_roll_call (paxos_t *self, paxos_peer_t *from, const msg_t *message);
+int paxos_on_roll_answer (paxos_t *self, paxos_peer_t *from, const msg_t *message);
+
+/* --- progress */
+void paxos_note_progress (paxos_peer_t *from, const msg_t *message);
+/* Returns the most that the peer has had on its present disk, in other runs than this one. */
+paxos_progress_t paxos_progress_before (const paxos_peer_t *peer, uint64_t run);
+/* True if this replica has started as a group of one, and the message shows that the group has grown. */
+bool paxos_has_missed_growth (const paxos_t *self, const msg_t *message);
+
 /* --- witnesses */
 /* True if a candidate with a majority should wait, because further promises can give it a majority of
  * witnesses. */
@@ -355,6 +403,8 @@ void paxos_record_disks (paxos_t *self);
 /* True if the replica uses the number of a member, but has another disk. */
 bool paxos_is_impostor (const paxos_t *self, const paxos_peer_t *peer);
 void paxos_disk_entry (paxos_t *self); /* writes the first entry of an empty log */
+/* The log is an older copy.  The disk gets another number, so that it counts as lost. */
+void paxos_give_up_disk (paxos_t *self);
 int paxos_disk_replay (paxos_t *self, const entry_t *entry);
 bool paxos_log_belongs_to (paxos_t *self,
                            uint32_t id); /* true if the log belongs to the replica with this number */

@@ -73,7 +73,7 @@ static const paxos_found_t *s_found (const paxos_t *self, uint64_t slot)
 
 void paxos_campaign (paxos_t *self, uint64_t round)
 {
-    if (!self->voter)
+    if (!paxos_may_vote (self))
         return;
 
     epoch_t prior = self->prior;

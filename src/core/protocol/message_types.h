@@ -239,6 +239,8 @@ typedef struct lock_wait {
 typedef struct msg_paxos_prevote {
     /* the first slot that the candidate does not know to be chosen */
     uint64_t from;
+    /* in a roll call: as in Promise */
+    uint64_t run;
 } msg_paxos_prevote_t;
 
 /* PAXOS_PREVOTED */
@@ -246,6 +248,16 @@ typedef struct msg_paxos_prevoted {
     /* 0: it would promise */
     int32_t code;
     epoch_t promised;
+    /* of the replica that has asked */
+    uint64_t run;
+    uint64_t from;
+    uint64_t to;
+    /* the sender's last slot */
+    uint64_t last;
+    /* the highest promise that an earlier run of the receiver has had on its disk */
+    uint64_t your_round;
+    /* the highest stored_slot of such a run */
+    uint64_t your_slot;
 } msg_paxos_prevoted_t;
 
 /* PAXOS_PREPARE */
@@ -273,6 +285,10 @@ typedef struct msg_paxos_promise {
 typedef struct msg_paxos_accepted {
     uint64_t from;
     uint64_t to;
+    /* as in Promise */
+    uint64_t run;
+    /* the highest slot for which the sender's disk has a value */
+    uint64_t stored_slot;
 } msg_paxos_accepted_t;
 
 /* PAXOS_HEARTBEAT, PAXOS_GRANT */
@@ -281,14 +297,16 @@ typedef struct msg_paxos_heartbeat {
     uint64_t number;
     /* by the leader's clock */
     uint64_t sent_ms;
+    /* as in Promise */
+    uint64_t run;
     /* of a leader that has given way to a better replica in the last minute; 0: none has */
     uint64_t handover_round;
     /* the leader understands RELAY_FORWARDED */
     bool takes_relayed;
+    /* as in Accepted */
+    uint64_t stored_slot;
     /* the disk of this replica's log is nearly full */
     bool space_low;
-    /* as in Promise */
-    uint64_t run;
     /* an entry has waited for this replica's disk for a second */
     bool is_stalled;
     /* as in AgentHello */

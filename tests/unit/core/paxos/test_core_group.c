@@ -34,6 +34,7 @@ static struct {
     unsigned head, tail;
     uint64_t keep_bytes;
     bool slow, no_lease, no_checkpoints;
+    uint32_t old_release;         /* the replica whose answers lack the fields of 0.7; 0: none */
     bool no_restarts;             /* the test needs no copy of the logs */
     uint32_t stalled;             /* the replica whose disk makes nothing durable; 0: none */
     bool lazy;                    /* an entry that is not forced waits for the next one that is */
@@ -58,6 +59,11 @@ static void s_post (uint32_t to, const msg_t *message)
     s_world.beats += message->type == MSG_PAXOS_HEARTBEAT;
     mail->to = to;
     mail->message = msg_copy (message);
+    if (message->type == MSG_PAXOS_PREVOTED && message->paxos.replica == s_world.old_release) {
+        const msg_paxos_prevoted_t *all = &message->paxos.prevoted;
+        mail->message->paxos.prevoted = (msg_paxos_prevoted_t){.code = all->code, .promised = all->promised};
+        blob_destroy (&mail->message->body);
+    }
     assert_int_not_equal ((s_world.tail + 1) % MAIL, s_world.head);
     s_world.queue[s_world.tail] = mail;
     s_world.tail = (s_world.tail + 1) % MAIL;
@@ -195,15 +201,20 @@ static void s_start (uint32_t id, uint32_t members)
     s_deliver();
 }
 
-/* Restarts a replica from its complete log. This does not work if the replica has installed a checkpoint. */
-static void s_restart (uint32_t id, uint32_t members)
+static void s_start_from_log (uint32_t id, uint32_t members)
 {
-    assert_int_equal (replica_parts (s_world.replicas[id]).context->paxos->installed, 0);
     replica_destroy (&s_world.replicas[id]);
     s_world.replicas[id] = s_new (id, members);
     for (unsigned i = 0; i < s_world.logged[id]; i++)
         assert_int_equal (replica_replay (s_world.replicas[id], &s_world.log[id][i]), TXC_OK);
     s_step (id, (event_t){.type = EVENT_START});
+}
+
+/* Restarts a replica from its complete log. This does not work if the replica has installed a checkpoint. */
+static void s_restart (uint32_t id, uint32_t members)
+{
+    assert_int_equal (replica_parts (s_world.replicas[id]).context->paxos->installed, 0);
+    s_start_from_log (id, members);
 }
 
 static replica_status_t s_status (uint32_t id)
@@ -358,6 +369,7 @@ static uint32_t s_campaign_with_restarted_leader (uint32_t *slow)
     s_make_witnesses (old);
     s_world.seed++;
     s_restart (old, 3);
+    s_pass (5); /* the roll call */
     s_world.cut[*slow] = true;
     s_world.lost[old] = s_world.lost[*slow] = MSG_PAXOS_PREVOTED; /* Neither becomes a candidate. */
     for (int i = 0; i < 1000 && paxos->role < PAXOS_PREPARING; i++)
@@ -399,8 +411,9 @@ static void candidate_leads_after_a_removal_that_it_finds_chosen (void **state)
 
     s_world.seed++;
     s_restart (old, 3);
-    s_world.lost[old] = MSG_PAXOS_PREVOTED;
     s_world.lost[candidate] = MSG_PAXOS_CHOSEN; /* The candidate learns of the removal only in phase 1. */
+    s_pass (5);                                 /* the roll call */
+    s_world.lost[old] = MSG_PAXOS_PREVOTED;
     s_pass (3000);
     assert_int_equal (s_leader(), candidate);
     assert_int_equal (s_status (candidate).n_members, 2);
@@ -512,7 +525,8 @@ static void strangers_beyond_number_do_no_harm (void **state)
     paxos_slot_set (paxos, paxos->chosen + 3 * PAXOS_BLOCK, REC_NOOP, (const uint8_t *) "x", 1);
     for (uint32_t id = 100; id < 100 + 2 * PAXOS_PEERS_MAX; id++)
         s_step (follower, (event_t){.type = EVENT_MESSAGE,
-                                    .message = &(msg_t){.type = MSG_PAXOS_PREVOTE, .paxos.replica = id}});
+                                    .message = &(msg_t){
+                                        .type = MSG_PAXOS_PREVOTE, .epoch = {1, 1}, .paxos.replica = id}});
     assert_int_equal (paxos->n_peers, PAXOS_PEERS_MAX);
 }
 
@@ -591,6 +605,7 @@ static void candidate_that_is_behind_learns_from_whom_it_asks (void **state)
             (event_t){.type = EVENT_MESSAGE,
                       .message = &(msg_t){
                           .type = MSG_PAXOS_PREVOTED,
+                          .epoch = {1, 1},
                           .paxos = {.replica = other,
                                     .disk = replica_parts (s_world.replicas[other]).context->paxos->disk,
                                     .prevoted.code = TXC_ENOTREADY,
@@ -633,6 +648,7 @@ static void candidate_whose_checkpoint_tells_of_its_removal_does_not_go_on (void
             (event_t){.type = EVENT_MESSAGE,
                       .message = &(msg_t){
                           .type = MSG_PAXOS_PREVOTED,
+                          .epoch = {1, 1},
                           .paxos = {.replica = other,
                                     .disk = replica_parts (s_world.replicas[other]).context->paxos->disk,
                                     .prevoted.code = TXC_OK,
@@ -656,6 +672,7 @@ static void replica_without_a_vote_forgets_a_leader_that_no_longer_leads (void *
     s_world.cut[4] = true;
     msg_t prevote = {
         .type = MSG_PAXOS_PREVOTE,
+        .epoch = {1, 1},
         .paxos = {.replica = leader, .disk = replica_parts (s_world.replicas[leader]).context->paxos->disk}};
     for (int i = 0; i < 50; i++) {
         s_step (4, (event_t){.type = EVENT_MESSAGE, .message = &prevote});
@@ -756,8 +773,12 @@ static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
     rec_t barrier = {.type = REC_BARRIER, .epoch = {1u << 30, 2}};
     s_start (1, 3); /* The other replicas do not run. The test forges their messages. */
     s_pass (2000);
-    s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = 2, .prevoted.code = TXC_OK}});
-    s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = 3, .prevoted.code = TXC_OK}});
+    s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED,
+                        .epoch = {1, 1},
+                        .paxos = {.replica = 2, .prevoted.code = TXC_OK}});
+    s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED,
+                        .epoch = {1, 1},
+                        .paxos = {.replica = 3, .prevoted.code = TXC_OK}});
     epoch_t ballot = s_status (1).promised;
     assert_int_equal (ballot.replica, 1);
     paxos_value_t value = {.slot = 1,
@@ -906,6 +927,7 @@ static void s_forge_prevote (uint32_t to, uint32_t from, uint64_t chosen_slot)
 {
     s_forge (to,
              (msg_t){.type = MSG_PAXOS_PREVOTE,
+                     .epoch = {1, 1},
                      .paxos = {.replica = from, .disk = s_status (from).disk, .chosen_slot = chosen_slot}});
 }
 
@@ -1278,6 +1300,7 @@ static void lease_that_was_granted_before_a_restart_is_not_granted_to_an_earlier
     late.epoch = s_status (old).epoch;
     uint32_t leader = s_leads_by_heartbeats (old, grantor);
     s_restart (grantor, 3);
+    s_pass (5); /* the roll call */
     s_forge (grantor, late);
     /* Let the old leader stand for election at once. */
     replica_parts (s_world.replicas[old]).context->paxos->election_due_ms = s_world.now_ms;
@@ -1418,6 +1441,284 @@ static void learning_costs_as_many_messages_as_the_formulas_say (void **state)
         s_learn (n);
 }
 
+/* --- a replica returns from an older copy of its disk ---------------------------------------- */
+
+static const paxos_t *s_paxos (uint32_t id)
+{
+    return replica_parts (s_world.replicas[id]).context->paxos;
+}
+
+/* Starts a new run of the replica, from the first entries of its log. */
+static void s_go_back (uint32_t id, unsigned entries, uint32_t members)
+{
+    while (s_world.logged[id] > entries)
+        free (s_world.log[id][--s_world.logged[id]].bytes);
+    s_world.seed++;
+    s_start_from_log (id, members);
+}
+
+static void s_run_anew (uint32_t id, uint32_t members)
+{
+    s_go_back (id, s_world.logged[id], members);
+}
+
+/* Returns the leader of a new group, whose replicas keep all values and so need no checkpoints. */
+static uint32_t s_keeping_group (uint32_t n)
+{
+    s_world.keep_bytes = 0;
+    for (uint32_t id = 1; id <= n; id++)
+        s_start (id, n);
+    s_pass (2000);
+    assert_int_not_equal (s_leader(), 0);
+    return s_leader();
+}
+
+/* A bare majority chooses a session, and one replica of this majority then loses it.  Its peers in the
+ * majority are away for a second, so that it meets only the replicas that were left behind.  The session
+ * survives. */
+static void s_lose_a_session (uint32_t n, bool of_leader, bool peers_remember)
+{
+    s_setup (NULL);
+    uint32_t leader = s_keeping_group (n), restored = of_leader ? leader : leader % n + 1;
+    unsigned copy = s_world.logged[restored];
+    for (uint32_t i = n / 2; i < n - 1; i++)
+        s_world.cut[(leader + i) % n + 1] = true;
+    assert_true (s_open (leader) != 0);
+
+    for (uint32_t id = 1; id <= n; id++) {
+        s_world.cut[id] = id != restored && !s_world.cut[id];
+        if (id != restored && !peers_remember)
+            s_run_anew (id, n);
+    }
+    s_go_back (restored, copy, n);
+    s_pass (1000);
+    memset (s_world.cut, 0, sizeof s_world.cut);
+    s_pass (3000);
+
+    assert_int_not_equal (s_leader(), 0);
+    assert_int_equal (s_status (s_leader()).sessions, 1);
+    assert_int_equal (s_status (restored).voter, !peers_remember);
+    for (uint32_t id = 1; id <= n; id++)
+        s_assert_equal_states (s_leader(), id);
+    s_teardown (NULL);
+}
+
+static void restored_replica_and_those_behind_forget_nothing (void **state)
+{
+    (void) state;
+    for (uint32_t n = 3; n <= 5; n += 2)
+        for (int variant = 0; variant < 4; variant++)
+            s_lose_a_session (n, variant & 1, variant & 2);
+}
+
+/* The follower has acknowledged the value, but has not heard that it is chosen.  No peer can know that the
+ * leader's disk had it, so the leader must take it over. */
+static void leader_that_lost_only_its_last_entry_copies_it (void **state)
+{
+    (void) state;
+    uint32_t old = s_keeping_group (3), holder = old % 3 + 1, behind = holder % 3 + 1;
+    unsigned copy = s_world.logged[old];
+    s_world.cut[behind] = true;
+    s_world.lost[holder] = MSG_PAXOS_HEARTBEAT;
+    assert_true (s_open (old) != 0);
+    assert_true (s_status (holder).applied_slot < s_status (old).applied_slot);
+
+    s_go_back (old, copy, 3);
+    s_world.cut[behind] = false;
+    s_pass (100);
+    s_world.cut[holder] = true;
+    s_pass (2000);
+    assert_int_not_equal (s_leader(), 0);
+    assert_int_equal (s_status (s_leader()).sessions, 1);
+}
+
+static void s_lose_a_promise (bool peers_remember)
+{
+    s_setup (NULL);
+    uint32_t old = s_keeping_group (3);
+    unsigned copies[] = {0, s_world.logged[1], s_world.logged[2], s_world.logged[3]};
+    s_world.cut[old] = true;
+    s_world.lost[old % 3 + 1] = s_world.lost[(old + 1) % 3 + 1] = MSG_PAXOS_ACCEPT;
+    s_pass (1500);
+    uint32_t candidate = s_status (old % 3 + 1).promised.replica, restored = 6 - old - candidate;
+    epoch_t promised = s_status (restored).promised;
+    assert_int_not_equal (candidate, old);
+
+    if (!peers_remember)
+        s_run_anew (candidate, 3);
+    s_go_back (restored, copies[restored], 3);
+    assert_true (epoch_compare (s_status (restored).promised, promised) < 0);
+    s_world.cut[old] = false;
+    for (int i = 0; i < 200 && paxos_is_calling_roll (s_paxos (restored)); i++)
+        s_pass (5);
+
+    assert_int_equal (s_status (restored).voter, !peers_remember);
+    assert_int_equal (epoch_compare (s_status (restored).promised, promised) >= 0, !peers_remember);
+    s_teardown (NULL);
+}
+
+static void replica_that_lost_a_promise_is_noticed_or_makes_it_again (void **state)
+{
+    (void) state;
+    s_lose_a_promise (true);
+    s_lose_a_promise (false);
+}
+
+static void restarted_replica_votes_although_another_one_is_down (void **state)
+{
+    (void) state;
+    uint32_t leader = s_keeping_group (3);
+    s_world.cut[leader % 3 + 1] = true;
+    for (uint32_t id = 1; id <= 3; id++) {
+        if (s_world.cut[id])
+            continue;
+        s_run_anew (id, 3);
+        s_pass (4000);
+        assert_int_not_equal (s_leader(), 0);
+        assert_true (s_open (s_leader()) != 0);
+    }
+}
+
+static void replica_that_starts_without_a_network_takes_nobody_for_down (void **state)
+{
+    (void) state;
+    uint32_t leader = s_keeping_group (3), follower = leader % 3 + 1;
+    s_run_anew (follower, 3);
+    s_world.cut[follower] = true;
+    s_pass (10000);
+    s_world.cut[follower] = false;
+    s_world.cut[leader] = true;
+    s_pass (1000);
+    assert_true (paxos_is_calling_roll (s_paxos (follower)));
+}
+
+static void peer_that_was_down_still_notices_an_older_copy (void **state)
+{
+    (void) state;
+    uint32_t old = s_keeping_group (3), restored = old % 3 + 1;
+    unsigned copy = s_world.logged[restored];
+    assert_true (s_open (old) != 0);
+    s_world.cut[old] = true;
+    s_go_back (restored, copy, 3);
+    s_pass (4000);
+    assert_true (s_open (s_leader()) != 0);
+
+    s_world.cut[old] = false;
+    s_pass (3000);
+    assert_false (s_status (restored).voter);
+    assert_int_equal (s_status (s_leader()).sessions, 2);
+}
+
+static void older_copy_that_was_noticed_stays_out_until_it_is_replaced (void **state)
+{
+    (void) state;
+    uint32_t leader = s_keeping_group (3), restored = leader % 3 + 1;
+    unsigned copy = s_world.logged[restored];
+    assert_true (s_open (leader) != 0);
+    s_go_back (restored, copy, 3);
+    s_pass (500);
+    for (uint32_t id = 1; id <= 3; id++)
+        s_run_anew (id, 3);
+    s_pass (4000);
+    assert_false (s_status (restored).voter);
+
+    /* A replay can repeat entries that the checkpoint covers. */
+    uint64_t slot, disk = s_status (restored).disk;
+    parts_t parts = replica_checkpoint (s_world.replicas[restored], &slot);
+    uint8_t *bytes = mem_alloc (parts.size);
+    parts_read (&parts, 0, bytes, parts.size);
+    replica_destroy (&s_world.replicas[restored]);
+    s_world.replicas[restored] = s_new (restored, 3);
+    assert_int_equal (replica_restore (s_world.replicas[restored], bytes, parts.size), TXC_OK);
+    for (unsigned i = 0; i < s_world.logged[restored]; i++)
+        assert_int_equal (replica_replay (s_world.replicas[restored], &s_world.log[restored][i]), TXC_OK);
+    assert_true (s_status (restored).disk == disk && !s_status (restored).voter);
+    free (bytes);
+    parts_clear (&parts);
+
+    leader = s_leader();
+    assert_int_equal (s_step (leader, (event_t){.type = EVENT_MEMBER_REMOVE, .replica = restored}), TXC_OK);
+    s_start (4, 0);
+    s_pass (500);
+    assert_int_equal (s_step (leader, (event_t){.type = EVENT_MEMBER_ADD, .member = &(member_t){.id = 4}}),
+                      TXC_OK);
+    s_pass (500);
+    assert_true (s_status (4).voter);
+}
+
+static void replicas_that_are_restored_together_go_on_from_the_newest_copy (void **state)
+{
+    (void) state;
+    uint32_t leader = s_keeping_group (3);
+    unsigned copies[REPLICAS + 1];
+    for (uint32_t id = 1; id <= 3; id++) {
+        copies[id] = s_world.logged[id];
+        assert_true (s_open (leader) != 0);
+    }
+    for (uint32_t id = 1; id <= 3; id++)
+        s_go_back (id, copies[id], 3);
+    s_pass (2000);
+    for (uint32_t id = 1; id <= 3; id++) {
+        assert_true (s_status (id).voter);
+        assert_int_equal (s_status (id).sessions, 2);
+    }
+}
+
+/* Grows a group of one to three.  copies: the sizes of the logs before each replica had peers. */
+static void s_grow_from_one (unsigned copies[])
+{
+    s_keeping_group (1);
+    copies[1] = s_world.logged[1];
+    for (uint32_t id = 2; id <= 3; id++) {
+        s_start (id, 0);
+        copies[id] = s_world.logged[id];
+        s_pass (500);
+        assert_int_equal (s_step (1, (event_t){.type = EVENT_MEMBER_ADD, .member = &(member_t){.id = id}}),
+                          TXC_OK);
+        s_pass (500);
+    }
+    assert_int_equal (s_status (3).n_members, 3);
+}
+
+static void copy_from_before_the_replica_was_added_is_noticed (void **state)
+{
+    (void) state;
+    unsigned copies[REPLICAS + 1];
+    s_grow_from_one (copies);
+    s_go_back (3, copies[3], 0);
+    s_pass (1000);
+    assert_int_equal (s_status (3).n_members, 3);
+    assert_false (s_status (3).voter);
+}
+
+static void copy_from_before_the_group_grew_stops_leading (void **state)
+{
+    (void) state;
+    unsigned copies[REPLICAS + 1];
+    s_grow_from_one (copies);
+    s_go_back (1, copies[1], 1);
+    s_pass (2000);
+    assert_false (s_status (1).voter);
+    assert_in_range (s_leader(), 2, 3);
+}
+
+static void roll_call_takes_the_chosen_values_of_an_older_release (void **state)
+{
+    (void) state;
+    uint32_t leader = s_world.old_release = s_keeping_group (3), restored = leader % 3 + 1;
+    unsigned copy = s_world.logged[restored];
+    assert_true (s_open (leader) != 0);
+    s_go_back (restored, copy, 3);
+    s_world.lost[restored] = MSG_PAXOS_CHOSEN;
+    s_pass (3000);
+    assert_true (paxos_is_calling_roll (s_paxos (restored)));
+
+    s_world.lost[restored] = 0;
+    s_pass (500);
+    assert_false (paxos_is_calling_roll (s_paxos (restored)));
+    s_assert_equal_states (leader, restored);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
 
 int main (void)
@@ -1469,6 +1770,17 @@ int main (void)
         TEST (outcome_of_an_earlier_leadership_tells_nobody_anything),
         TEST (disk_that_was_formatted_again_does_not_vote),
         TEST (new_group_is_not_led_before_all_its_members_are_there),
+        TEST (restored_replica_and_those_behind_forget_nothing),
+        TEST (leader_that_lost_only_its_last_entry_copies_it),
+        TEST (replica_that_lost_a_promise_is_noticed_or_makes_it_again),
+        TEST (restarted_replica_votes_although_another_one_is_down),
+        TEST (replica_that_starts_without_a_network_takes_nobody_for_down),
+        TEST (peer_that_was_down_still_notices_an_older_copy),
+        TEST (older_copy_that_was_noticed_stays_out_until_it_is_replaced),
+        TEST (replicas_that_are_restored_together_go_on_from_the_newest_copy),
+        TEST (copy_from_before_the_replica_was_added_is_noticed),
+        TEST (copy_from_before_the_group_grew_stops_leading),
+        TEST (roll_call_takes_the_chosen_values_of_an_older_release),
     };
     return cmocka_run_group_tests_name ("groups of replicas", tests, NULL, NULL);
 }
