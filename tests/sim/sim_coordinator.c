@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/coordinator/context.h"
 #include "sim_check.h"
 #include "sim_group.h"
 #include "sim_kv.h"
@@ -49,6 +50,15 @@ static void s_put (sim_t *sim, sim_coordinator_t *self)
     }
 }
 
+/* True if the step has given the disk another number. */
+static bool s_gives_up_disk (const sim_coordinator_t *self, const event_t *event)
+{
+    for (uint32_t i = 0; i < self->update.n_entries; i++)
+        if (self->update.entries[i].form == ENTRY_DISK)
+            return event->type != EVENT_START;
+    return false;
+}
+
 static void s_carry_out (sim_t *sim, sim_coordinator_t *self)
 {
     if (self->update.n_entries) {
@@ -80,7 +90,12 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
     event->wall_ms = 1700000000000 + sim->now / SIM_MS + self->wall_ahead_ms;
     self->awaited = !replica_log_is_whole (self->core);
     uint64_t waiting = sim->names ? sim_kv_waiting (self) : 0;
+    bool calls_roll = paxos_is_calling_roll (replica_parts (self->core).context->paxos);
     int rc = replica_step (self->core, event, &self->update);
+    if (calls_roll && self->update.n_entries)
+        self->roll_entry = self->update.entries[self->update.n_entries - 1].number;
+    if (s_gives_up_disk (self, event))
+        sim_group_disk_given_up (sim, self);
     sim_group_stepped (sim, self);
     if (sim_kv_is_checked (sim))
         sim_kv_check_step (sim, self, event->message, waiting);
@@ -366,6 +381,7 @@ void sim_coordinator_start (sim_t *sim, sim_coordinator_t *self)
     self->config.new_disk = sim_random (sim) | 1;
     self->core = replica_new (&self->config);
     self->low = false;
+    self->roll_entry = 0;
     self->pauses = (sim_pauses_t){.limit_ms = self->config.snapshot_pause_ms};
     self->opening = true;
     bool opened = sim_log_open (self->log, s_replay, self);

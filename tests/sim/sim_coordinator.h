@@ -19,6 +19,13 @@ typedef struct sim_pauses {
     uint64_t seen_ms;  /* the last step after which it still lasted */
 } sim_pauses_t;
 
+/* The steps of sim_old_disk.h. */
+typedef enum sim_disk_age {
+    SIM_DISK_CURRENT,
+    SIM_DISK_COPIED, /* an image waits to be put back */
+    SIM_DISK_OLD     /* the image is back, and the replica has not recovered yet */
+} sim_disk_age_t;
+
 struct sim_coordinator {
     sim_proc_t proc;
     replica_t *core;
@@ -31,6 +38,10 @@ struct sim_coordinator {
     bool checkpoint_wanted; /* the core wants a checkpoint, and the log could not begin it yet */
     bool disk_lost;         /* the replica has lost its disk, and must never vote again */
     bool formatted_again;   /* an operator has wrongly formatted the lost disk as a voter's */
+    bool went_back;         /* the replica alone has returned from an older disk, at some time */
+    bool gave_up_disk;      /* it has noticed this, and an operator must replace it */
+    sim_disk_age_t disk_age;
+    uint64_t roll_entry;    /* the last entry that the roll call of this life has written */
     uint64_t restored_life; /* the last life before a restore from a backup; 0: never restored */
     uint64_t applied;       /* the last slot, after its last step */
     bool awaited;           /* before the last step, some database had not accepted the log */

@@ -10,6 +10,7 @@
 #include "sim_loss.h"
 #include "sim_members.h"
 #include "sim_kv.h"
+#include "sim_old_disk.h"
 #include "sim_operator.h"
 #include "sim_reflog.h"
 #include "sim_restore.h"
@@ -60,10 +61,11 @@ void sim_faults_draw (sim_t *sim)
     }
     sim->enabled[SIM_FAULT_RESTORED_BACKUP] &= !sim_gone;
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP]) /* a backup of the group has the same members and disks */
-        sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] = false;
+        sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] =
+            sim->enabled[SIM_FAULT_OLD_DISK] = false;
     if (sim_lasting) /* The last check needs a whole group, whose minutes are those of the world. */
         sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] =
-            sim->enabled[SIM_FAULT_CLOCK_DRIFT] = false;
+            sim->enabled[SIM_FAULT_OLD_DISK] = sim->enabled[SIM_FAULT_CLOCK_DRIFT] = false;
     for (int i = 0; sim_readers && i < SIM_FAULTS; i++)
         sim->plotted[i] = only_plots ? sim_percent (sim, 50) : sim->enabled[i];
     sim->grows = sim->enabled[SIM_FAULT_MEMBERS_CHANGED] && sim_replicas != 1;
@@ -251,6 +253,12 @@ static void s_cut (sim_t *sim, const sim_proc_t *a, const sim_proc_t *b, uint64_
     event->b = b->number;
 }
 
+void sim_faults_cut (sim_t *sim, const sim_proc_t *a, const sim_proc_t *b, uint64_t duration_us)
+{
+    s_cut (sim, a, b, duration_us);
+    s_cut (sim, b, a, duration_us);
+}
+
 void sim_faults_lapse (sim_t *sim, sim_proc_t *client)
 {
     uint64_t us = (sim->coordinators[0]->config.lease_ms + sim_between (sim, 100, 6000)) * SIM_MS;
@@ -314,10 +322,8 @@ static void s_isolate_leader (sim_t *sim)
     sim_count (sim, SIM_FAULT_LEADER_ISOLATED);
     sim_trace (sim, "network", "cuts %s off from the other replicas", leader->proc.name);
     for (uint32_t i = 0; i < sim->n_replicas; i++)
-        if (sim->coordinators[i] != leader) {
-            s_cut (sim, &leader->proc, &sim->coordinators[i]->proc, duration);
-            s_cut (sim, &sim->coordinators[i]->proc, &leader->proc, duration);
-        }
+        if (sim->coordinators[i] != leader)
+            sim_faults_cut (sim, &leader->proc, &sim->coordinators[i]->proc, duration);
     if (sim_percent (sim, 50))
         sim_members_change (sim);
     sim_members_press (sim, leader);
@@ -359,8 +365,7 @@ static void s_restart_grantor (sim_t *sim)
         return;
     uint64_t election = leader->config.election_ms * (uint64_t) SIM_MS;
     sim_count (sim, SIM_FAULT_GRANTOR_RESTARTED);
-    s_cut (sim, &leader->proc, &sim->coordinators[deaf]->proc, 6 * election);
-    s_cut (sim, &sim->coordinators[deaf]->proc, &leader->proc, 6 * election);
+    sim_faults_cut (sim, &leader->proc, &sim->coordinators[deaf]->proc, 6 * election);
     uint64_t when = 2 * election + sim_below (sim, (uint32_t) (3 * election));
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         if (i != deaf && sim->coordinators[i] != leader)
@@ -461,6 +466,9 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
     case SIM_FAULT_DISK_LOST:
         s_lose_disk (sim);
         break;
+    case SIM_FAULT_OLD_DISK:
+        sim_old_disk_begin (sim);
+        break;
     case SIM_FAULT_GROUP_SPLIT:
         s_split (sim);
         break;
@@ -533,7 +541,8 @@ void sim_faults_plan (sim_t *sim, uint64_t until_us)
         SIM_FAULT_LEADER_ISOLATED, SIM_FAULT_GRANTOR_RESTARTED, SIM_FAULT_LEADER_PAUSED,
         SIM_FAULT_MEMBERS_CHANGED, SIM_FAULT_MEMBER_MISTYPED,   SIM_FAULT_LINK_CLOGGED,
         SIM_FAULT_WINDOW_OUTRUN,   SIM_FAULT_OPERATOR_WAITING,  SIM_FAULT_OPERATOR_REPAIRED,
-        SIM_FAULT_RM_FAILOVER,     SIM_FAULT_RM_PUT_BACK,       SIM_FAULT_RM_TWO_PRIMARIES};
+        SIM_FAULT_RM_FAILOVER,     SIM_FAULT_RM_PUT_BACK,       SIM_FAULT_RM_TWO_PRIMARIES,
+        SIM_FAULT_OLD_DISK};
     for (uint32_t i = 0; i < sizeof timed / sizeof *timed; i++) {
         if (!sim->enabled[timed[i]])
             continue;

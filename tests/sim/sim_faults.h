@@ -25,4 +25,7 @@ void sim_faults_watch (sim_t *sim);
 /* No message of this agent reaches a replica for this time. */
 void sim_faults_silence (sim_t *sim, const sim_proc_t *agent, uint64_t duration_us);
 
+/* Cuts the link between two processes, in both directions, for this time. */
+void sim_faults_cut (sim_t *sim, const sim_proc_t *a, const sim_proc_t *b, uint64_t duration_us);
+
 #endif

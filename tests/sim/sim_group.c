@@ -17,6 +17,7 @@ typedef struct s_vote {
     epoch_t ballot;
     uint64_t hash;
     uint32_t replicas; /* one bit for each replica that has ever accepted the value */
+    uint32_t erased;   /* those of them whose disks have gone back since */
 } s_vote_t;
 
 typedef struct s_slot {
@@ -215,6 +216,7 @@ static void s_accepted (sim_t *sim, const sim_coordinator_t *replica, const entr
     if (replica->disk_lost)
         return; /* its votes count for nothing */
     vote->replicas |= 1u << replica->proc.index;
+    vote->erased &= ~(1u << replica->proc.index);
     if (s_is_majority (self, entry->slot, vote->replicas))
         s_chosen (sim, entry->slot, hash, entry->bytes, entry->size);
 }
@@ -226,9 +228,13 @@ void sim_group_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
     sim_group_t *self = sim->group;
     epoch_t *promised = &self->promised[replica->proc.index];
     int order = epoch_compare (entry->epoch, *promised);
+    bool may_be_lower = replica->opening || entry->number <= replica->roll_entry;
     switch (entry->form) {
     case ENTRY_ACCEPTED:
-        if (order < 0 && !replica->opening)
+        if (order < 0 && may_be_lower)
+            return; /* A copy from a roll call is no vote, and s_check_accepted forbids its acknowledgement.
+                     */
+        if (order < 0)
             sim_violation (sim, "accepted-below-promise",
                            "%s accepts slot %" PRIu64 " under round %" PRIu64 ", it promised %" PRIu64,
                            replica->proc.name, entry->slot, entry->epoch.round, promised->round);
@@ -243,7 +249,7 @@ void sim_group_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
         return;
     }
     case ENTRY_PROMISED:
-        if (order < 0 && !replica->opening)
+        if (order < 0 && !may_be_lower)
             sim_violation (sim, "promise-lowered", "%s promises round %" PRIu64 " after %" PRIu64,
                            replica->proc.name, entry->epoch.round, promised->round);
         break;
@@ -264,7 +270,7 @@ static void s_check_remembered (sim_t *sim, const sim_coordinator_t *replica, ui
             continue; /* The replica may have replaced its own value by the chosen one. */
         for (const s_vote_t *vote = self->slots[number].votes; vote; vote = vote->next) {
             entry_t entry = {.slot = number};
-            if (vote->replicas & 1u << replica->proc.index &&
+            if (vote->replicas & ~vote->erased & 1u << replica->proc.index &&
                 (!replica_accepted (replica->core, &entry) || epoch_compare (entry.epoch, vote->ballot) < 0))
                 sim_violation (sim, "acceptance-forgotten", "%s does not know that it accepted slot %" PRIu64,
                                replica->proc.name, number);
@@ -278,7 +284,7 @@ void sim_group_opened (sim_t *sim, const sim_coordinator_t *replica)
     replica_status (replica->core, &status);
     epoch_t *promised = &sim->group->promised[replica->proc.index];
     int order = epoch_compare (status.promised, *promised);
-    if (order < 0 && !replica->disk_lost)
+    if (order < 0 && !replica->disk_lost && replica->disk_age != SIM_DISK_OLD && !replica->gave_up_disk)
         sim_violation (sim, "promise-forgotten",
                        "%s starts with the promise %" PRIu64 ", it had made %" PRIu64, replica->proc.name,
                        status.promised.round, promised->round);
@@ -290,7 +296,7 @@ void sim_group_opened (sim_t *sim, const sim_coordinator_t *replica)
     s_check_remembered (sim, replica, status.applied_slot);
     entry_t entry = {.form = ENTRY_ACCEPTED};
     for (entry.slot = status.applied_slot + 1; entry.slot <= status.proposed_slot; entry.slot++)
-        if (replica_accepted (replica->core, &entry))
+        if (replica_accepted (replica->core, &entry) && epoch_compare (entry.epoch, *promised) >= 0)
             s_accepted (sim, replica, &entry);
 }
 
@@ -416,6 +422,41 @@ void sim_group_stepped (sim_t *sim, sim_coordinator_t *replica)
 uint64_t sim_group_chosen_at (const sim_t *sim, uint64_t slot)
 {
     return s_slot (sim->group, slot)->chosen_at;
+}
+
+void sim_group_disk_went_back (sim_t *sim, const sim_coordinator_t *replica)
+{
+    sim_group_t *self = sim->group;
+    uint32_t index = replica->proc.index, bit = 1u << index;
+
+    /* A promise stays binding as far as another member shares it.  Above that, nobody has relied on it. */
+    epoch_t shared = {0, 0};
+    for (uint32_t i = 0; i < sim->n_replicas; i++) {
+        bool is_other = i != index && sim_group_members (sim) & 1u << i && !sim->coordinators[i]->disk_lost &&
+                        !sim->coordinators[i]->gave_up_disk;
+        if (is_other && epoch_compare (self->promised[i], shared) > 0)
+            shared = self->promised[i];
+    }
+    if (epoch_compare (shared, self->promised[index]) < 0)
+        self->promised[index] = shared;
+
+    /* A leader can still count a vote that the replica has sent to it, but nobody counts a leader's own. */
+    for (uint64_t number = 1; number < self->room; number++)
+        for (s_vote_t *vote = self->slots[number].votes; vote; vote = vote->next) {
+            vote->erased |= bit;
+            if (vote->ballot.replica == index + 1)
+                vote->replicas &= ~bit;
+        }
+}
+
+void sim_group_disk_given_up (sim_t *sim, sim_coordinator_t *replica)
+{
+    sim_trace (sim, replica->proc.name, "gives up its disk");
+    sim_count (sim, SIM_FAULT_OLD_DISK_NOTICED);
+    replica->gave_up_disk = true;
+    if (!replica->went_back)
+        sim_violation (sim, "disk-wrongly-given-up", "%s gives up a disk that has never gone back",
+                       replica->proc.name);
 }
 
 void sim_group_disk_lost (sim_t *sim, const sim_coordinator_t *replica)

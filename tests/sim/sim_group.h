@@ -40,6 +40,12 @@ uint64_t sim_group_members_slot (const sim_t *sim);
 /* Returns the virtual time at which this slot was chosen. */
 uint64_t sim_group_chosen_at (const sim_t *sim, uint64_t slot);
 
+/* The replica's disk is an older image now. */
+void sim_group_disk_went_back (sim_t *sim, const sim_coordinator_t *replica);
+
+/* The replica has concluded that its disk is an older image.  Checks that this is true. */
+void sim_group_disk_given_up (sim_t *sim, sim_coordinator_t *replica);
+
 /* The replica's disk is empty now. */
 void sim_group_disk_lost (sim_t *sim, const sim_coordinator_t *replica);
 

@@ -25,6 +25,7 @@ struct sim_log {
     sim_proc_t *owner;
     sim_log_hooks_t hooks;
     fake_disk_t *disk;
+    fake_disk_t *image; /* an older copy of the disk; or NULL */
     store_t *store;
     uint32_t max_segments;
     uint64_t slow_us;
@@ -79,6 +80,7 @@ void sim_log_destroy (sim_log_t **self_p)
     s_forget_places (self, 0);
     free (self->places);
     free (self->durable_at);
+    fake_disk_destroy (&self->image);
     parts_clear (&self->checkpoint);
     free (self);
 }
@@ -420,6 +422,45 @@ void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg,
     for (size_t i = 0; i < self->n_times; i++)
         visit (arg, &self->places[i].entry);
     s_restore (self, self->n_times);
+}
+
+bool sim_log_is_settled (const sim_log_t *self)
+{
+    return self->store && self->n_durable == self->n_places && !store_is_checkpointing (self->store);
+}
+
+static void s_copy_file (void *arg, const char *name)
+{
+    sim_log_t *self = arg;
+    disk_t *to = fake_disk_table (self->image);
+    disk_file_t *file;
+    uint64_t size = 0;
+    const uint8_t *bytes = fake_disk_bytes (self->disk, name, &size);
+
+    int rc = to->open (to, name, DISK_CREATE, &file);
+    if (rc == 0 && size > 0)
+        rc = to->write (to, file, bytes, (size_t) size, 0);
+    ASSERT (rc == 0);
+    to->close (to, file);
+}
+
+void sim_log_take_image (sim_log_t *self)
+{
+    ASSERT (sim_log_is_settled (self));
+    disk_t *from = fake_disk_table (self->disk);
+    fake_disk_destroy (&self->image);
+    self->image = fake_disk_new();
+    from->list (from, s_copy_file, self);
+    fake_disk_settle (self->image);
+}
+
+void sim_log_put_image_back (sim_log_t *self)
+{
+    ASSERT (!self->store && self->image);
+    fake_disk_destroy (&self->disk);
+    self->disk = self->image;
+    self->image = NULL;
+    self->durable_slot = 0;
 }
 
 void sim_log_format (sim_log_t *self)

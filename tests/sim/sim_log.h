@@ -68,6 +68,14 @@ void sim_log_crash (sim_log_t *self, bool machine);
 void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg, const entry_t *entry),
                       void *arg);
 
+/* True if the log is open, and all its entries and checkpoints are durable. */
+bool sim_log_is_settled (const sim_log_t *self);
+
+/* Copies all files of a settled log. */
+void sim_log_take_image (sim_log_t *self);
+/* Replaces the disk of a closed log by the latest image. */
+void sim_log_put_image_back (sim_log_t *self);
+
 /* An empty disk, in place of the one that was. */
 void sim_log_format (sim_log_t *self);
 

@@ -16,11 +16,17 @@ static uint32_t s_count (uint32_t bits)
     return (uint32_t) __builtin_popcount (bits);
 }
 
+/* A replica that has gone back can be noticed at any later time, so the operator replaces it, too. */
+static bool s_is_lost (const sim_coordinator_t *replica)
+{
+    return replica->disk_lost || replica->went_back;
+}
+
 static uint32_t s_lost (const sim_t *sim)
 {
     uint32_t lost = 0;
     for (uint32_t i = 0; i < sim->n_replicas; i++)
-        lost |= sim->coordinators[i]->disk_lost ? 1u << i : 0;
+        lost |= s_is_lost (sim->coordinators[i]) ? 1u << i : 0;
     return lost;
 }
 
@@ -36,7 +42,7 @@ static bool s_are_known (const sim_t *sim, uint32_t but)
     uint32_t members = sim_group_members (sim);
     for (uint32_t i = 0; i < sim->n_replicas; i++) {
         const sim_coordinator_t *replica = sim->coordinators[i];
-        if (!(members & 1u << i) || i == but || replica->disk_lost)
+        if (!(members & 1u << i) || i == but || s_is_lost (replica))
             continue;
         if (!replica->proc.up || replica->applied < sim_group_members_slot (sim))
             return false;
