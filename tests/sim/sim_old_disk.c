@@ -119,9 +119,10 @@ static void s_on_take_image (sim_t *sim, sim_event_t *event)
     sim_coordinator_t *replica = sim->coordinators[sim_below (sim, sim->n_replicas)];
     if (sim->healed || s_is_running (sim) || event->a == TRIES_MAX)
         return;
-    if (!sim_members_can_spare (sim, replica->proc.index) || !replica->proc.up ||
-        replica->applied < sim_group_members_slot (sim) || !replica->applied ||
-        !sim_log_is_settled (replica->log)) {
+
+    bool knows_members = replica->applied > 0 && replica->applied >= sim_group_members_slot (sim);
+    bool can_be_copied = replica->proc.up && knows_members && sim_log_is_settled (replica->log);
+    if (!can_be_copied || !sim_members_can_spare (sim, replica->proc.index)) {
         sim_after (sim, sim_between (sim, 1, 20) * SIM_MS, NULL, 0, s_on_take_image)->a = event->a + 1;
         return;
     }

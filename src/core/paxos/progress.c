@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the replicas remember of each other's disks, so that they notice one that has gone back.
+ * The replicas remember how far each other's disks have come, so that they notice one that has gone back.
  *
  * A replica's promise and its last slot only rise, and its votes and heartbeats name those that are durable.
  * A replica that starts with less than an earlier run has named is an older copy, and gives up its disk.
