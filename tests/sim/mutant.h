@@ -148,6 +148,9 @@
     X (CHECKPOINT_LOWERS_PROMISE, "installing a checkpoint forgets the promise")                                       \
     X (BOUND_BEFORE_NAMED, "a majority is enough for the first value, which names the group")                        \
     X (CHECKPOINT_WITHOUT_BARRIER, "a checkpoint does not say which barrier was applied last")                         \
+    X (ROLL_CALL_SKIPPED, "a replica votes at once after its start")                                                 \
+    X (ROLL_CALL_OF_MAJORITY, "a roll call ends when a majority has answered")                                       \
+    X (ROLL_CALL_COPIES_NOTHING, "a roll call takes over no value that is only accepted")                            \
     X (AMNESIA_VOTES, "a member whose disk is a new one votes")                                                      \
     X (OLD_ORIGIN_VALID, "a value of an earlier leadership behind a barrier is valid")                               \
     X (SERVES_BEFORE_BARRIER, "a new leader serves before its barrier is applied")                                   \

@@ -64,6 +64,8 @@ enum {
     X (CLOCK_JUMPED, 0, "clock jumped forward")                                                 \
     X (CLOCK_DRIFT, 0, "clock ran fast or slow")                                                \
     X (DISK_LOST, 0, "replica came back with an empty disk")                                    \
+    X (OLD_DISK, 0, "one replica came back with an older image of its disk")                    \
+    X (OLD_DISK_NOTICED, 0, "a peer remembered more than such an image had")                    \
     X (GROUP_SPLIT, 0, "replicas split into two parts")                                         \
     X (LEADER_CRASH, 0, "leader killed")                                                        \
     X (LEADER_PAUSED, 0, "leader stopped until another one leads")                              \

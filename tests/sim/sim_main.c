@@ -113,8 +113,8 @@ static bool s_is_possible (int fault)
     if ((fault == SIM_FAULT_OWN_COMMIT || fault == SIM_FAULT_HOST_VANISHED) && sim_mode != MODE_2PC &&
         sim_mode != 0)
         return false;
-    if (fault == SIM_FAULT_DISK_LOST || fault == SIM_FAULT_MEMBERS_CHANGED ||
-        fault == SIM_FAULT_MEMBER_MISTYPED)
+    if (fault == SIM_FAULT_DISK_LOST || fault == SIM_FAULT_OLD_DISK || fault == SIM_FAULT_OLD_DISK_NOTICED ||
+        fault == SIM_FAULT_MEMBERS_CHANGED || fault == SIM_FAULT_MEMBER_MISTYPED)
         return sim_replicas != 1 && !sim_goes_back;
     return sim_replicas != 1 || fault < SIM_FAULT_CLOCK_DRIFT || fault > SIM_FAULT_MEMBER_MISTYPED;
 }

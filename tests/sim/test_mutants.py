@@ -34,6 +34,7 @@ OPTIONS = {
     "--forger --maintenance": "FORGED_AGE_ABORTS",
     "--forger": "FORGED_*",
     "--any-candidate --replicas 3": "CHECKPOINT_SLOT_HIDDEN",
+    "--replicas 3": "ROLL_CALL_*",
     "--forgets": "GAP_* *_BEHIND_GAP UNSWEPT_FORGOTTEN",
     "--stopped": "STALLED_* TIMEOUT_ASKS_NO_ABORT",
     "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",

@@ -29,7 +29,8 @@ typedef enum entry_form {
     /* slot: everything that was accepted or learned up to here is chosen.  This is a hint, which is forced
      * only after a change of the members. */
     ENTRY_CHOSEN,
-    /* bytes: the replica and disk of this log, and the first members; the first entry of a log */
+    /* bytes: the replica and disk of this log, and the first members.  This is the first entry of a log.  A
+     * later one gives the disk up, and has its new number. */
     ENTRY_DISK,
     ENTRY_FORMS /* A new form must skip the number 6, which logs of version 0.3 contain. */
 } entry_form_t;
