@@ -39,7 +39,8 @@ enum { S_FAILOVER_MS = 30000 };
 
 /* Logical decoding and backups also have senders, but no server that could be promoted.  They confirm commits
  * like standbys if synchronous_standby_names matches them, as "*" does.  Only a logical sender has a
- * database. Without pg_read_all_stats, sync_state is NULL.  $1 is the key `standbys`, or NULL. */
+ * database. Without pg_read_all_stats, sync_state is NULL.  $1 is the key `standbys`, or NULL.  It
+ * names all servers that can be promoted, so one of several names can be this server's own. */
 static const char s_settings[] =
     "SELECT current_setting('max_prepared_transactions'), NOT current_setting('fsync')::bool,"
     " NOT current_setting('full_page_writes')::bool, NOT current_setting('autovacuum')::bool,"
@@ -51,7 +52,8 @@ static const char s_settings[] =
     " count(*) FILTER (WHERE sync_state <> 'async' AND NOT is_standby),"
     " (SELECT 'these standbys are named, but not connected: ' || string_agg(trim(name), ', ')"
     " FROM unnest(string_to_array($1, ',')) name WHERE trim(name) <> ''"
-    " AND lower(trim(name)) NOT IN (SELECT lower(application_name) FROM pg_stat_replication)),"
+    " AND lower(trim(name)) NOT IN (SELECT lower(application_name) FROM pg_stat_replication)"
+    " HAVING count(*) > 1 OR $1 NOT LIKE '%,%'),"
     " (extract(epoch FROM current_setting('wal_sender_timeout')::interval) * 1000)::int8, " PG_CONNECTIONS
     " FROM (SELECT sync_state, application_name !~ '^(pg_basebackup|pg_receivewal|barman_.*)$' AND NOT"
     " EXISTS (SELECT FROM pg_stat_get_activity(sender.pid) WHERE datid IS NOT NULL)"
@@ -251,7 +253,7 @@ static void s_examine_standbys (const txc_rm_t *rm, const PGresult *settings, co
     if (!rm->standbys)
         return;
 
-    findings_judge (findings, !PQgetisnull (settings, 0, S_ABSENT), "each named standby is connected",
+    findings_judge (findings, !PQgetisnull (settings, 0, S_ABSENT), "the named standbys are connected",
                     &(txc_rm_finding_t){
                         .check = "standbys",
                         .result = TXC_RM_RISK,

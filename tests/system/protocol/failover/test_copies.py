@@ -80,13 +80,14 @@ class MariadbLogAnew(Crash):
 
 
 class PostgresStandby(Case):
-    """An asynchronous one, which has nothing of what came behind the copy."""
+    """An asynchronous one for which commits do not wait, so that it has nothing of what came behind the copy."""
     loses = ("later",)
     synchronous = False
     standby = None
 
     def start_databases(self):
         super().start_databases()
+        self.cluster.settings["accept_pg"] = [] if self.synchronous else ["asynchronous_failover"]
         self.standby = self.cluster.postgres.replica(self.cluster.path("pg2"), synchronous=self.synchronous)
         self.cluster.others.append(self.standby)
 
@@ -230,8 +231,8 @@ class Everything(Case):
 
 CASES = {
     "nothing, both databases crash": Crash,
-    "PostgreSQL: asynchronous standby": PostgresStandby,
-    "PostgreSQL: standby, and the agent is gone": PostgresStandbyWithoutAgent,
+    "PostgreSQL: standby, without the barrier": PostgresStandby,
+    "PostgreSQL: the same, and the agent is gone": PostgresStandbyWithoutAgent,
     "PostgreSQL: synchronous standby": PostgresSynchronousStandby,
     "PostgreSQL: data directory": PostgresFolder,
     "PostgreSQL and its agent, by one snapshot": PostgresAndAgent,

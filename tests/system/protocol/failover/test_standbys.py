@@ -212,6 +212,7 @@ def test_only_the_named_standbys_are_awaited(site):
     site.follow()
     site.follow("far")
     site.start("standbys = \"near, primary\"")
+    assert site.status()[0] == 0, site.status()
     resume = site.stall("far")
     assert site.transfer(1) == Code.OK
     resume()

@@ -174,7 +174,8 @@ def template():
 
 @pytest.fixture
 def site(template, load, pytestconfig):
-    with Cluster(settings=DEFAULTS, agents=AGENTS, keep=pytestconfig.getoption("keep")) as cluster:
+    settings = DEFAULTS | {"accept_pg": ["asynchronous_failover"]}  # Some failovers must lose commits.
+    with Cluster(settings=settings, agents=AGENTS, keep=pytestconfig.getoption("keep")) as cluster:
         yield Site(cluster, template, load)
 
 
