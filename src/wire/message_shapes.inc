@@ -196,8 +196,7 @@ SHAPE (s_directory_reply, directory_reply,
        {SHAPE_BORROWED_LIST (entries, directory_reply.entries, directory_reply.n_entries, DIRECTORY_MAX, rm_entry_t)},
        {SHAPE_U64 (version, directory_reply.version)},
        {SHAPE_U64 (session, directory_reply.session)},
-       {SHAPE_BODY (DIRECTORY_MAX*16)},
-       {SHAPE_U32 (cluster_version, directory_reply.cluster_version)})
+       {SHAPE_BODY (DIRECTORY_MAX*16)})
 #undef WIRE
 #undef CORE
 

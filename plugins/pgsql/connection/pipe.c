@@ -51,7 +51,8 @@ enum { S_ANSWER_MS = 10000 };
 #define S_MARK "txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"
 
 /* The result has a row for each sender, or else one without a pid.  Only a standby reports a replayed
- * position, and only the sender of a logical subscriber has a database.  A role without pg_read_all_stats
+ * position, and only the sender of a logical subscriber has a database.  The exception is WAL-G, which
+ * reports the starts of segments as replayed, under no name or its own.  A role without pg_read_all_stats
  * sees no state, and so cannot count synchronous standbys.  Some managed servers have neither senders nor a
  * position. */
 #define S_STANDBYS                                                                                           \
@@ -59,7 +60,9 @@ enum { S_ANSWER_MS = 10000 };
     " CASE WHEN names = '' OR (s.pid IS NOT NULL AND s.state IS NULL) THEN 0"                                \
     "      ELSE coalesce(substring(names FROM '([0-9]+) *[(]'), '1')::int END,"                              \
     " s.pid, application_name, (flush_lsn - '0/0')::int8, (extract(epoch FROM flush_lag) * 1000)::int8,"     \
-    " replay_lsn IS NOT NULL AND datid IS NULL, s.state IN ('streaming', 'stopping'),"                       \
+    " replay_lsn IS NOT NULL AND datid IS NULL"                                                              \
+    "  AND NOT (application_name ~* '^(wal.?g.*)?$' AND (replay_lsn - '0/0') % 1048576 = 0),"                \
+    " s.state IN ('streaming', 'stopping'),"                                                                 \
     " sync_state IN ('sync', 'quorum')"                                                                      \
     " FROM current_setting('synchronous_standby_names') names"                                               \
     " LEFT JOIN (pg_stat_get_wal_senders() s CROSS JOIN LATERAL pg_stat_get_activity(s.pid) a) ON true"

@@ -36,7 +36,7 @@ typedef struct candidate {
 typedef struct query {
     uint64_t number; /* 0: there is none */
     epoch_t epoch;
-    uint64_t since_ms;
+    uint64_t since_ms, deadline_ms;
     uint64_t position; /* that the standbys must reach; 0: it is not known yet */
     uint32_t n_polls;  /* that have begun after the query had arrived */
     uint64_t poll_ms;  /* when the next one is due */
@@ -187,9 +187,10 @@ static void s_take_standbys (replication_t *self, const standbys_t *standbys, ui
 
         /* A scan can return after a poll that began later. */
         candidate_t *candidate = s_find_or_add (self, standbys, standby);
-        uint64_t flushed = later_ms (candidate->standby.flushed, standby->flushed);
+        uint64_t flushed = candidate->standby.flushed;
         candidate->standby = *standby;
-        candidate->standby.flushed = flushed;
+        if (flushed > standby->flushed)
+            candidate->standby.flushed = flushed;
         candidate->missed_ms = NEVER_MS;
         candidate->is_absent = false;
         s_judge_listed (self, candidate, standbys->flushed, began_ms);
@@ -255,7 +256,7 @@ static void s_blame (const candidate_t *candidate, errinfo_t *error)
 {
     error_set (error, TXC_ERMFAIL,
                "the standby \"%s\" does not keep up with the database, so a failover could lose the "
-               "transaction. Repair or stop that standby",
+               "transaction. Repair or stop that standby, or leave it out of the agent's key standbys",
                candidate->standby.name);
 }
 
@@ -332,7 +333,12 @@ void replication_tick (replication_t *self)
     if (query->number == 0)
         return;
 
-    if (context->now_ms >= query->since_ms + STALLED_MS)
+    /* All commits of the server wait for a synchronous standby, so a rollback would gain nothing. */
+    bool lacks_only_quorum = self->is_synchronous && query->failure.code == TXC_OK && !s_find_behind (self);
+    if (context->now_ms >= query->deadline_ms && lacks_only_quorum)
+        query->deadline_ms = context->now_ms + STALLED_MS;
+
+    if (context->now_ms >= query->deadline_ms)
         s_give_up (self);
     else if (self->poll_began_ms == NEVER_MS && context->now_ms >= query->poll_ms) {
         branch_id_t id = context_rm_id (context, self->rm);
@@ -346,7 +352,7 @@ uint64_t replication_next_ms (const replication_t *self)
 {
     if (self->query.number == 0)
         return NEVER_MS;
-    uint64_t deadline_ms = self->query.since_ms + STALLED_MS;
+    uint64_t deadline_ms = self->query.deadline_ms;
     return self->poll_began_ms == NEVER_MS ? earlier_ms (self->query.poll_ms, deadline_ms) : deadline_ms;
 }
 
@@ -362,8 +368,10 @@ void replication_query (replication_t *self, const msg_t *query)
     if (is_same_leader && query->replication_query.number <= self->query.number)
         return;
 
-    self->query = (query_t){
-        .number = query->replication_query.number, .epoch = query->epoch, .since_ms = self->context->now_ms};
+    self->query = (query_t){.number = query->replication_query.number,
+                            .epoch = query->epoch,
+                            .since_ms = self->context->now_ms,
+                            .deadline_ms = self->context->now_ms + STALLED_MS};
     if (self->may_split)
         s_reply (self, NULL);
     else

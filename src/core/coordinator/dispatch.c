@@ -206,10 +206,6 @@ static void s_applied (leadership_t *self, uint64_t slot, const rec_t *record, b
         if (valid)
             s_loss_applied (self);
         break;
-    case REC_FORMAT:
-        if (valid)
-            sessions_announce_directory (self->sessions);
-        break;
     case REC_AGENT:
         if (valid) {
             databases_agent_applied (self->databases, record);

@@ -411,8 +411,6 @@ typedef struct msg_directory_reply {
     uint64_t version;
     /* 0: the body is empty */
     uint64_t session;
-    /* src/base/version.h; 0 means 1 */
-    uint32_t cluster_version;
 } msg_directory_reply_t;
 
 /* COMMIT */

@@ -34,6 +34,14 @@ static void s_passed (leadership_t *self, gtx_t *gtx)
         votes_go_on (self, gtx);
 }
 
+/* Meanwhile the database may have lost its standbys, or the operator may have accepted their losses. */
+static void s_wait_again (leadership_t *self, gtx_branch_t *branch)
+{
+    barriers_add (self->barriers, branch);
+    if (!gtx_branch_awaits_standbys (branch))
+        s_passed (self, branch->barrier.gtx);
+}
+
 void replicated_reply (leadership_t *self, const msg_t *reply)
 {
     list_t answered;
@@ -45,7 +53,7 @@ void replicated_reply (leadership_t *self, const msg_t *reply)
         if (reply->replication_reply.code == TXC_OK)
             s_passed (self, gtx);
         else if (!s_may_roll_back (self, gtx))
-            barriers_add (self->barriers, branch);
+            s_wait_again (self, branch);
         else {
             gtx_set_reason (gtx, reply->error);
             protocol_of (self, &gtx->gtrid)->give_up (self, gtx);

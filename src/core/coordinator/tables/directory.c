@@ -210,7 +210,6 @@ void directory_send (directory_t *self, uint64_t route, uint64_t session, const 
     msg_t *message = update_message (self->context->update, MSG_DIRECTORY_REPLY, route);
     message->epoch = self->context->epoch;
     message->directory_reply.version = self->version;
-    message->directory_reply.cluster_version = self->state->version;
     message->directory_reply.n_entries = count;
     message->directory_reply.entries = entries;
     message->directory_reply.session = session;

@@ -30,7 +30,6 @@ from txcoord import Code
 
 MYSQL = "mysql-server=8.4"
 PAUSE = 0.1  # seconds between two transactions of a client
-MARGIN = 5  # seconds by which an outage may be longer than that of the plain client
 OUTAGE = 15  # the default of transaction/outage, in seconds; after it, calls fail with EDOWN
 DRIVER_ERRORS = (psycopg2.Error, pymysql.Error)
 
@@ -234,7 +233,7 @@ def final_outcomes(cluster, clients):
 
 
 def judge(cluster, clients, may_lose):
-    """Prints the figures of a run, and checks them."""
+    """Prints the figures of a run, and checks them.  Returns by how much txcoord has made the outage longer."""
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared any more")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 30, "nothing is in doubt")
     in_pg, in_my = ({row[0] for row in server.rows("SELECT gtrid FROM ledger")}
@@ -254,5 +253,4 @@ def judge(cluster, clients, may_lose):
     if max(outages.values()) >= OUTAGE:
         final_errors = {text: count for text, count in final_errors.items() if "EDOWN" not in text}
     assert not final_errors, f"every other error is retryable: {dict(final_errors)}"
-    assert max(outages.values()) <= outages[Plain] + MARGIN, \
-        f"the outage is at most {MARGIN} s longer than the plain client's"
+    return max(outages.values()) - outages[Plain]

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
 import pytest
+from psycopg2.extras import PhysicalReplicationConnection
 
 import txcoord
 import txcoord.psycopg2
@@ -239,6 +240,25 @@ def test_a_backup_and_a_subscriber_are_no_standbys():
         assert Transfer(site.cluster, "3pc").outcome()[0] == 0
 
 
+def test_a_backup_that_reports_a_replayed_position_is_no_standby(site):
+    """WAL-G reports the start of its current segment as written, flushed and replayed."""
+    conninfo = site.primary.conninfo()
+    with contextlib.closing(psycopg2.connect(conninfo, connection_factory=PhysicalReplicationConnection)) as backup:
+        cursor = backup.cursor()
+        start = int(site.primary.rows("SELECT pg_current_wal_lsn() - '0/0'")[0][0]) & ~0xffffff
+        cursor.start_replication(start_lsn=start)
+        cursor.send_feedback(write_lsn=start, flush_lsn=start, apply_lsn=start, force=True)
+
+        def streams():
+            while cursor.read_message():
+                pass
+            return site.primary.rows("SELECT count(replay_lsn) FROM pg_stat_replication WHERE state = 'streaming'"
+                                     )[0][0] == "1"
+
+        poll(streams, 30, "the backup streams")
+        site.start()
+
+
 @pytest.mark.slow
 def test_a_standby_that_was_left_out_is_served_only_with_consent(site):
     site.follow().psql("-c", "ALTER SYSTEM SET wal_receiver_timeout = 0", "-c", "SELECT pg_reload_conf()")
@@ -274,6 +294,20 @@ def test_three_phase_commit_needs_a_synchronous_standby(site):
 
 
 # --- synchronous standbys
+
+
+@pytest.mark.slow
+def test_a_long_restart_of_a_synchronous_standby_only_delays(site):
+    standby = site.follow(synchronous=True)
+    site.start()
+    standby.stop()
+    with ThreadPoolExecutor(1) as pool:
+        told = pool.submit(site.transfer, 2)
+        poll(lambda: site.primary.prepared() == 1, 30, "the prepare waits for the standby")
+        end_the_waiting_session(site)  # So the vote waits at the barrier.
+        time.sleep(7)
+        standby.start()
+        assert told.result() == Code.OK
 
 
 def end_the_waiting_session(site):

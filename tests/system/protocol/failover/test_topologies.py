@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.environment("topologies")]
 GALERA = "/usr/lib/galera/libgalera_smm.so"
 # For so many seconds before a failure, the primary reaches no replica.  Asynchronous replication then loses commits.
 LAG = 1
+MARGIN = 5  # seconds by which an outage may be longer than that of the plain client
 
 # name: the class, and whether the primary waits for a replica
 TOPOLOGIES = {"patroni-sync": (Patroni, True), "patroni-async": (Patroni, False),
@@ -66,7 +67,7 @@ def test_a_change_of_primary(kind, synchronous, fault):
         topology.network.heal()  # an old primary that has survived is reached again
         await_commits(clients, 15, "all clients go on")
         stop_clients(clients)
-        judge(cluster, clients, may_lose and fault is not switchover)
+        assert judge(cluster, clients, may_lose and fault is not switchover) <= MARGIN
 
 
 # --- servers that must be refused

@@ -6,7 +6,8 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
 	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_snapshots \
 	tests/unit/core/coordinator/test_core_presumed_abort tests/unit/core/coordinator/test_core_closed \
-	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage
+	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage \
+	tests/unit/core/coordinator/test_core_barrier
 endif
 
 tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
@@ -69,3 +70,8 @@ tests_unit_core_coordinator_test_core_damage_SOURCES = tests/unit/core/coordinat
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_damage_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_damage_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_barrier_SOURCES = tests/unit/core/coordinator/test_core_barrier.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_barrier_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_barrier_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
