@@ -65,7 +65,7 @@ bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx)
     if (s_is_split (tx))
         return true;
     SIM_EACH_BRANCH (branch, tx)
-        if (branch->vanished)
+        if (branch->vanished && !branch->failed_over)
             return true;
     return tx->by_hand || tx->operated || tx->limit || tx->gtrid.session < sim->reflog->lost;
 }
@@ -557,7 +557,7 @@ static void s_said_committed (sim_t *sim, sim_branch_t *branch, const char *name
     if (!branch->wrote || branch->committed)
         return;
     /* A service keeps its row, and so says by itself that a hold has lapsed. */
-    bool is_hidden = (branch->by_hand && !branch->rm->service) || branch->vanished;
+    bool is_hidden = (branch->by_hand && !branch->rm->service) || (branch->vanished && !branch->failed_over);
     if (!branch->rm->markers && (is_hidden || branch->tx->operated || branch->tx->limit))
         sim_waive (sim, branch->tx, SIM_WAIVER_NO_MARKERS);
     else

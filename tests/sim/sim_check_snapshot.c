@@ -65,6 +65,8 @@ static bool s_is_lost (const sim_t *sim, const s_cut_t *cut, const sim_branch_t 
     if (s_seen (cut->sights[branch->rm->proc.index], branch) != SIM_SEEN_GONE ||
         s_is_of_clone (sim, cut, branch))
         return false;
+    if (branch->failed_over && !branch->one_phase)
+        return branch->tx->by_hand || branch->tx->operated || branch->tx->limit;
     return branch->vanished || branch->reappeared || branch->by_hand || branch->tx->operated ||
            branch->tx->limit;
 }

@@ -10,7 +10,7 @@
 
 enum {
     STALLED_MS = 5000,    /* a standby that is behind for this time is stalled, and a query fails */
-    CAUGHT_UP_MS = 3000,  /* it is in step again if it needs less time for a position; scans take up to 2 s */
+    CAUGHT_UP_MS = 3000,  /* a standby that reaches a position in this time is in step; scans take 2 s */
     LEFT_OUT_MS = 60000,  /* by then, a manager of failovers has promoted it, or will not do so */
     VANISHED_MS = 1000,   /* for this time, a standby counts after it has left the list */
     ABSENT_MS = 60000,    /* for this time, the agent expects it back */
@@ -27,8 +27,8 @@ typedef struct candidate {
     uint8_t state;      /* state_t */
     uint64_t goal;      /* a position that the server has had */
     uint64_t goal_ms;   /* since when the standby has lacked that position */
-    uint64_t behind_ms; /* since when it has been behind, unless it is in step */
-    uint64_t missed_ms; /* since when the list has lacked it; NEVER_MS: it is listed */
+    uint64_t behind_ms; /* since when a standby that is not in step has been behind */
+    uint64_t missed_ms; /* since when the server's list has lacked the standby, or NEVER_MS */
     bool is_absent;     /* the server has answered without it for VANISHED_MS */
 } candidate_t;
 
@@ -443,8 +443,10 @@ void replication_scanned (replication_t *self, const work_done_t *done, uint64_t
 
 unsigned replication_summary (const replication_t *self)
 {
-    return (s_is_replicated (self) ? 1u : 0u) | (s_find_in_state (self, STALLED) ? 2u : 0u) |
-           (s_find_in_state (self, LEFT_OUT) ? 4u : 0u);
+    unsigned is_replicated = s_is_replicated (self);
+    unsigned has_stalled = s_find_in_state (self, STALLED) != NULL;
+    unsigned has_left_out = s_find_in_state (self, LEFT_OUT) != NULL;
+    return is_replicated | has_stalled << 1 | has_left_out << 2;
 }
 
 void replication_describe (const replication_t *self, rm_entry_t *entry)

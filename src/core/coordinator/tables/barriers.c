@@ -13,7 +13,7 @@ enum { RETRY_MOST_MS = 1000 }; /* Votes wait with their locks, so a lost query i
 typedef struct barrier {
     list_t waits;    /* gtx_barrier_t, oldest first */
     uint64_t number; /* of the latest query */
-    uint64_t lock;   /* of that query while it is open; 0: it is answered */
+    uint64_t lock;   /* of the open query; 0: no query is open */
     uint64_t slot;   /* of the cursor that the database had before that query */
     retry_t retry;
 } barrier_t;

@@ -9,7 +9,7 @@ import os
 import signal
 import subprocess
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import psycopg2
 import pytest
@@ -104,12 +104,12 @@ def site():
 WAYS = ("executed", "hinted", "enlisted") * 2
 
 
-def fail_over_after_a_stall(site):
-    """Returns what six transfers are told that commit while the standby is stalled."""
+def fail_over_after_a_stall(site, seconds=2):
+    """Returns what six transfers are told that get these seconds to commit while the standby is stalled."""
     site.stall()
     with ThreadPoolExecutor(len(WAYS)) as pool:
         told = [pool.submit(site.transfer, account, way) for account, way in enumerate(WAYS)]
-        time.sleep(2)
+        wait(told, seconds)
         site.fail_over()
         return [one.result() for one in told]
 
@@ -130,7 +130,7 @@ def test_without_the_barrier_the_same_failover_splits_all():
     with new_site(accept_pg=["asynchronous_failover"]) as site:
         site.follow()
         site.start()
-        assert fail_over_after_a_stall(site) == [Code.OK] * len(WAYS)
+        assert fail_over_after_a_stall(site, 60) == [Code.OK] * len(WAYS)
         assert site.torn() == list(range(len(WAYS)))
 
 
