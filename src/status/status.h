@@ -21,7 +21,7 @@ typedef enum status_state {
     STATUS_FOLLOWING,
     STATUS_LEADERLESS,
     STATUS_OUTSIDE, /* the replica is not a member of the group */
-    STATUS_STARTING /* the replica was elected, and does not serve yet */
+    STATUS_STARTING /* the replica was elected and does not serve yet, or follows and does not vote yet */
 } status_state_t;
 
 typedef enum status_result {

@@ -271,7 +271,7 @@ static status_state_t s_state (const replica_status_t *status)
         return STATUS_LEADING;
     if (!status->voter)
         return STATUS_OUTSIDE;
-    if (status->leader == status->id)
+    if (status->leader == status->id || (status->leader && status->is_recovering))
         return STATUS_STARTING;
     return status->leader ? STATUS_FOLLOWING : STATUS_LEADERLESS;
 }

@@ -154,6 +154,7 @@ typedef struct replica_status {
     bool leading, draining, space_low;
     bool is_handing_over; /* a requested transfer of the leadership has not ended yet */
     bool voter;           /* this replica belongs to the group, so it may promise and accept */
+    bool is_recovering;   /* it does not vote until its roll call has ended */
     bool has_lease;       /* as the leader */
     uint32_t leader;      /* that this replica knows; 0: none */
     uint32_t version;     /* of the cluster (base/version.h) */

@@ -92,6 +92,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .cluster = state->cluster ? state->cluster : paxos_cluster (context->paxos),
         .version = state->version,
         .voter = paxos_is_voter (context->paxos),
+        .is_recovering = paxos_is_calling_roll (context->paxos),
         .has_lease = paxos_has_lease (context->paxos),
         .leader = paxos_leader (context->paxos),
         .disk = paxos_disk (context->paxos),

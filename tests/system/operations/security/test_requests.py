@@ -35,7 +35,7 @@ RULES = [
     ("path_probe detour_request", CLIENTS, ""),
     ("agent_hello", {"agent"}, "name database"),
     ("principal_query path_probed detour_answer", {"agent"}, ""),
-    ("vote phase2_done inquiry sweep_request lock_waits exec_reply", {"agent"}, "database"),
+    ("vote phase2_done inquiry sweep_request lock_waits exec_reply replication_reply", {"agent"}, "database"),
     ("participant_state pre_decided branch_ended", {"agent", "replica"}, "database"),
     # An agent names the branch of the one it asks.
     ("terminate pre_decide decided", {"agent", "replica"}, "database_at_leader"),
@@ -43,7 +43,7 @@ RULES = [
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed snapshot_ready
         snapshot_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending
-        ended sweep deadlock agent_keys detour_delivery detour_return""", {"replica"}, ""),
+        ended sweep deadlock agent_keys detour_delivery detour_return replication_query""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")
