@@ -6,13 +6,16 @@
 #include <string.h>
 
 #include "base/id.h"
+#include "txagent/recovery.h"
 
 enum {
     PAUSE_FACTOR =
         10, /* a server with many tables is slow to examine, and gives at most this part of its time */
     PAUSE_LEAST_MS = 100,
     PAUSE_MOST_MS = 10000,
-    QUIET_MS = 60000
+    QUIET_MS = 60000,
+    EXCUSED_MS = 10000, /* examinations may fail for so long, */
+    EXCUSED_LEAST = 2   /* and at least so often */
 };
 
 /* The texts of warnings and of passed checks are left out, because they have numbers that change often. */
@@ -42,21 +45,49 @@ bool lookout_begin (const lookout_t *self, server_t *server, const item_t *scan,
     return true;
 }
 
-void lookout_note (lookout_t *self, server_t *server, const item_t *scan, uint64_t began_ms, uint64_t now_ms)
+static bool s_is_complete (const buffer_t *findings)
 {
-    const buffer_t *findings = &scan->findings[TXC_RM_SERVER];
+    uint32_t n = ARRAY_COUNT (finding_t, *findings);
+    return strcmp (ARRAY_OF (finding_t, *findings)[n - 1].check, RECOVERY_INCOMPLETE) != 0;
+}
+
+/* Counts a failed examination.  Returns true if the earlier findings stay in force. */
+static bool s_excuse (lookout_t *self, uint64_t now_ms)
+{
+    if (self->n_failures++ == 0)
+        self->failing_ms = now_ms;
+    return self->has_verdict && (self->n_failures <= EXCUSED_LEAST || now_ms - self->failing_ms < EXCUSED_MS);
+}
+
+void lookout_note (lookout_t *self, server_t *server, item_t *scan, uint64_t began_ms, uint64_t now_ms)
+{
+    buffer_t *findings = &scan->findings[TXC_RM_SERVER];
+    if (scan->work.op == WORK_RECOVER)
+        *self = (lookout_t){0};
     if (findings->size == 0)
         return;
 
     uint64_t pause_ms = PAUSE_FACTOR * (now_ms - began_ms);
     uint64_t next_ms = began_ms + (pause_ms < PAUSE_MOST_MS ? pause_ms : PAUSE_MOST_MS);
-    uint64_t digest = s_digest (findings);
-    if (scan->work.speaks_for_server) {
-        server->findings_digest = digest;
+    if (scan->work.speaks_for_server)
         server->speaker_pauses_ms = next_ms;
-    } else if (next_ms > server->others_pause_ms)
+    else if (next_ms > server->others_pause_ms)
         server->others_pause_ms = next_ms;
 
-    *self = (lookout_t){
-        .due_ms = now_ms + QUIET_MS, .digest = digest, .speakers_digest = server->findings_digest};
+    bool is_complete = s_is_complete (findings);
+    if (!is_complete && s_excuse (self, now_ms)) {
+        findings->size = 0;
+        self->due_ms = next_ms;
+        return;
+    }
+
+    self->digest = s_digest (findings);
+    if (scan->work.speaks_for_server)
+        server->findings_digest = self->digest;
+    self->speakers_digest = server->findings_digest;
+    self->due_ms = is_complete ? now_ms + QUIET_MS : next_ms;
+    if (is_complete) {
+        self->has_verdict = true;
+        self->n_failures = 0;
+    }
 }

@@ -594,7 +594,7 @@ void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope
         findings->size = 0;
     else if (status != TXC_RM_OK) /* An unsafe setting can be among those that were not read. */
         s_add_finding (findings,
-                       &(txc_rm_finding_t){.check = "examination",
+                       &(txc_rm_finding_t){.check = RECOVERY_INCOMPLETE,
                                            .result = scope == TXC_RM_SERVER ? TXC_RM_UNSAFE : TXC_RM_WARNING,
                                            .text = error.text,
                                            .consequence = "the agent has not completed its checks",

@@ -28,6 +28,9 @@ txc_rm_status_t recovery_replication (job_t *job);
  * branches.  The pool adds the branches of sessions, and makes done.body. */
 txc_rm_status_t recovery_lock_waits (job_t *job);
 
+/* The check of the last finding, if the examination has failed. */
+#define RECOVERY_INCOMPLETE "examination"
+
 /* Fills in item->findings[scope], unless the connection is lost.  Only a probe gets a failure in
  * item->done. */
 void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item);

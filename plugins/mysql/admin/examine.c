@@ -221,7 +221,7 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
                    "MEMBER_STATE = 'ONLINE'",
                    members, sizeof members, error);
     self->members = strtoul (members, NULL, 10);
-    return rc == MY_LOST ? rc : 0; /* the check "lock_waits" reports the missing privilege */
+    return rc == MY_TABLE_DENIED ? 0 : rc; /* the check "lock_waits" reports the missing privilege */
 }
 
 /* Returns why a promoted replica can lack a prepared branch, or NULL.  While no semi-synchronous replica is
@@ -361,13 +361,14 @@ static void s_report_failed_repair (const txc_rm_conn_t *conn, const char *text,
                                       .remedy = remedy});
 }
 
-/* Returns 0, or MY_LOST. */
+/* Returns 0, an error number, or MY_LOST.  If only the state of the repair cannot be read, for example
+ * because its table is locked, no unsafe setting is missed. */
 static int s_examine_binlog (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     my_binlog_t binlog;
     txc_rm_error_t why = {0};
     int rc = my_binlog_read_state (conn, &binlog, &why);
-    if (rc == MY_LOST) {
+    if (rc == MY_LOST || (rc != 0 && binlog.kind == MY_BINLOG_NONE)) {
         *error = why;
         return rc;
     }

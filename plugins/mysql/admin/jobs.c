@@ -36,8 +36,16 @@ static const char *s_catalog (const txc_rm_conn_t *conn)
     return conn->mariadb ? "information_schema.INNODB_SYS" : "information_schema.INNODB";
 }
 
-/* Reports `wrong`, with the names of the database's tables whose index i and entry t meet the condition.
- * Without the privilege PROCESS nothing is reported, which the check "lock_waits" explains. */
+/* Without the privilege PROCESS nothing is reported, which the check "lock_waits" explains. */
+static int s_unless_denied (int rc, const txc_rm_error_t *cause, txc_rm_error_t *error)
+{
+    if (rc == 0 || rc == MY_PRIVILEGE_DENIED)
+        return 0;
+    *error = *cause;
+    return rc;
+}
+
+/* Reports `wrong`, with the names of the database's tables whose index i and entry t meet the condition. */
 static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, const char *condition,
                            const char *fine, txc_rm_finding_t wrong, txc_rm_error_t *error)
 {
@@ -58,10 +66,7 @@ static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, cons
     wrong.text = text;
     if (rc == 0)
         findings_judge (findings, text[0] != '\0', fine, &wrong);
-    if (rc != MY_LOST)
-        return 0;
-    *error = cause;
-    return MY_LOST;
+    return s_unless_denied (rc, &cause, error);
 }
 
 static const txc_rm_finding_t s_keyless = {
@@ -133,12 +138,8 @@ int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_e
 
     txc_rm_error_t cause;
     int rc = my_value (conn, sql, text, sizeof text, &cause);
-    if (rc == MY_LOST) {
-        *error = cause;
-        return MY_LOST;
-    }
     if (rc != 0)
-        return 0;
+        return s_unless_denied (rc, &cause, error);
 
     findings_judge (findings, text[0] != '\0', fine,
                     &(txc_rm_finding_t){.check = s_gh_ost.check,

@@ -20,8 +20,6 @@
 
 #include "mysql/branch/branch.h"
 
-enum { S_UNKNOWN_VARIABLE = 1193 };
-
 /* Both queries return rows with a name and a value.  MySQL does not know the position of a snapshot, but no
  * branch commits during a take. */
 #define S_POSITION_MARIADB "SHOW STATUS LIKE 'binlog_snapshot_%'"
@@ -49,7 +47,7 @@ static int s_isolate (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
     int rc = my_run (conn, error, "SET SESSION innodb_snapshot_isolation=ON");
     conn->has_snapshot_isolation = rc == 0;
-    return rc == S_UNKNOWN_VARIABLE ? 0 : rc;
+    return rc == MY_UNKNOWN_VARIABLE ? 0 : rc;
 }
 
 static txc_rm_status_t s_reserve (txc_rm_conn_t *conn, txc_rm_error_t *error)

@@ -76,8 +76,10 @@ enum {
     MY_NO_SUCH_THREAD = 1094,
     MY_KILL_DENIED = 1095,
     MY_TABLE_DENIED = 1142,
+    MY_UNKNOWN_VARIABLE = 1193,
     MY_LOCK_WAIT_TIMEOUT = 1205,
     MY_DEADLOCK = 1213,
+    MY_PRIVILEGE_DENIED = 1227,
     MY_ROUTINE_DENIED = 1370,
     MY_XA_NOTA = 1397,
     MY_XA_OUTSIDE = 1400,
@@ -185,7 +187,7 @@ typedef struct my_live {
 typedef struct my_identified {
     uint64_t until_ms; /* after this time, everything is read again; 0: nothing is known */
     uint32_t rules;    /* one bit for each rule whose query the server can answer */
-    uint64_t version;  /* of txcoord's tables */
+    uint64_t version;  /* that txcoord's schema requires */
     txc_rm_identity_t identity;
 } my_identified_t;
 

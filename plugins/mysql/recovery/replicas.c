@@ -154,5 +154,5 @@ int my_needs_barrier (txc_rm_conn_t *conn, bool *needs, txc_rm_error_t *error)
     int rc =
         conn->mariadb ? 0 : my_value (conn, "SELECT " MY_IN_GROUP, is_in_group, sizeof is_in_group, error);
     *needs = strcmp (is_in_group, "1") != 0;
-    return rc == MY_LOST ? rc : 0; /* A server without the plugin lacks the variable. */
+    return rc == MY_UNKNOWN_VARIABLE ? 0 : rc; /* A server without the plugin lacks the variable. */
 }
