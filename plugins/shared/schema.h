@@ -2,11 +2,17 @@
 /*
  * schema.h - the version of txcoord's tables and routines, which each database stores.
  *
+ * A database stores two numbers:
+ *
+ *   - The required version: an agent of an older one cannot serve this schema, and refuses it.  The function
+ *     txcoord.version() returns it, and txcoord_database has it.  It stays while a schema only adds things,
+ * so that `txctl setup` can run beside older agents.
+ *   - The true version.  In PostgreSQL it is a comment in that function.  In MariaDB and MySQL it ends the
+ * name of a procedure, because a new column would have to wait for all prepared branches.  The schemas of 0.5
+ *     and 0.6 lack this number, so a plugin tells them apart by the objects that 0.6 has added.
+ *
  * A release that raises SCHEMA_VERSION must still serve the version before it.  Then the agents can be
  * upgraded one by one, and `txctl setup` can follow while they run.
- *
- * The schemas of 0.5 and 0.6 both store SCHEMA_0_5.  A plugin tells them apart by the objects that 0.6 has
- * added.
  */
 #ifndef SHARED_SCHEMA_H
 #define SHARED_SCHEMA_H
@@ -19,7 +25,10 @@
 #include "base/version.h"
 #include "shared/findings.h"
 
-enum { SCHEMA_OLDEST = SCHEMA_0_5 }; /* the oldest version that an agent serves */
+enum {
+    SCHEMA_OLDEST = SCHEMA_0_5,  /* the oldest version that an agent serves */
+    SCHEMA_REQUIRED = SCHEMA_0_5 /* the required version that the setup stores */
+};
 
 /* Sets the error for a database whose version this program cannot use. */
 static inline void schema_refuse (uint64_t version, txc_rm_error_t *error)
@@ -32,7 +41,8 @@ static inline void schema_refuse (uint64_t version, txc_rm_error_t *error)
               version > SCHEMA_VERSION ? "upgrade txcoord on this machine" : "run txctl setup");
 }
 
-/* Returns false, with TXC_ECONFIG in *error, if this program cannot serve a database with this version. */
+/* Returns false, with TXC_ECONFIG in *error, if this program cannot serve a database that requires this
+ * version. */
 static inline bool schema_is_served (uint64_t version, txc_rm_error_t *error)
 {
     if (version >= SCHEMA_OLDEST && version <= SCHEMA_VERSION)

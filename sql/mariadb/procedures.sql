@@ -143,3 +143,9 @@ BEGIN
     SET SESSION lock_wait_timeout = former_timeout;
     ROLLBACK AND NO CHAIN NO RELEASE;
 END;
+
+-- The name tells the version of txcoord's tables and procedures, so this one comes last.
+CREATE PROCEDURE txcoord_version_3 ()
+NO SQL SQL SECURITY DEFINER
+BEGIN
+END;

@@ -14,7 +14,7 @@ CREATE TABLE IF NOT EXISTS txcoord_database (
     id       BIGINT NOT NULL,       -- random, and the same in all replicas and backups of this database
     secret_0 BIGINT UNSIGNED,       -- the two halves of the secret for the proofs in txcoord_participant
     secret_1 BIGINT UNSIGNED,
-    version  INT NOT NULL DEFAULT 0 -- an agent refuses a version that it does not know
+    version  INT NOT NULL DEFAULT 0 -- the oldest version whose agents can serve this schema
 ) ENGINE = InnoDB;
 
 -- The number is drawn into a variable, because a replica could compute another one from the statement.

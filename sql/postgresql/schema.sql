@@ -26,7 +26,8 @@ SET LOCAL search_path = pg_catalog, pg_temp;
 -- administrator's privileges.  So this file never reads an existing table, and never calls an existing function.
 DO $$
 BEGIN
-    IF (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')) > 3 THEN
+    IF (SELECT substring(prosrc FROM '([0-9]+)[^0-9]*$')::int FROM pg_proc
+        WHERE oid = to_regproc('txcoord.version')) > 3 THEN
         RAISE 'the schema txcoord is newer than this script: use the script of a later release';
     END IF;
 
@@ -77,8 +78,8 @@ $$;
 -- With this role, the administrator's default privileges do not apply to the new objects.
 SET LOCAL ROLE pg_database_owner;
 
--- An agent refuses a version that it does not know.
-CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 3';
+-- The result is the oldest version whose agents can serve this schema.  The last number of the text is its own version.
+CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1 /* version 3 */';
 
 -- Tables ---------------------------------------------------------------------------------------------------------
 

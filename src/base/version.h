@@ -43,10 +43,10 @@ enum {
 };
 
 /* The version of txcoord's tables and routines in one database, which `txctl setup` raises.  A feature that
- * needs a routine waits for its version. */
+ * needs a routine waits for its version.  plugins/shared/schema.h tells how a database stores it. */
 enum {
     SCHEMA_0_5 = 1,
-    SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log; it is stored as 1 */
+    SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log */
     SCHEMA_0_7 = 3, /* the setup saves the first position for that repair */
     SCHEMA_VERSION = SCHEMA_0_7
 };

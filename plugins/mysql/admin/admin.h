@@ -56,13 +56,15 @@ static inline bool my_is_on_own_object (const my_right_t *right)
 
 /* --- schema.c ------------------------------------------------------------------ */
 
-/* Tells the true version of a schema that stores this one, or 0 if the agent's accounts cannot tell.
- * conn has the recovery account.  Returns 0, an error number, or MY_LOST. */
-int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t stored, uint32_t *version, txc_rm_error_t *error);
+/* A procedure with this name and a number states the true version of the schema. */
+#define MY_VERSION_PREFIX "txcoord_version_"
+
+/* Tells the true version of the schema, or 0 if the agent's accounts cannot tell.  conn has the recovery
+ * account.  Returns 0, an error number, or MY_LOST. */
+int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t *version, txc_rm_error_t *error);
 
 /* Reports the check "schema".  conn has the recovery account.  Returns 0, an error number, or MY_LOST. */
-int my_examine_schema (txc_rm_conn_t *conn, uint32_t stored, const findings_t *findings,
-                       txc_rm_error_t *error);
+int my_examine_schema (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 
 /* --- setup.c ------------------------------------------------------------------- */
 
@@ -70,7 +72,7 @@ txc_rm_setup_fn my_setup;
 
 /* --- jobs.c --------------------------------------------------------------------- */
 
-/* Works before and after the setup, with the privilege PROCESS.  Returns 0, or MY_LOST. */
+/* Works before and after the setup, with the privilege PROCESS.  Returns 0, an error number, or MY_LOST. */
 int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 /* The same for the check "gh_ost", which belongs to TXC_RM_SERVER, because it must be noticed at once. */
 int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);

@@ -219,8 +219,6 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
     if (!schema_is_served (version, checking->error))
         return TXC_RM_ERROR;
 
-    if (version != checking->conn->identified.version)
-        checking->conn->identified.until_ms = 0;
     checking->conn->identified.version = version;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
@@ -502,11 +500,11 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
     /* The check "rights" reports a version that cannot be read, or is not served. */
     uint64_t database;
     if (s_read_identity (&recovery, &database) == TXC_RM_OK)
-        my_examine_schema (conn, (uint32_t) conn->identified.version, findings, error);
+        my_examine_schema (conn, findings, error);
     if (conn->lost)
         return TXC_RM_LOST;
 
-    status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
+    status = my_examine_jobs (conn, findings, error) == MY_LOST ? TXC_RM_LOST : s_examine_waits (&recovery);
     return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
 
@@ -526,8 +524,7 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     if (rc == 0 && identity->logs_prepares)
         rc = my_needs_barrier (conn, &identity->is_replicated, error);
     if (rc == 0)
-        rc = my_tell_schema_version (conn, (uint32_t) conn->identified.version, &identity->schema_version,
-                                     error);
+        rc = my_tell_schema_version (conn, &identity->schema_version, error);
     return rc;
 }
 
@@ -582,8 +579,8 @@ static bool s_is_unchanged (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc == 0;
 }
 
-/* The agent calls this every second.  The account's privileges and the share of the connections need not be
- * so recent, so they are read less often. */
+/* The agent calls this every second.  The account's privileges, the schema's true version and the share of
+ * the connections need not be so recent, so they are read less often. */
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     enum { KEEP_MS = 10000 };

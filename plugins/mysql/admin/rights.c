@@ -53,6 +53,7 @@ const my_right_t my_rights[] = {
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_begin", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_one_phase", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, MY_VERSION_PREFIX "3", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_now", .is_for_repair = true, .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_allow", .is_for_repair = true, .since = SCHEMA_0_7},
     {FOR_RECOVERY, "SELECT", MY_ON_OWN_TABLE, "log_position", .is_for_repair = true, .since = SCHEMA_0_7},

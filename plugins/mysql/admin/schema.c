@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schema.c - compares the objects of txcoord's own database with the stored version of the schema.
+ * schema.c - compares the objects of txcoord's own database with the version of the schema.
  *
  * The server shows an account only the objects on which it has a right.  So rights.c says which ones each
  * account must see.  Before 0.7, the recovery account had few such rights, and so a second account is asked.
@@ -22,6 +22,7 @@ typedef struct s_inventory {
     unsigned kinds;             /* of the accounts that were asked */
     bool is_seen[S_RIGHTS_MAX]; /* for each of my_rights: one of these accounts sees its object */
     uint32_t newest;            /* the version that has added the newest of these objects */
+    uint32_t stated;            /* by a procedure's name; 0: the schema is older than 0.7 */
     bool has_repair;
 } s_inventory_t;
 
@@ -29,6 +30,12 @@ static void s_object_row (void *arg, char **values, const unsigned long *sizes)
 {
     s_inventory_t *self = arg;
     (void) sizes;
+
+    if (strncmp (values[0], MY_VERSION_PREFIX, strlen (MY_VERSION_PREFIX)) == 0) {
+        uint32_t stated = (uint32_t) strtoul (values[0] + strlen (MY_VERSION_PREFIX), NULL, 10);
+        if (stated > self->stated)
+            self->stated = stated;
+    }
 
     uint32_t added = UINT32_MAX;
     for (const my_right_t *right = my_rights; right->kinds; right++) {
@@ -71,22 +78,22 @@ static void s_ask_work_account (txc_rm_t *rm, s_inventory_t *self)
     my_disconnect (&work);
 }
 
-static uint32_t s_version (const s_inventory_t *self, uint32_t stored)
+static uint32_t s_version (const s_inventory_t *self)
 {
-    if (stored != SCHEMA_0_5)
-        return stored;
+    if (self->stated != 0)
+        return self->stated;
     if (self->newest >= SCHEMA_0_6)
         return SCHEMA_0_6;
     return self->kinds & FOR_WORK ? SCHEMA_0_5 : 0;
 }
 
-int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t stored, uint32_t *version, txc_rm_error_t *error)
+int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t *version, txc_rm_error_t *error)
 {
     s_inventory_t inventory = {0};
-    int rc = stored == SCHEMA_0_5 ? s_ask (conn, FOR_RECOVERY, &inventory, error) : 0;
-    if (rc == 0 && s_version (&inventory, stored) == 0)
+    int rc = s_ask (conn, FOR_RECOVERY, &inventory, error);
+    if (rc == 0 && s_version (&inventory) == 0)
         s_ask_work_account (conn->rm, &inventory);
-    *version = s_version (&inventory, stored);
+    *version = s_version (&inventory);
     return rc;
 }
 
@@ -100,19 +107,18 @@ static bool s_is_expected (const txc_rm_conn_t *conn, const s_inventory_t *self,
     return !right->is_for_repair || self->has_repair;
 }
 
-int my_examine_schema (txc_rm_conn_t *conn, uint32_t stored, const findings_t *findings,
-                       txc_rm_error_t *error)
+int my_examine_schema (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     s_inventory_t inventory = {0};
     int rc = s_ask (conn, FOR_RECOVERY, &inventory, error);
     if (rc != 0)
         return rc;
-    if (stored < SCHEMA_0_7)
+    if (inventory.stated == 0)
         s_ask_work_account (conn->rm, &inventory);
 
     buffer_t missing = {0};
     my_append_text (&missing, "");
-    uint32_t version = s_version (&inventory, stored);
+    uint32_t version = s_version (&inventory);
     for (const my_right_t *right = my_rights; right->kinds; right++)
         if (s_is_expected (conn, &inventory, version, right) && !inventory.is_seen[right - my_rights])
             my_append (&missing, "%s%s", missing.size > 0 ? ", " : "", right->object);

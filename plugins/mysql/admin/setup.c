@@ -22,7 +22,7 @@
 #include "administrator.h"
 #include "mysql/recovery/recovery.h"
 
-enum { S_DATABASE_DENIED = 1044, S_PRIVILEGE_DENIED = 1227 };
+enum { S_DATABASE_DENIED = 1044 };
 
 /* In these files, each statement is one paragraph.  dialect/my_sql.h has the procedures' error numbers. */
 EMBED_FILE (my_tables_sql, "sql/mariadb/tables.sql");
@@ -127,7 +127,14 @@ static void s_refuse_unknown_schema (administrator_t *self)
     }
 
     char version[24] = "";
-    my_value (self->conn, "SELECT MAX(version) FROM txcoord_database", version, sizeof version, self->error);
+    char sql[256 + sizeof self->schema];
+    snprintf (
+        sql, sizeof sql,
+        "SELECT MAX(version) FROM (SELECT version FROM txcoord_database UNION ALL"
+        " SELECT CAST(SUBSTRING_INDEX(ROUTINE_NAME, '_', -1) AS SIGNED) FROM information_schema.ROUTINES"
+        " WHERE ROUTINE_SCHEMA = '%s' AND ROUTINE_NAME LIKE '" MY_VERSION_PREFIX "%%') versions",
+        self->schema);
+    my_value (self->conn, sql, version, sizeof version, self->error);
     if (strtoull (version, NULL, 10) > SCHEMA_VERSION)
         schema_refuse (strtoull (version, NULL, 10), self->error);
     else
@@ -478,7 +485,7 @@ static void s_explain_denial (administrator_t *self)
 {
     txc_rm_error_t *error = self->error;
     if (error->native != S_DATABASE_DENIED && error->native != MY_TABLE_DENIED &&
-        error->native != S_PRIVILEGE_DENIED)
+        error->native != MY_PRIVILEGE_DENIED)
         return;
 
     char said[sizeof error->text];
@@ -519,7 +526,7 @@ static void s_set_up (administrator_t *self)
 
     s_tell_settings (self);
     administrator_grant (self);
-    administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_VERSION);
+    administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_REQUIRED);
     s_make_binlog_repair (self); /* This comes last, so that a script is complete without it. */
     s_tell_consequences (self);
     s_tell_restart (self);

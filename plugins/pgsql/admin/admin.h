@@ -27,6 +27,11 @@ enum { PG_DEFAULT_CONNECTIONS = 64 }; /* the default of the agent's key connecti
 #define PG_RELATIONS_0_6 "'serializable'"
 #define PG_ROUTINES_0_6  "'mark_serializable', 'is_overtaken', 'check_order', 'validate'"
 
+/* The last number in the text of txcoord.version.  It is the schema's true version, or 1 before 0.7. */
+#define PG_SQL_STATED_VERSION                                                                                \
+    "SELECT substring(prosrc FROM '([0-9]+)[^0-9]*$')::int FROM pg_proc"                                     \
+    " WHERE oid = to_regproc('txcoord.version')"
+
 /* --- rights.c ------------------------------------------------------- */
 
 /* A role's label (accounts.h) is its comment, such as: txctl setup --recovery {bank} */

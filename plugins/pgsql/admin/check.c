@@ -14,10 +14,10 @@
 #include "base/check.h"
 #include "shared/schema.h"
 
-/* The true version of the schema.  That of 0.6 stores 1, but has new objects. */
+/* The true version of the schema.  That of 0.6 states 1, but has new objects. */
 #define S_VERSION                                                                                            \
-    "CASE WHEN txcoord.version() = 1 AND (to_regclass('txcoord.serializable') IS NOT NULL"                   \
-    " OR to_regproc('txcoord.validate') IS NOT NULL) THEN 2 ELSE txcoord.version() END"
+    "greatest((" PG_SQL_STATED_VERSION "), CASE WHEN to_regclass('txcoord.serializable') IS NOT NULL"        \
+    " OR to_regproc('txcoord.validate') IS NOT NULL THEN 2 END)"
 _Static_assert(SCHEMA_0_5 == 1 && SCHEMA_0_6 == 2, "S_VERSION and s_examine_schema have these numbers");
 
 /* --- settings and privileges -------------------------------------------------------- */
@@ -521,12 +521,13 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
 /* --- identity ------------------------------------------------------------------------- */
 
 static const char s_identify[] =
-    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " S_VERSION;
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " S_VERSION
+    ", txcoord.version()";
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "1IbI", s_identify, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1IbII", s_identify, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
 
@@ -535,7 +536,7 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
                                     .ends_sessions = true,
                                     .schema_version = (uint32_t) pg_get_int8 (result, 0, 2)};
 
-    if (!schema_is_served (pg_get_int8 (result, 0, 2), error))
+    if (!schema_is_served (pg_get_int8 (result, 0, 3), error))
         status = TXC_RM_RETRY;
     else if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,

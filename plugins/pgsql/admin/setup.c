@@ -277,10 +277,7 @@ static void s_print_schema_guard (administrator_t *self)
 /* The function's source is read, because a call could run the code of the database's owner. */
 static void s_refuse_unknown_schema (administrator_t *self)
 {
-    PGresult *result = administrator_query (
-        self, "?I",
-        "SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')",
-        0, NULL);
+    PGresult *result = administrator_query (self, "?I", PG_SQL_STATED_VERSION, 0, NULL);
     if (PQntuples (result) > 0 && pg_get_int8 (result, 0, 0) > SCHEMA_VERSION)
         schema_refuse (pg_get_int8 (result, 0, 0), self->error);
     PQclear (result);

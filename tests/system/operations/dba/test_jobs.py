@@ -169,7 +169,7 @@ def test_the_schema_runs_twice_as_a_migration_in_any_database(site, kind, migrat
 
     if kind == "pg":
         assert site.postgres.psql("-c", "SELECT schemaname, tableowner FROM pg_tables WHERE tablename = 'orders'",
-                                  "-c", "SELECT txcoord.version()", database=name).split() == ["public|owner", "3"]
+                                  "-c", "SELECT txcoord.version()", database=name).split() == ["public|owner", "1"]
     else:
         assert site.mariadb.sql("SELECT COUNT(*) FROM txcoord_database LEFT JOIN orders ON TRUE", name).strip() == "1"
 

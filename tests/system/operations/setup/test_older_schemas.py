@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Agents tell the true version of a schema, and serve those of 0.5 and 0.6, which both store the number 1."""
+"""Agents tell the true version of a schema, and serve those of 0.5 and 0.6, which do not state it."""
 import contextlib
 import json
 
@@ -45,7 +45,7 @@ def drop_the_repair(cluster):
 
 def return_to_0_6(cluster):
     cluster.postgres.rows("CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1'")
-    cluster.mariadb.sql("UPDATE txcoord_database SET version = 1")
+    cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_version_3")
 
 
 def return_to_0_5(cluster):
@@ -170,8 +170,9 @@ def test_doctor_notices_each_absent_object_of_postgresql(cluster):
 
 @pytest.mark.slow
 def test_doctor_notices_each_absent_object_of_mariadb(cluster):
+    # Only the setup calls the first one, after it has created it.  Without the second, the schema is that of 0.6.
     objects = [("PROCEDURE", name) for name in routines_of_mariadb(cluster)
-               if name != "txcoord_binlog_watch"]  # Only the setup calls this one, after it has created it.
+               if name not in ("txcoord_binlog_watch", "txcoord_version_3")]
     assert len(objects) > 10
     for kind, name in [*objects, ("TABLE", "log_position"), ("TABLE", "stand_in")]:
         cluster.mariadb.sql(f"DROP {kind} {SCHEMA}.{name}")

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cluster import Cluster, Failure, poll
-from databases import set_up
+from databases import procedures_of, set_up
 from paths import TOP
 
 FILES = {"pg": ["postgresql/schema.sql"], "my": ["mariadb/tables.sql", "mariadb/procedures.sql",
@@ -90,8 +90,22 @@ def test_nobody_uses_or_changes_a_newer_schema(cluster, server, kind):
             set_up(server.url(), *options)
     cluster.start_agent(kind)
     await_refusal(cluster, kind, "has version 12")
-    server.rows(SET_VERSION[kind].format(3))
+    server.rows(SET_VERSION[kind].format(1))
     cluster.wait_ready()
+
+
+@each_kind
+def test_a_newer_schema_that_only_adds_things_is_served_but_not_changed(cluster, server, kind):
+    procedure = f"PROCEDURE {procedures_of('bank')}.txcoord_version_12"
+    server.rows(SET_VERSION[kind].format("1 /* version 12 */") if kind == "pg" else f"CREATE {procedure} () DO 0")
+    if kind == "my":
+        server.rows(f"GRANT EXECUTE ON {procedure} TO txagent_recovery@localhost")
+    with pytest.raises(Failure, match="has version 12"):
+        set_up(server.url())
+    cluster.start_agent(kind)
+    cluster.wait_ready()
+    assert cluster.txsql(f"@bank_{kind} UPDATE acct SET bal = bal;")[0] == 0
+    server.rows(SET_VERSION[kind].format(1) if kind == "pg" else f"DROP {procedure}")
 
 
 def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(cluster):
@@ -107,6 +121,6 @@ def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(clus
         psql(*install)
     psql("-c", MAKE_NEW["pg"])
 
-    psql("-c", SET_VERSION["pg"].format(4))
+    psql("-c", SET_VERSION["pg"].format("1 /* version 4 */"))
     with pytest.raises(Failure, match="newer"):
         psql(*install)

@@ -120,15 +120,16 @@ def test_the_daemons_are_replaced_one_at_a_time(old_build):
         for replica in 1, 2, 3:
             upgrade.replace(f"txcoord_{replica}", new_build)
 
-        # Until the setup has run, an agent can return, too.
-        upgrade.replace("agent_my", new_build)
-        upgrade.replace("agent_my", old_build)
-        for name in "agent_pg2", "agent_pg", "agent_my", "txgate":
+        for name in "agent_pg2", "agent_pg", "agent_my":
             upgrade.replace(name, new_build)
-
         cluster.postgres.install()
         cluster.mariadb.install(whole_database=False)
         upgrade.check_commits()
+
+        # An agent can return, too, even after the setup.
+        upgrade.replace("agent_my", old_build)
+        for name in "agent_my", "txgate":
+            upgrade.replace(name, new_build)
 
         upgrade.load.close()
         assert [callers.failures for callers in upgrade.callers if callers.failures] == []
