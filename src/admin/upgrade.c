@@ -9,6 +9,7 @@
 #include "base/accept.h"
 
 #define S_REFUSES_ALL "after the upgrade, the agent will refuse new transactions"
+#define S_GRANT       "GRANT pg_read_all_stats TO the recovery role"
 
 static const char s_unsafe_checks[] = "fsync,full_page_writes,version,innodb_flush_log_at_trx_commit,"
                                       "innodb_doublewrite,sync_binlog,binlog_format,binlog_storage_engine";
@@ -81,7 +82,10 @@ static void s_add (forecast_t *self, status_finding_t refusal)
 {
     if (!refusal.consequence)
         refusal.consequence = S_REFUSES_ALL;
-    refusal.result = accept_covers (self->accepted, refusal.check) ? RESULT_ACCEPTED : RESULT_FAILED;
+    if (accept_covers (self->accepted, refusal.check))
+        refusal.result = RESULT_ACCEPTED;
+    else if (refusal.result != RESULT_WARNING)
+        refusal.result = RESULT_FAILED;
     status_finding_list_add (&self->refusals, refusal, self->region);
 }
 
@@ -138,10 +142,21 @@ static void s_foresee_statement (forecast_t *self, const status_finding_t *repli
 static void s_foresee_standbys (forecast_t *self, const survey_t *survey, const status_finding_t *replication)
 {
     if (strstr (replication->text, "may not see which standbys"))
-        s_add_setting (self, ACCEPT_ASYNCHRONOUS, replication->text, replication->remedy);
+        s_add_setting (self, ACCEPT_ASYNCHRONOUS, replication->text, S_GRANT);
 
-    bool is_asynchronous = strstr (replication->text, "synchronous_standby_names is empty") ||
-                           strstr (replication->text, "but is no standby");
+    /* The old agent reports the missing right only if synchronous_standby_names is set. */
+    bool names_none = strstr (replication->text, "synchronous_standby_names is empty");
+    if (names_none)
+        s_add (self,
+               (status_finding_t){
+                   .check = ACCEPT_ASYNCHRONOUS,
+                   .result = RESULT_WARNING,
+                   .text = "the server has standbys, and the old agent does not tell whether the recovery "
+                           "role may see their positions",
+                   .consequence = "if it may not, then " S_REFUSES_ALL,
+                   .remedy = "unless the role has this right already: " S_GRANT});
+
+    bool is_asynchronous = names_none || strstr (replication->text, "but is no standby");
     if (is_asynchronous && s_has_used_three_phases (survey))
         s_add (
             self,

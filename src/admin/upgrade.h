@@ -11,7 +11,8 @@
 #include "admin/survey.h"
 
 /* Returns a finding for each refusal, with the name that accepts it as its check.  The result is
- * RESULT_ACCEPTED if the running agent's configuration has settled it.  `findings` has all results of one
+ * RESULT_ACCEPTED if the running agent's configuration has settled it, and RESULT_WARNING if that agent
+ * does not tell enough to be sure.  `findings` has all results of one
  * database.  The list is empty for an agent of this version, and belongs to the survey's region. */
 status_finding_list_t upgrade_refusals (const survey_t *survey, status_finding_list_t findings);
 

@@ -241,7 +241,7 @@ static void s_examine_standbys (const txc_rm_t *rm, const PGresult *settings, co
                 .result = TXC_RM_UNSAFE,
                 .text = "the server has standbys, but the recovery role may not see their positions",
                 .consequence = "commits cannot wait for the standbys, so after a failover " FINDINGS_MIXED,
-                .remedy = "run txctl setup URL, and the GRANT of pg_read_all_stats that it prints",
+                .remedy = "GRANT pg_read_all_stats TO the recovery role",
                 .failover = "The standbys cannot be seen, so it is not known what a failover can lose."});
         return;
     }

@@ -278,17 +278,19 @@ preflight_result_t preflight_check (description_t *description, const layout_t *
 
 /* --- the running agents -------------------------------------------------------------------------- */
 
-/* Returns a line for each refusal that the description does not settle. */
-static const char *s_foresee (description_t *description, const doctor_options_t *doctor)
+/* Returns a line for each certain refusal, or for each possible one, that the description does not settle. */
+static const char *s_unsettled (description_t *description, health_finding_list_t refusals, bool is_certain)
 {
     const char *lines = "";
-    health_finding_list_t refusals = doctor_foresee (doctor);
     for (size_t i = 0; i < refusals.n; i++) {
         const health_finding_t *one = &refusals.items[i];
+        if ((one->result != RESULT_WARNING) != is_certain)
+            continue;
         bool stays = layout_database (&description->wanted, one->subject) != NULL;
         if (stays && !accept_covers (description_accepted (description, one->subject), one->check))
-            lines = region_printf (&description->region, "%s%s: %s\n  consequence: %s\n  remedy: %s\n", lines,
-                                   one->subject, one->text, one->consequence, one->remedy);
+            lines = region_printf (&description->region, "%s%s%s: %s\n  consequence: %s\n  remedy: %s\n",
+                                   lines, is_certain ? "" : "Warning: ", one->subject, one->text,
+                                   one->consequence, one->remedy);
     }
     return lines;
 }
@@ -301,11 +303,13 @@ bool preflight_check_upgrade (description_t *description, const cluster_t *clust
     doctor_options_t doctor = {.cluster = *cluster, .program = "txctl", .reuse_ms = UINT32_MAX};
     doctor.cluster.timeout_ms = cluster->timeout_ms < ASK_MS ? cluster->timeout_ms : ASK_MS;
     doctor.cluster.look_ms = 0;
-    if (!*s_foresee (description, &doctor))
-        return true;
+    health_finding_list_t refusals = doctor_foresee (&doctor);
 
     /* The operator may just have repaired a setting. */
-    const char *findings =
-        s_foresee (description, &(doctor_options_t){.cluster = *cluster, .program = "txctl"});
+    if (*s_unsettled (description, refusals, true))
+        refusals = doctor_foresee (&(doctor_options_t){.cluster = *cluster, .program = "txctl"});
+
+    fputs (s_unsettled (description, refusals, false), stderr);
+    const char *findings = s_unsettled (description, refusals, true);
     return !*findings || s_report_unsafe (options, findings);
 }

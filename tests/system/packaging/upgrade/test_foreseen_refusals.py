@@ -4,12 +4,13 @@ import json
 import os
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
 from cluster import Cluster, poll
-from databases import free_port
+from databases import free_port, set_up
 from test_previous_release import old_build, transfer_in_three_phases  # noqa: F401 (a fixture)
 
 pytestmark = pytest.mark.environment
@@ -63,11 +64,11 @@ class Site(Cluster):
         section = f"    {rm}\n"
         path.write_text(path.read_text().replace(section, f"{section}        settings\n            accept = {check}\n"))
 
-    def foreseen(self):
-        """The failed checks of doctor that concern the upgrade."""
+    def foreseen(self, result="failed"):
+        """The checks of doctor that concern the upgrade."""
         checks = json.loads(self.txctl("--json", "--timeout=30s", "doctor")[1])["checks"]
         return {f"{one['subject']} {one['check']}" for one in checks
-                if one["result"] == "failed" and "after the upgrade" in one["consequence"]}
+                if one["result"] == result and "after the upgrade" in one["consequence"]}
 
     def transfer(self):
         status, _, errors = self.txsql("\\begin 5s", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 1;",
@@ -118,3 +119,53 @@ def test_doctor_and_apply_name_the_refusals_while_the_old_agents_run(old_build, 
         site.restart_agent()
         poll(site.transfer, 30, "the new agent commits")
         assert "refuses new transactions" not in site.tail("agent", 1000)
+
+
+def test_the_old_agents_serve_after_the_new_setup(old_build, monkeypatch):  # noqa: F811
+    new_build = os.getcwd()
+    monkeypatch.setenv("TXC_BUILD", new_build)
+    with Site(old_build) as site:
+        site.start()
+        site.mariadb.sql("SET GLOBAL sync_binlog = 1")
+        poll(site.transfer, 30, "version 0.6 commits")
+
+        def set_up_with(build):
+            monkeypatch.setenv("TXC_BUILD", build)
+            for server in site.postgres, site.mariadb:
+                set_up(server.url(), work="shop")
+
+        set_up_with(new_build)
+        end = time.monotonic() + 3  # An agent reads the version each second.
+        while time.monotonic() < end:
+            assert site.transfer()
+        site.restart_agent()
+        poll(site.transfer, 30, "an old agent starts on the new schema")
+        checks = json.loads(site.txctl("--json", "--timeout=30s", "doctor")[1])["checks"]
+        assert {one["result"] for one in checks if one["check"] in ("rights", "privileges", "binlog_repair")} == {"ok"}
+
+        set_up_with(old_build)
+        assert site.transfer()
+
+
+def test_doctor_and_apply_warn_of_standbys_that_the_new_agent_may_not_see(old_build, monkeypatch):  # noqa: F811
+    new_build = os.getcwd()
+    monkeypatch.setenv("TXC_BUILD", new_build)
+    with Site(old_build) as site:
+        site.start()
+        site.mariadb.sql("SET GLOBAL sync_binlog = 1")
+        site.accept("bank_my", "asynchronous_failover")
+        site.build = new_build
+        assert site.foreseen("warning") == set()
+
+        site.others.append(site.postgres.replica(site.path("standby")))
+        site.foreseen()  # The old agent examines the server when doctor asks.
+        status, said = site.manage("apply")
+        assert status == 0 and said.count("GRANT pg_read_all_stats") == 1, said
+
+        site.postgres.psql("-c", "REVOKE pg_read_all_stats FROM shop_recovery")
+        assert site.foreseen("warning") == {"bank_pg asynchronous_failover"}
+
+        site.restart_agent()
+        poll(lambda: "GRANT pg_read_all_stats" in site.tail("agent", 1000), 30, "the new agent refuses")
+        site.postgres.psql("-c", "GRANT pg_read_all_stats TO shop_recovery")
+        poll(site.transfer, 30, "the new agent commits")
