@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #include "base/accept.h"
@@ -125,7 +126,9 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
         return;
 
     /* txcoord dev promises nothing about a failover. */
-    if (request->is_development && accept_covers (ACCEPT_ASYNCHRONOUS, finding->check))
+    bool is_about_failover =
+        accept_covers (ACCEPT_ASYNCHRONOUS, finding->check) || strcmp (finding->check, "binlog_format") == 0;
+    if (request->is_development && is_about_failover)
         return;
 
     bool is_task = finding->result >= TXC_RM_RISK;

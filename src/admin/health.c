@@ -325,7 +325,8 @@ static const finding_kind_t s_other_database = {
     .check = "identity",
     .result = RESULT_FAILED,
     .consequence = "that agent does not serve it",
-    .remedy = "correct the agent's configuration. If that database is the right one",
+    .remedy = "correct the agent's configuration, or promote a newer standby. If that database is the right "
+              "one, although it can lack commits",
 };
 static const finding_kind_t s_stuck_branches = {
     .check = "stuck",
@@ -396,7 +397,9 @@ static const finding_kind_t s_left_out = {
     .check = "replication",
     .result = RESULT_FAILED,
     .consequence = "commits go on without it, so a failover to it would lose them",
-    .remedy = "repair the standby, or its network, and do not promote it until it has caught up",
+    .remedy =
+        "repair the standby, or its network, and do not promote it until it has caught up. If it is gone "
+        "for good, restart the agent",
 };
 static const finding_kind_t s_no_progress = {
     .check = "progress",
@@ -458,8 +461,8 @@ static void s_add_other_database (health_findings_t *findings, const char *name,
                                   const char *endpoint)
 {
     health_add (findings, &s_other_database, name,
-                "agent %s at %s has reached another database or copy than the one on record", agent,
-                endpoint);
+                "agent %s at %s has reached another database or copy than the one on record, or an older one",
+                agent, endpoint);
     s_advise (findings, "txctl accept-database %s %s", name, agent);
 }
 

@@ -136,7 +136,7 @@ static void s_foresee_statement (forecast_t *self, const status_finding_t *repli
                                           (gap ? gap : replication)->text),
                    .remedy =
                        "make failover synchronous (see the runbook) and set accept = " ACCEPT_SYNCHRONOUS
-                       ", or let a promotion split transactions with accept = " ACCEPT_ASYNCHRONOUS});
+                       "; without a replica, or to accept that risk, set accept = " ACCEPT_ASYNCHRONOUS});
 }
 
 static void s_foresee_standbys (forecast_t *self, const survey_t *survey, const status_finding_t *replication)

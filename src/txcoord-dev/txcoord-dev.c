@@ -50,11 +50,11 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
                                             {"version", no_argument, NULL, 'V'},
                                             {0}};
 
-    /* The helpers of test frameworks pass no options on. */
-    self->accepted = getenv ("TXCOORD_DEV_ACCEPT");
     for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:a:tTyhV", options)) >= 0;) {
         if (option == 'd')
             self->shown = optarg;
+        else if (option == 'a' && self->accepted)
+            dev_fail (DEV_USAGE, "give --accept once, with commas between the names");
         else if (option == 'a')
             self->accepted = optarg;
         else if (option == 't')
@@ -69,6 +69,10 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
         } else
             exit (DEV_USAGE);
     }
+
+    /* The helpers of test frameworks pass no options on. */
+    if (!self->accepted)
+        self->accepted = getenv ("TXCOORD_DEV_ACCEPT");
 
     if (self->is_temporary && (self->shown || self->tutorial))
         dev_fail (DEV_USAGE, "--temporary leaves nothing behind, so leave out --directory and --tutorial");

@@ -79,6 +79,10 @@ static bool s_take_value (const ctl_option_t *option, const char *text, void *me
         *(bool *) member = true;
         return true;
     case CTL_TEXT:
+        if (*(const char **) member && strcmp (option->name, "accept") == 0) {
+            fputs ("txctl: give --accept once, with commas between the names\n", stderr);
+            return false;
+        }
         *(const char **) member = text;
         return true;
     case CTL_DURATION:

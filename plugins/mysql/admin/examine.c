@@ -210,7 +210,7 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
         "*NT", s_read_variable, self, error);
     if (rc == 0 && self->is_enabled)
         rc = my_query (conn, "SHOW GLOBAL STATUS WHERE " S_SEMI_SYNC, "*NT", s_read_variable, self, error);
-    if (rc == 0)
+    if (rc == 0 && self->has_log)
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_read_session, self, error);
     if (rc != 0 || conn->mariadb)
         return rc;
@@ -282,7 +282,7 @@ static void s_ask_for_statement (const s_replication_t *self, const findings_t *
                       .consequence = "if the server has a replica and that is promoted, " FINDINGS_MIXED,
                       .remedy =
                           "make failover synchronous (see the runbook) and set accept = " ACCEPT_SYNCHRONOUS
-                          ", or let a promotion split transactions with accept = " ACCEPT_ASYNCHRONOUS});
+                          "; without a replica, or to accept that risk, set accept = " ACCEPT_ASYNCHRONOUS});
 }
 
 static txc_rm_finding_t s_replication (const s_replication_t *self)

@@ -125,16 +125,15 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
 #define S_IS_GHOST "t.NAME LIKE '%gho%' AND t.NAME REGEXP '/_.+_gho(#|$)'"
 
 /* Of a server's databases, an agent examines only one often, and the others when the findings of that one
- * change.  So a note tells of gh-ost in any database. */
+ * change.  So a note tells of gh-ost in any database.  GROUP_CONCAT would need a temporary table on disk. */
 int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     static const char fine[] = "gh-ost is not running";
     char sql[400], text[S_TEXT_SIZE];
-    snprintf (
-        sql, sizeof sql,
-        "SELECT CONCAT('gh-ost has tables in these databases of the server: ',"
-        " GROUP_CONCAT(DISTINCT SUBSTRING_INDEX(t.NAME, '/', 1) SEPARATOR ', ')) FROM %s_TABLES t WHERE %s",
-        s_catalog (conn), S_IS_GHOST);
+    snprintf (sql, sizeof sql,
+              "SELECT CONCAT('gh-ost has tables in this server: ', COUNT(*), ', such as ', MAX(t.NAME))"
+              " FROM %s_TABLES t WHERE %s",
+              s_catalog (conn), S_IS_GHOST);
 
     txc_rm_error_t cause;
     int rc = my_value (conn, sql, text, sizeof text, &cause);
@@ -145,7 +144,7 @@ int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_e
                     &(txc_rm_finding_t){.check = s_gh_ost.check,
                                         .result = TXC_RM_NOTE,
                                         .text = text,
-                                        .consequence = "agents refuse new transactions in these databases"});
+                                        .consequence = "agents refuse new transactions in their databases"});
     if (!text[0] || !my_info (conn->my).database)
         return 0;
     return s_judge_tables (conn, findings, S_IS_GHOST, "gh-ost has no table in this database", s_gh_ost,

@@ -224,6 +224,7 @@ struct txc_rm_conn {
     uint64_t server_start; /* when the server was started, by its own clock; ids repeat after a restart */
     bool mariadb;          /* false: the server is MySQL */
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
+    uint32_t schema_version;     /* as it was last read; 0: it is not known */
     my_live_t live;
     my_identified_t identified;
     my_semi_sync_t proven; /* with which my_await_replicas has last succeeded; all 0 after a failure */

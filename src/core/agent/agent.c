@@ -912,6 +912,7 @@ void agent_database (const agent_t *self, uint32_t rm, database_view_t *view)
 {
     ASSERT (rm < self->context.config.n_rms);
     database_view (self->databases[rm], view);
+    replication_view (self->replication[rm], view);
 }
 
 bool agent_rm_is_up (const agent_t *self, uint32_t rm)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/agent/replication.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,6 +55,7 @@ struct replication {
     bool is_synchronous;
     bool has_synchronous_backup; /* a backup's report can end the server's own waits */
     bool awaits_each;            /* the synchronous standbys are not enough */
+    bool uses_names;             /* a named standby has connected, so the names are not all misspelt */
     buffer_t candidates;
     uint64_t synchronous_until_ms; /* the server is expected to become synchronous again until then */
 
@@ -85,9 +87,9 @@ void replication_destroy (replication_t **self_p)
 /* --- the states of the standbys ------------------------------------------------------------------ */
 
 /* Backups and logical subscribers get the log, too, but cannot replace the server. */
-static bool s_is_candidate (const standbys_t *standbys, const standby_t *standby)
+static bool s_is_candidate (const replication_t *self, const standby_t *standby)
 {
-    return standby->is_server && (standby->is_named || !standbys->has_names);
+    return standby->is_server && (standby->is_named || !self->uses_names);
 }
 
 static bool s_is_awaited (const replication_t *self, const candidate_t *candidate)
@@ -179,10 +181,13 @@ static void s_take_standbys (replication_t *self, const standbys_t *standbys, ui
 {
     self->is_synchronous = standbys->n_synchronous > 0;
     self->has_synchronous_backup = false;
+    self->uses_names &= standbys->has_names;
+    for (uint32_t i = 0; i < standbys->count; i++)
+        self->uses_names |= standbys->list[i].is_server && standbys->list[i].is_named;
 
     for (const standby_t *standby = standbys->list; standby < standbys->list + standbys->count; standby++) {
         self->has_synchronous_backup |= standby->is_synchronous && !standby->is_server;
-        if (!s_is_candidate (standbys, standby))
+        if (!s_is_candidate (self, standby))
             continue;
 
         /* A scan can return after a poll that began later. */
@@ -200,9 +205,12 @@ static void s_take_standbys (replication_t *self, const standbys_t *standbys, ui
 
     candidate_t *kept = (void *) self->candidates.bytes;
     size_t n_kept = 0;
-    EACH_CANDIDATE (self, candidate)
+    EACH_CANDIDATE (self, candidate) {
+        if (!s_is_candidate (self, &candidate->standby))
+            continue;
         if (s_lists (standbys, candidate->standby.id) || s_judge_missed (self, candidate, began_ms))
             kept[n_kept++] = *candidate;
+    }
     self->candidates.size = n_kept * sizeof *kept;
 }
 
@@ -254,10 +262,11 @@ static void s_publish (replication_t *self)
 
 static void s_blame (const candidate_t *candidate, errinfo_t *error)
 {
-    error_set (error, TXC_ERMFAIL,
-               "the standby \"%s\" does not keep up with the database, so a failover could lose the "
-               "transaction. Repair or stop that standby, or leave it out of the agent's key standbys",
-               candidate->standby.name);
+    error_set (
+        error, TXC_ERMFAIL,
+        "the standby \"%s\" does not keep up, so a failover could lose the transaction. Repair it; or if it "
+        "is gone, end its sender at the primary (process %" PRIu64 ")",
+        candidate->standby.name, candidate->standby.id);
 }
 
 /* --- queries ------------------------------------------------------------------------------------- */
@@ -429,6 +438,7 @@ void replication_scanned (replication_t *self, const work_done_t *done, uint64_t
     if (done->lock != self->lock) { /* This can be another server. */
         self->lock = done->lock;
         self->candidates.size = 0;
+        self->uses_names = false;
         self->query.number = 0;
     }
 
@@ -447,6 +457,14 @@ unsigned replication_summary (const replication_t *self)
     unsigned has_stalled = s_find_in_state (self, STALLED) != NULL;
     unsigned has_left_out = s_find_in_state (self, LEFT_OUT) != NULL;
     return is_replicated | has_stalled << 1 | has_left_out << 2;
+}
+
+void replication_view (const replication_t *self, database_view_t *view)
+{
+    const candidate_t *stalled = s_find_in_state (self, STALLED),
+                      *left_out = s_find_in_state (self, LEFT_OUT);
+    view->stalled_standby = stalled && s_holds_lock (self) ? stalled->standby.name : "";
+    view->left_out_standby = left_out && s_holds_lock (self) ? left_out->standby.name : "";
 }
 
 void replication_describe (const replication_t *self, rm_entry_t *entry)

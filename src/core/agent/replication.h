@@ -21,6 +21,7 @@
 #define CORE_AGENT_REPLICATION_H
 
 #include "core/agent/context.h"
+#include "core/agent/view.h"
 
 typedef struct replication replication_t;
 
@@ -41,6 +42,9 @@ void replication_work_done (replication_t *self, const work_done_t *done);
 
 /* Returns a small number that changes when replication_describe begins to say something else. */
 unsigned replication_summary (const replication_t *self);
+
+/* Adds the standbys that are behind to the view.  Their names are valid until the next event. */
+void replication_view (const replication_t *self, database_view_t *view);
 
 /* Fills in what a heartbeat says about the standbys.  Call it after database_describe. */
 void replication_describe (const replication_t *self, rm_entry_t *entry);

@@ -82,6 +82,9 @@ typedef struct database_view {
     const blob_t *unlogged; /* markers of commits for which the coordinator's log has no outcome */
     marker_t restore;       /* the note of a restore (protocol/markers.h); kind 0: there is none */
     bool truncated;         /* the database has more markers than one scan reads */
+
+    /* The name of a standby of the database in each of these states (replication.h), or "". */
+    const char *stalled_standby, *left_out_standby;
 } database_view_t;
 
 #endif

@@ -185,9 +185,9 @@ typedef struct rm_entry {
     bool needs_prepare;
     uint64_t left;
     uint64_t age_ms;
-    /* always true; only programs of 0.6 read it */
+    /* the agent knows PathProbe and Detour; in the directory: so does the leader */
     bool takes_detours;
-    /* the same */
+    /* in AgentHello: the agent reads the names of sessions whose pad is proof_callee_pad */
     bool unmasks_tokens;
     /* in AgentHello: a yes vote counts only after a ReplicationReply */
     bool is_replicated;

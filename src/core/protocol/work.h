@@ -207,10 +207,10 @@ typedef struct work {
     bool refuse;         /* SETTLE */
     /* SETTLE with `refuse`, READ_ROWS, WRITE_ROWS: a commit or a row counts only when a replica has it. */
     bool awaits_replicas;
-    bool for_vote;       /* SETTLE, REPLICATION: the leader waits for the answer, to decide */
-    bool validates;      /* SETTLE: nobody is known to have validated the branch after its prepare */
-    bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
-    bool prepared; /* END_SESSION */
+    bool for_vote;  /* SETTLE, REPLICATION: the leader waits for the answer, to decide */
+    bool validates; /* SETTLE: nobody is known to have validated the branch after its prepare */
+    bool by_name;   /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
+    bool prepared;  /* END_SESSION */
     bool read_markers;      /* SCAN */
     bool skips_taken_lock;  /* RECOVER: do not wait for a lock that is taken */
     bool speaks_for_server; /* RECOVER, SCAN: no other database of this server reports on it */

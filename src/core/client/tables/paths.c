@@ -81,7 +81,8 @@ static void s_send_round (paths_t *self, path_t *path)
 
 void paths_doubt (paths_t *self, uint64_t route, const rm_entry_t *entry)
 {
-    if (route == 0 || !entry)
+    /* An older daemon would drop the whole frame that contains a probe. */
+    if (route == 0 || !entry || !entry->takes_detours)
         return;
 
     /* Without memory, the next repetition of the request tries again. */

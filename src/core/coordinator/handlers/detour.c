@@ -12,7 +12,8 @@ static const known_agent_t *s_agent_at (const leadership_t *self, const char *en
 {
     const known_agent_t *found = NULL;
     AGENTS_EACH (self->agents, agent) {
-        if (agent->n_rms == 0 || strcmp (agent->rms[0].endpoint, endpoint) != 0)
+        if (agent->n_rms == 0 || !agent->rms[0].takes_detours ||
+            strcmp (agent->rms[0].endpoint, endpoint) != 0)
             continue;
         if (!found || agent->heard_ms > found->heard_ms)
             found = agent;

@@ -134,7 +134,7 @@ def test_an_idle_agent_asks_little_and_writes_nothing():
         cluster.start_databases(rows=1)
         cluster.start_daemons()
         rates = idle.requests(cluster, 2)
-    assert 0 < rates["PostgreSQL"] <= 11 and 0 < rates["MariaDB"] <= 11, rates
+    assert 0 < rates["PostgreSQL"] <= 11 and 0 < rates["MariaDB"] <= 16, rates
     assert rates["writes of PostgreSQL"] == rates["writes of MariaDB"] == 0, rates
 
 

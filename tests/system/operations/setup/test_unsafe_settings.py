@@ -217,7 +217,8 @@ def test_a_standby_that_the_agent_cannot_see(cluster):
             assert "can split" in doctor(cluster)[1]["bank_pg"]
     await_commits(cluster)
 
-    cluster.sections["pg"] = cluster.agent_config("pg").split("\nrm\n")[1] + '        standbys = "Standby, absent, primary"\n'
+    section = cluster.agent_config("pg").split("\nrm\n")[1]
+    cluster.sections["pg"] = section + '        standbys = "Standby, absent, primary"\n'
     cluster.start_agent("pg")
     cluster.wait_ready()
     status, out, _ = cluster.txctl("status")

@@ -106,9 +106,12 @@ def fields(value, path=()):
 
 
 def each_dropped(answer):
-    """Removes one field after the other, and yields its path meanwhile.  An answer without "ok" is a refusal."""
+    """Removes one field after the other, and yields its path meanwhile.  An answer without "ok" is a refusal.
+
+    A daemon of 0.6 sends neither the versions nor the state of the replication.
+    """
     for parent, path in fields(answer):
-        if path != ("ok",):
+        if path not in (("ok",), ("versions",), ("rms", "replication")):
             value = parent.pop(path[-1])
             yield ".".join(path)
             parent[path[-1]] = value

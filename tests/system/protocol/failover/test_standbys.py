@@ -6,6 +6,7 @@ All settings are the defaults, unless a case names one.
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import time
@@ -219,6 +220,26 @@ def test_only_the_named_standbys_are_awaited(site):
     resume()
     assert Code.OK not in fail_over_after_a_stall(site)
     assert site.torn() == []
+
+
+@pytest.mark.slow
+def test_a_misspelt_name_does_not_turn_the_wait_off(site):
+    site.follow()
+    site.start("standbys = naer")
+    assert Code.OK not in fail_over_after_a_stall(site)
+    assert site.torn() == []
+
+
+@pytest.mark.slow
+def test_the_advice_for_a_standby_that_is_gone_lets_commits_go_on(site):
+    standby = site.follow()
+    site.start()
+    standby.signal(signal.SIGSTOP)
+    sender = re.search(r"process (\d+)", str(site.transfer(1)))[1]
+    poll(lambda: "does not keep up" in site.cluster.tail("agent_pg"), 30, "the agent's log says so")
+    site.primary.psql("-c", f"SELECT pg_terminate_backend({sender})")
+    assert site.transfer(1) == Code.OK
+    standby.kill()
 
 
 @pytest.mark.slow
