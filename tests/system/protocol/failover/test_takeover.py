@@ -136,9 +136,9 @@ class Site:
         """Nothing is torn or called lost, and all that applications were told is true."""
         self.bank.stop_load()
         self.bank.check()
-        for rm in BANKS:
-            code, out, err = self.cluster.txctl("--timeout", "30s", "lost", rm)
-            assert code == 0, f"nothing is called lost in {rm}: {out + err}"
+        for rm in BANKS:  # A takeover that was ordered earlier can still come, and then the list is not known yet.
+            poll(lambda rm=rm: self.cluster.txctl("--timeout", "30s", "lost", rm)[0] == 0, BLOCKADE,
+                 f"nothing is called lost in {rm}")
 
     def lists_exactly_what_is_torn(self, rm):
         """Returns the transfers that this database has lost."""

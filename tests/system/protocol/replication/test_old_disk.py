@@ -9,8 +9,6 @@ import pytest
 from cluster import Cluster, poll
 from disks import Disks
 
-pytestmark = pytest.mark.asan
-
 NOTICED = "has lost what it had confirmed"
 
 
