@@ -19,7 +19,7 @@ RUNS = [
     "--seeds 1-15 --kv --hostile",
     "--seeds 81-100 --kv --goes-back",
     "--seeds 1-100 --snapshots --mode mixed",
-    "--seeds 3411-3411 --snapshots --mode 3pc",
+    "--seeds 1220-1220 --mode 3pc",
     "--seeds 1-30 --snapshots --hostile",
     "--seeds 1-40 --lasting --mode mixed",
     "--seeds 1-150 --crowded --mode mixed",

@@ -47,13 +47,11 @@ static void s_send_to_agent (const request_t *request, const roster_entry_t *pee
     message->participant.database = peer->database;
 }
 
-static bool s_lists_endpoint (const blob_t *roster, const char *endpoint)
+static bool s_lists_endpoint (const roster_entry_t *entry, const char *endpoint)
 {
-    roster_entry_t entry;
-    for (size_t at = 0; roster_next (roster, &at, &entry);)
-        for (uint32_t i = 0; i < entry.n_endpoints; i++)
-            if (strcmp (entry.endpoints[i], endpoint) == 0)
-                return true;
+    for (uint32_t i = 0; i < entry->n_endpoints; i++)
+        if (strcmp (entry->endpoints[i], endpoint) == 0)
+            return true;
     return false;
 }
 
@@ -64,8 +62,8 @@ static bool s_has_bit (uint64_t set, uint32_t index)
 
 /* Sends a request to every other participant whose bit in `done` is not set.  Any agent of a database may
  * hold its lock by now, so all of them get the request.  The roster lists only the agents that the leader
- * knew at the prepare.  If this agent is not among them, it may serve another participant's database, too, so
- * it also sends to itself. */
+ * knew at the prepare.  This agent may serve another participant's database although it is not listed there,
+ * so it then also sends to itself. */
 static void s_tell (participants_t *participants, const agent_participant_t *participant, msg_type_t type,
                     uint64_t done, uint8_t vote)
 {
@@ -74,7 +72,6 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
     if (!s_has_bit (done, GROUP_INDEX))
         s_send (&request, ROUTE_LEADER);
 
-    bool is_missing_from_roster = !s_lists_endpoint (participant->roster, context->config.endpoint);
     roster_entry_t peer = {.token = 0};
     size_t at = 0;
 
@@ -85,7 +82,7 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
         for (uint32_t i = 0; i < peer.n_endpoints; i++)
             s_send_to_agent (&request, &peer, peer.endpoints[i]);
         uint8_t rm;
-        if (is_missing_from_roster && context_find_rm (context, peer.rm, &rm))
+        if (!s_lists_endpoint (&peer, context->config.endpoint) && context_find_rm (context, peer.rm, &rm))
             s_send_to_agent (&request, &peer, context->config.endpoint);
     }
 }

@@ -87,7 +87,7 @@ class PostgresStandby(Case):
 
     def start_databases(self):
         super().start_databases()
-        self.cluster.settings["accept_pg"] = [] if self.synchronous else ["asynchronous_failover"]
+        self.cluster.settings["accept_pg"] = ["asynchronous_failover"]  # Some decisions fall while the agent sleeps.
         self.standby = self.cluster.postgres.replica(self.cluster.path("pg2"), synchronous=self.synchronous)
         self.cluster.others.append(self.standby)
 

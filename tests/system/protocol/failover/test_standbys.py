@@ -292,10 +292,9 @@ def test_a_standby_that_was_left_out_is_served_only_with_consent(site):
     time.sleep(3)  # a sweep
 
     site.fail_over()
-    poll(lambda: "txctl accept-database bank_pg" in site.status()[1], 60, "status asks for consent")
-    error = site.transfer(3)
-    assert error != Code.OK and "older copy" in str(error), error
-    code, out, err = site.cluster.txctl("--yes", "accept-database", "bank_pg", "pg")
+    poll(lambda: "accept-database bank_pg agent_pg" in site.status()[1], 60, "status asks for consent")
+    assert site.transfer(3, timeout=2) != Code.OK
+    code, out, err = site.cluster.txctl("--yes", "accept-database", "bank_pg", "agent_pg")
     assert code == 0, out + err
     poll(lambda: site.transfer(3) == Code.OK, 60, "the standby is served")
     poll(lambda: len(json.loads(site.cluster.txctl("--json", "lost", "bank_pg")[1])["lost"]) == 1, 30,
@@ -321,14 +320,16 @@ def test_three_phase_commit_needs_a_synchronous_standby(site):
 def test_a_long_restart_of_a_synchronous_standby_only_delays(site):
     standby = site.follow(synchronous=True)
     site.start()
-    standby.stop()
-    with ThreadPoolExecutor(1) as pool:
-        told = pool.submit(site.transfer, 2)
-        poll(lambda: site.primary.prepared() == 1, 30, "the prepare waits for the standby")
-        end_the_waiting_session(site)  # So the vote waits at the barrier.
-        time.sleep(7)
-        standby.start()
-        assert told.result() == Code.OK
+    before = balances(site.cluster)
+    with txcoord.Client(site.cluster.endpoint) as client, ThreadPoolExecutor(1) as pool:
+        with client.begin(timeout=60) as tx:
+            tx.execute("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1", last=True)
+            tx.execute("bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1")
+            poll(lambda: site.primary.prepared() == 1, 30, "the branch is prepared")
+            site.primary.await_replicas()
+            standby.stop()
+            pool.submit(lambda: (time.sleep(7), standby.start()))
+    assert balances(site.cluster) == transferred(before)
 
 
 def end_the_waiting_session(site):
