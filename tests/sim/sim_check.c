@@ -117,8 +117,9 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
         if (message->phase2.marked && branch->voted_yes)
             branch->awaited_by = message->epoch;
     }
-    if (branch && branch->unclaimed && tx->commit_sent && !sim_tx_wrote (tx))
-        return; /* the branch of a doubled call, in a transaction that only reads */
+    bool is_forged = sim_forger && (!branch || !branch->server);
+    if ((is_forged || (branch && branch->unclaimed)) && tx->commit_sent && !sim_tx_wrote (tx))
+        return; /* a forged name, or the branch of a doubled call, in a transaction that only reads */
     if (branch && branch->voted_read_only && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
         return; /* a stray branch of a transaction that only reads */
     if (tx->logged == SIM_OUTCOME_COMMIT) {

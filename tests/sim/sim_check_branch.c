@@ -203,8 +203,11 @@ static void s_check_second_phase (sim_t *sim, sim_branch_t *branch)
         sim_contradiction (sim, tx, "commit-undecided", "%s commits, no majority has pre-committed",
                            sim_branch_name (branch));
     /* A sweep tells an agent to commit, too: it lists the branches of commits that have ended. */
-    if (!branch->told_commit && !participants_decided && !(branch->was_listed && branch->reappeared) &&
-        !tx->operated)
+    bool is_asked = branch->told_commit || participants_decided ||
+                    (branch->was_listed && branch->reappeared) || tx->operated;
+    if (!is_asked && tx->limit == SIM_WAIVER_ROW_LOST) /* a second majority has decided */
+        sim_waive (sim, tx, tx->limit);
+    else if (!is_asked)
         sim_violation (sim, "commit-unasked", "%s commits, nobody decided so", sim_branch_name (branch));
     if (sim_tx_is_told_rolled_back (tx) && !tx->operated)
         sim_contradiction (sim, tx, "commit-after-rolled-back", "%s commits, it was told rolled back",

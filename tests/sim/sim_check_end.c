@@ -145,7 +145,8 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
     else if (!is_logged && s_is_shown_unlogged (tx))
         sim->stats->tears_reported++;
-    else if (s_is_lost_by_log (sim, tx) && (branch->rm->went_back || branch->by_hand))
+    else if (s_is_lost_by_log (sim, tx) &&
+             (branch->rm->went_back || branch->by_hand || tx->limit == SIM_WAIVER_ROW_LOST))
         sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST);
     else if (s_is_rolled_back_by_old_log (tx))
         sim_waive (sim, tx, SIM_WAIVER_LOST_DECISION);
