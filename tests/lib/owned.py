@@ -73,8 +73,9 @@ class Owned(Cluster):
     # --- txcoord
 
     def setup(self, kind, *options, database="bank", status=0):
-        """Runs txctl setup.  A server with a binary log gets the statement about failover, or a later --accept."""
-        if "asynchronous_failover" in self.server(kind).risks():
+        """Runs txctl setup.  A server with a binary log gets the statement about failover, or else the --accept."""
+        has_accept = any(option.startswith("--accept") for option in options)
+        if "asynchronous_failover" in self.server(kind).risks() and not has_accept:
             options = ("--accept=asynchronous_failover", *options)
         done = subprocess.run(setup_command(self.server(kind).url(database=database), *options), capture_output=True,
                               text=True, stdin=subprocess.DEVNULL, check=False)

@@ -523,9 +523,7 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
 
     if (rc == 0 && identity->logs_prepares)
         rc = my_needs_barrier (conn, &identity->is_replicated, error);
-
-    /* The query needs a temporary table on disk, and only a setup raises the version. */
-    if (rc == 0 && conn->schema_version < SCHEMA_VERSION)
+    if (rc == 0)
         rc = my_tell_schema_version (conn, &conn->schema_version, error);
     identity->schema_version = conn->schema_version;
     return rc;

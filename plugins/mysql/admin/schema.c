@@ -89,6 +89,13 @@ static uint32_t s_version (const s_inventory_t *self)
 
 int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t *version, txc_rm_error_t *error)
 {
+    /* The list of routines needs a temporary table on disk, so a known version is only confirmed. */
+    if (*version == SCHEMA_VERSION) {
+        int rc = my_run (conn, error, "CALL %s." MY_VERSION_PREFIX "%d()", conn->schema, SCHEMA_VERSION);
+        if (rc == 0 || rc == MY_LOST)
+            return rc;
+    }
+
     s_inventory_t inventory = {0};
     int rc = s_ask (conn, FOR_RECOVERY, &inventory, error);
     if (rc == 0 && s_version (&inventory) == 0)
