@@ -146,6 +146,6 @@ END;
 
 -- The name tells the version of txcoord's tables and procedures, so this one comes last.
 CREATE PROCEDURE txcoord_version_3 ()
-NO SQL SQL SECURITY DEFINER
+NO SQL SQL SECURITY INVOKER
 BEGIN
 END;
