@@ -42,7 +42,6 @@ coordinator_sources = \
 	src/core/coordinator/replica.c src/core/coordinator/replica.h src/core/coordinator/settings.h \
 	src/core/coordinator/status.c src/core/coordinator/view.c src/core/coordinator/view.h \
 	src/core/coordinator/handlers/commit.c src/core/coordinator/handlers/commit.h \
-	src/core/coordinator/handlers/detour.c src/core/coordinator/handlers/detour.h \
 	src/core/coordinator/handlers/hello.c src/core/coordinator/handlers/hello.h \
 	src/core/coordinator/handlers/inquiry.c src/core/coordinator/handlers/inquiry.h \
 	src/core/coordinator/handlers/operator.c src/core/coordinator/handlers/operator.h \
@@ -119,7 +118,6 @@ client_sources = \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
-	src/core/client/tables/paths.c src/core/client/tables/paths.h \
 	src/core/client/tables/sessions.c src/core/client/tables/sessions.h \
 	src/core/client/tables/session.c src/core/client/tables/session.h src/core/client/tables/transaction.c \
 	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h

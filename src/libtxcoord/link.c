@@ -128,15 +128,6 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
         s_note_no_memory (self);
 }
 
-void link_send_detour (link_t *self, const char *endpoint, const char *leader, const msg_t *message)
-{
-    MAGIC_CHECK (self, LINK_MAGIC);
-    uint64_t route = s_agent_route (self, message->route, endpoint);
-    uint64_t carrier = replica_links_route (&self->coordinators, self->net, leader);
-    if (net_send_detour (self->net, route, endpoint, carrier, message) == TXC_ENOMEM)
-        s_note_no_memory (self);
-}
-
 static void s_close_agent (link_t *self, int i)
 {
     net_disconnect (self->net, self->agents[i].route);

@@ -28,9 +28,6 @@ void link_destroy (link_t **self_p);
  * because the core repeats its requests. */
 void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
-/* Does the same for a message to an agent that takes the detour through the leader at this endpoint. */
-void link_send_detour (link_t *self, const char *endpoint, const char *leader, const msg_t *message);
-
 /* Closes the routes to former coordinators, and the blocked ones, which the next message opens again.  Must
  * not be called while messages are received. */
 void link_close_others (link_t *self, const client_t *core);

@@ -105,10 +105,7 @@ static void s_carry_out (shell_t *self)
         const char *endpoint = message->route == ROUTE_LEADER ? client_leader (self->core)
                                                               : client_endpoint (self->core, message->route);
         ASSERT (endpoint != NULL);
-        if (message->takes_detour)
-            link_send_detour (self->link, endpoint, client_leader (self->core), message);
-        else
-            link_send (self->link, endpoint, message);
+        link_send (self->link, endpoint, message);
         self->unsent++;
     }
 

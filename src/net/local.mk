@@ -6,12 +6,12 @@ src_net_libnet_la_SOURCES = \
 	src/net/host.c src/net/host.h \
 	src/net/keyring.c src/net/keyring.h \
 	src/net/net.c src/net/net.h \
-	src/net/net_detour.c src/net/net_send.c \
+	src/net/net_send.c \
 	src/net/net_impl.h src/net/net_keys.c src/net/net_peers.c \
 	src/net/send_quota.c src/net/send_quota.h \
 	src/net/roles.c src/net/roles.h \
 	src/net/routes.c src/net/routes.h \
 	src/net/secure.c src/net/secure.h \
 	src/net/socket.c src/net/socket.h
-src_net_libnet_la_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS) $(SODIUM_CFLAGS)
-src_net_libnet_la_LIBADD = src/os/libsecret.la $(ZMQ_LIBS) $(SODIUM_LIBS)
+src_net_libnet_la_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)
+src_net_libnet_la_LIBADD = src/os/libsecret.la $(ZMQ_LIBS)

@@ -354,7 +354,6 @@ static void s_malformed (net_t *self, uint64_t route, size_t size, const char *w
 typedef struct s_visit {
     net_t *net;
     uint64_t route, peer;
-    bool is_detour; /* the frame has come inside of an envelope */
     net_visit_fn *visit;
     void *arg;
     char key[KEY_TEXT + 1]; /* of the connection */
@@ -411,29 +410,6 @@ static bool s_accept_relayed (net_t *self, const msg_t *message)
     return true;
 }
 
-static void s_visit_message (void *arg, const msg_t *message);
-
-/* Visits the messages inside of an envelope, each with the rights of its first sender. */
-static void s_visit_detour (const s_visit_t *outer, const msg_t *envelope)
-{
-    buffer_t frame;
-    const char *key;
-    const route_t *route = net_take_detour (outer->net, outer->route, envelope, &frame, &key);
-    if (!route)
-        return;
-
-    s_visit_t inner = {.net = outer->net,
-                       .route = route->number,
-                       .is_detour = true,
-                       .visit = outer->visit,
-                       .arg = outer->arg};
-    copy_text (inner.key, sizeof inner.key, key);
-    int rc = frame_read (frame.bytes, frame.size, s_visit_message, &inner);
-    if (rc)
-        s_malformed (inner.net, inner.route, frame.size, txc_strerror (rc));
-    free (frame.bytes);
-}
-
 static void s_visit_message (void *arg, const msg_t *message)
 {
     s_visit_t *self = arg;
@@ -454,20 +430,11 @@ static void s_visit_message (void *arg, const msg_t *message)
         return;
     }
 
-    /* A follower that relays an envelope passes it on unopened. */
-    bool is_envelope = message->type == MSG_DETOUR_DELIVERY || message->type == MSG_DETOUR_RETURN;
-    if (is_envelope && !is_relayed) {
-        if (!self->is_detour)
-            s_visit_detour (self, message);
-        return;
-    }
-
     msg_t routed = *message;
     branch_ref_t granted[BRANCHES_MAX];
     if (sender)
         role_limit (sender, &routed, granted);
     routed.route = self->route;
-    routed.takes_detour = self->is_detour;
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;
     routed.grant = sender ? sender->grant : (key_grant_t){0};

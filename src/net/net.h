@@ -153,12 +153,6 @@ void net_disconnect (net_t *self, uint64_t route);
  * counted as dropped); TXC_ELIMIT: the message is too large; TXC_ENOMEM. */
 int net_send (net_t *self, uint64_t route, const msg_t *message);
 
-/* Sends a client's message to an agent through the leader.  route and endpoint are the agent's, and leader is
- * the route to the leader.  The answers arrive as if they had come on the agent's route.  Returns as
- * net_send. */
-int net_send_detour (net_t *self, uint64_t route, const char *endpoint, uint64_t leader,
-                     const msg_t *message);
-
 /* Returns the bytes of the large frames that ZeroMQ has not sent to this peer yet (send_quota.h). */
 size_t net_unsent (net_t *self, uint64_t route);
 

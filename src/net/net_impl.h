@@ -6,7 +6,6 @@
  *   net_send.c    sockets, and sending frames
  *   net_keys.c    the keyring, and outgoing connections with keys
  *   net_peers.c   incoming connections
- *   net_detour.c  frames between a client and an agent that travel through the leader
  *
  * A "link" is a route for which this process has connected, and which has a socket
  * of its own.  A "peer" has connected to the listening socket.
@@ -23,9 +22,8 @@
 
 enum {
     MAGIC = 0x6e65742e,
-    DETOUR_IDLE_MS = 600000, /* an agent forgets a detour that is silent for so long */
-    SPARE_FRAMES = 16,       /* frames that are kept for later messages */
-    RECONNECT_PAUSE_MS = 40  /* before a connection is tried again with keys; doubles each time */
+    SPARE_FRAMES = 16,      /* frames that are kept for later messages */
+    RECONNECT_PAUSE_MS = 40 /* before a connection is tried again with keys; doubles each time */
 };
 
 /* The state of a link with keys, which is made anew when a handshake fails. */
@@ -86,9 +84,6 @@ enum {
 /* Begins a new window if the present one is over, and says how many reports that one has left out. */
 void net_renew_window (net_t *self);
 
-/* Does net_send for a route with a connection. */
-int net_send_directly (net_t *self, uint64_t route, const msg_t *message);
-
 /* Gives a route's frame to ZeroMQ, or drops it.  True if the peer is gone, and the route is useless. */
 bool net_send_frame (net_t *self, route_t *route);
 
@@ -132,14 +127,6 @@ bool net_awaits_handshake (const route_t *route);
 /* Looks after the connections with keys: ZeroMQ gives up one that was refused, and tries for ever with a key
  * that is wrong.  Returns after how many milliseconds to call it again, or 0 if no message waits for that. */
 uint32_t net_look_at_links (net_t *self);
-
-/* --- net_detour.c */
-
-/* Takes a DETOUR_DELIVERY or DETOUR_RETURN that has come on the route `carrier`.  If it completes a frame,
- * the result is the route of the frame's sender, *key is that sender's key, and the caller must free the
- * bytes of *frame.  Otherwise the result is NULL. */
-route_t *net_take_detour (net_t *self, uint64_t carrier, const msg_t *envelope, buffer_t *frame,
-                          const char **key);
 
 /* --- net_peers.c */
 

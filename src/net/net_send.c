@@ -202,20 +202,15 @@ static bool s_begin_frame (net_t *self, route_t *route)
 
 bool net_probe (net_t *self, route_t *route)
 {
-    /* A detour has no connection that could close, so only a long silence tells that its client is gone. */
-    bool is_gone;
-    if (route->detour)
-        is_gone = net_now_ms() >= route->detour->heard_ms + DETOUR_IDLE_MS;
-    else
-        is_gone = s_begin_frame (self, route) && net_send_frame (self, route);
-
+    bool is_gone = s_begin_frame (self, route) && net_send_frame (self, route);
     if (is_gone)
         net_forget (self, route);
     return !is_gone;
 }
 
-int net_send_directly (net_t *self, uint64_t number, const msg_t *message)
+int net_send (net_t *self, uint64_t number, const msg_t *message)
 {
+    MAGIC_CHECK (self, MAGIC);
     route_t *route = routes_find (&self->routes, number);
     if (!route) {
         self->counters.dropped++;
@@ -252,6 +247,13 @@ int net_send_directly (net_t *self, uint64_t number, const msg_t *message)
             return TXC_ECONN;
         }
     }
+}
+
+size_t net_unsent (net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    return route ? send_quota_used (route->send_quota) : 0;
 }
 
 void net_check_route (net_t *self, uint64_t number)

@@ -115,10 +115,5 @@ void routes_remove (routes_t *self, route_t *route)
     list_remove (&route->used);
     list_remove (&route->pending);
     send_quota_leave (&route->send_quota);
-    if (route->detour) {
-        free (route->detour->frame.bytes);
-        explicit_bzero (route->detour, sizeof *route->detour);
-        free (route->detour);
-    }
     free (route);
 }

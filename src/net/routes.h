@@ -14,27 +14,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buffer.h"
 #include "base/hash.h"
 #include "base/list.h"
 #include "net/keyring.h"
 #include "net/send_quota.h"
 
-enum { IDENTITY_MAX = 255 /* the limit of ZeroMQ */, SHARED_KEY_BYTES = 32 };
-
-/* The channel between a client and an agent through the leader (net_detour.c). */
-typedef struct detour {
-    uint64_t channel, cookie;
-    uint64_t n_sent, n_received; /* the numbers of the latest pieces */
-    buffer_t frame;              /* the pieces that have arrived of an incomplete frame */
-    char key[KEY_TEXT + 1];      /* of the other end; "": no keys are used */
-    uint8_t shared_key[SHARED_KEY_BYTES];
-    unsigned turn; /* a client tries the keys of the agent's endpoint in turn, until it gets a cookie */
-
-    /* An agent answers on the way by which the latest piece has come. */
-    uint64_t carrier, client_route, heard_ms;
-    bool is_relayed;
-} detour_t;
+enum { IDENTITY_MAX = 255 /* the limit of ZeroMQ */ };
 
 typedef struct route {
     hash_node_t by_number, by_identity;
@@ -48,7 +33,6 @@ typedef struct route {
     void *outgoing; /* outgoing_t, for a connection with keys */
     void *host;     /* host_t, for a connection to a host name */
 
-    detour_t *detour;       /* owned; NULL: no message has taken a detour */
     bool is_fresh;          /* messages are dropped while there is no connection */
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t principal;     /* principal_t.id of this key, for counting connections; 0: none */

@@ -247,6 +247,12 @@ static const ProtobufCMessage *s_kind_of (const Txcoord__Message *message)
     return (const ProtobufCMessage *) message->session_open;
 }
 
+/* True for a kind of message that only other releases have.  The rest of its frame is still valid. */
+static bool s_is_unknown (const Txcoord__Message *message)
+{
+    return message->kind_case == TXCOORD__MESSAGE__KIND__NOT_SET && message->base.n_unknown_fields > 0;
+}
+
 /* Checks the bounds of every message.  Sets *list_size to the bytes that the largest borrowed list needs. */
 static int s_check (const Txcoord__Frame *frame, size_t *list_size)
 {
@@ -257,6 +263,9 @@ static int s_check (const Txcoord__Frame *frame, size_t *list_size)
 
     for (size_t i = 0; i < frame->n_messages; i++) {
         const Txcoord__Message *message = frame->messages[i];
+        if (s_is_unknown (message))
+            continue;
+
         const shape_t *shape = shape_of_message ((unsigned) message->kind_case);
         if (!shape || !shape_check (shape, s_kind_of (message), list_size))
             return TXC_ECORRUPT;
@@ -298,7 +307,8 @@ static int s_visit_all (frame_reader_t *self, const Txcoord__Frame *frame, frame
         return arena_why (&self->arena);
 
     for (size_t i = 0; i < frame->n_messages && rc == TXC_OK; i++)
-        rc = s_visit (self, frame->messages[i], &loan, visit, arg);
+        if (!s_is_unknown (frame->messages[i]))
+            rc = s_visit (self, frame->messages[i], &loan, visit, arg);
     return rc;
 }
 

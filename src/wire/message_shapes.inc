@@ -61,7 +61,6 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (needs_prepare, needs_prepare)},
        {SHAPE_U64 (left, left)},
        {SHAPE_U64 (age_ms, age_ms)},
-       {SHAPE_BOOL (takes_detours, takes_detours)},
        {SHAPE_BOOL (unmasks_tokens, unmasks_tokens)},
        {SHAPE_BOOL (is_replicated, is_replicated)},
        {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
@@ -1030,25 +1029,6 @@ SHAPE (s_join_reply, join_reply,
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__PathProbe
-#define CORE msg_t
-SHAPE (s_path_probe, path_probe,
-       {SHAPE_U64 (path, path_probe.path)},
-       {SHAPE_BOOL (is_detour, path_probe.is_detour)})
-#undef WIRE
-#undef CORE
-
-#define WIRE Txcoord__Detour
-#define CORE msg_t
-SHAPE (s_detour, detour,
-       {SHAPE_BODY (BODY_MAX)},
-       {SHAPE_TEXT (endpoint, detour.endpoint, ENDPOINT_MAX, ENDPOINT)},
-       {SHAPE_U64 (channel, detour.channel)},
-       {SHAPE_U64 (route, detour.route)},
-       {SHAPE_U64 (key, detour.key)})
-#undef WIRE
-#undef CORE
-
 #define WIRE Txcoord__ReplicationQuery
 #define CORE msg_t
 SHAPE (s_replication_query, replication_query,
@@ -1144,12 +1124,6 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_AGENT_KEYS] = &s_agent_keys,
     [MSG_JOIN] = &s_join_request,
     [MSG_JOIN_REPLY] = &s_join_reply,
-    [MSG_PATH_PROBE] = &s_path_probe,
-    [MSG_PATH_PROBED] = &s_path_probe,
-    [MSG_DETOUR_REQUEST] = &s_detour,
-    [MSG_DETOUR_DELIVERY] = &s_detour,
-    [MSG_DETOUR_ANSWER] = &s_detour,
-    [MSG_DETOUR_RETURN] = &s_detour,
     [MSG_REPLICATION_QUERY] = &s_replication_query,
     [MSG_REPLICATION_REPLY] = &s_replication_reply,
 };

@@ -17,7 +17,6 @@
     X (LEADER_NO_BACK_OFF, "each election has the same time-out")                                                    \
     X (LEADER_IGNORES_DISK, "a leader whose disk hangs keeps leading")                                               \
     X (RELAY_REFUSED, "a follower passes no request on to the leader")                                               \
-    X (RELAY_NO_DETOUR, "a client that cannot reach an agent never asks the leader to pass messages on")             \
     X (LEADER_NO_REST, "the group hands over more than once a minute")                                               \
     X (POOL_STALLS_UNREPORTED, "the deadlock detector does not hear of waits for connections")                       \
     X (POOL_WITHOUT_LIMIT, "a holder gets a place although none is free")                                            \

@@ -166,13 +166,6 @@ typedef struct sim_stats {
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
 
-/* The way by which a client's latest message on a detour has reached an agent. */
-typedef struct sim_detour {
-    sim_proc_t *carrier;
-    uint64_t client_route;
-    bool is_relayed;
-} sim_detour_t;
-
 struct sim {
     uint64_t seed, random;
     uint64_t now;   /* us */
@@ -203,9 +196,8 @@ struct sim {
     } given[SIM_GIVEN_MAX]; /* numbers of sessions that clients were told */
     uint32_t n_given;
     uint64_t awaited_at; /* us: a leader said "pending" because a database had not accepted its log */
-    sim_detour_t detours[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* by agent and client */
-    uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];          /* partitions that separate two processes */
-    uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX];     /* us: nothing from one arrives at the other before */
+    uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
+    uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
 
     uint32_t loser; /* the agent that loses its machine */
     uint32_t n_procs, n_agents, n_rms, n_clients;

@@ -46,10 +46,6 @@ static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
             sim_violation (sim, "no-endpoint", "%s sends to a route without an endpoint", self->proc.name);
             return;
         }
-        if (message->takes_detour) {
-            sim_net_send_detour (sim, &self->proc, to, endpoint, message);
-            return;
-        }
         to = &sim->agents[agent]->proc;
     }
     sim_net_send (sim, &self->proc, to, message);

@@ -188,9 +188,11 @@ void sim_lasting_cut_link (sim_t *sim)
         one = &sim->coordinators[sim_below (sim, sim->n_replicas)]->proc;
     else if (sim_percent (sim, 40))
         one = &sim->agents[sim_below (sim, sim->n_agents)]->proc;
+
+    /* A client needs its link to each agent that it uses. */
     do
         other = sim->procs[sim_below (sim, sim->n_procs)];
-    while (other == one || other->kind == SIM_RM);
+    while (other == one || other->kind == SIM_RM || (one->kind == SIM_AGENT && other->kind == SIM_CLIENT));
 
     uint32_t directions = 1 + sim_below (sim, 3);
     sim_trace (sim, "network", "cuts the link of %s and %s, in the directions %u", one->name, other->name,

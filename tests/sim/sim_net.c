@@ -36,99 +36,10 @@ static sim_proc_t *s_at_route (const sim_t *sim, uint64_t route)
     return number >= 1 && number <= sim->n_procs ? sim->procs[number - 1] : NULL;
 }
 
-/* --- detours ---------------------------------------------------------------------- */
-
-/* These functions stand for src/net/net_detour.c.  An envelope holds a message as a structure, followed by
- * its error and its body.  An agent's route for a detour is the leader's route to the client, with a flag. */
-#define DETOUR_FLAG (UINT64_C (1) << 60)
-
-static void s_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t route, const msg_t *message);
-static void s_receive (sim_t *sim, sim_proc_t *to, const msg_t *message);
-
-typedef struct s_contents {
-    msg_t message;
-    errinfo_t error;
-} s_contents_t;
-
-static void s_send_in_envelope (sim_t *sim, sim_proc_t *from, sim_proc_t *to, msg_t *envelope,
-                                const msg_t *message)
-{
-    s_contents_t contents = {.message = *message};
-    if (message->error)
-        contents.error = *message->error;
-
-    size_t size = blob_size (message->body);
-    envelope->body = blob_new (NULL, sizeof contents + size);
-    memcpy (blob_edit (envelope->body), &contents, sizeof contents);
-    if (size > 0)
-        memcpy (blob_edit (envelope->body) + sizeof contents, blob_data (message->body), size);
-
-    s_send (sim, from, to, 0, envelope);
-    blob_destroy (&envelope->body);
-}
-
-static void s_open_envelope (sim_t *sim, sim_proc_t *to, const msg_t *envelope)
-{
-    /* A client's channel is its own route, so it can ignore an answer that was meant for another process. */
-    bool is_for_agent = envelope->type == MSG_DETOUR_DELIVERY;
-    if (is_for_agent ? to->kind != SIM_AGENT : envelope->detour.channel != sim_net_route (sim, to))
-        return;
-
-    s_contents_t contents;
-    memcpy (&contents, blob_data (envelope->body), sizeof contents);
-    msg_t *message = &contents.message;
-    message->relay = (relay_t){0};
-    message->takes_detour = true;
-    if (message->error)
-        message->error = &contents.error;
-    if (message->body)
-        message->body = blob_new (blob_data (envelope->body) + sizeof contents,
-                                  blob_size (envelope->body) - sizeof contents);
-
-    if (is_for_agent) {
-        sim_detour_t *detour = &sim->detours[to->number][s_at_route (sim, envelope->detour.channel)->number];
-        *detour = (sim_detour_t){.carrier = s_at_route (sim, envelope->route),
-                                 .client_route = envelope->detour.route,
-                                 .is_relayed = envelope->relay.step == RELAY_RETURNED};
-        message->route = DETOUR_FLAG | envelope->detour.channel;
-        message->sender = sim_forger ? SIM_APPLICATIONS_KEY : 0;
-    }
-
-    /* The real channel drops repeated pieces, and this one does not. */
-    if (message->type == MSG_BRANCH_COMMIT)
-        message->branch_commit.first = false;
-
-    s_receive (sim, to, message);
-    blob_destroy (&message->body);
-}
-
-void sim_net_send_detour (sim_t *sim, sim_proc_t *from, sim_proc_t *leader, const char *endpoint,
-                          const msg_t *message)
-{
-    msg_t envelope = {
-        .type = MSG_DETOUR_REQUEST, .relay = message->relay, .detour.channel = sim_net_route (sim, from)};
-    copy_text (envelope.detour.endpoint, sizeof envelope.detour.endpoint, endpoint);
-    s_send_in_envelope (sim, from, leader, &envelope, message);
-}
-
-static void s_answer_on_detour (sim_t *sim, sim_proc_t *from, uint64_t channel, const msg_t *message)
-{
-    const sim_detour_t *detour = &sim->detours[from->number][s_at_route (sim, channel)->number];
-    msg_t envelope = {.type = MSG_DETOUR_ANSWER,
-                      .relay.step = detour->is_relayed ? RELAY_REQUESTED : RELAY_NONE,
-                      .detour = {.channel = channel, .route = detour->client_route}};
-    s_send_in_envelope (sim, from, detour->carrier, &envelope, message);
-}
-
 /* --- delivery --------------------------------------------------------------------- */
 
 static void s_receive (sim_t *sim, sim_proc_t *to, const msg_t *message)
 {
-    if (message->type == MSG_DETOUR_DELIVERY || message->type == MSG_DETOUR_RETURN) {
-        s_open_envelope (sim, to, message);
-        return;
-    }
-
     if (sim->trace) {
         char text[SIM_TEXT_MAX];
         sim_trace (sim, to->name, "<- %s", sim_show_message (message, text));
@@ -167,9 +78,6 @@ static void s_tell (void *arg, const msg_t *message)
     copy.sender = delivery->original->sender;
     if (copy.type == MSG_EXEC) /* Simulated statements are not SQL text, so keep the original body. */
         copy.body = delivery->original->body;
-    bool is_envelope = copy.type >= MSG_DETOUR_REQUEST && copy.type <= MSG_DETOUR_RETURN;
-    if (is_envelope && copy.type != delivery->original->type)
-        return;
     s_receive (delivery->sim, delivery->to, &copy);
 }
 
@@ -180,8 +88,6 @@ static void s_lie (sim_t *sim, sim_proc_t *to, const msg_t *message)
     const sim_proc_t *from = s_at_route (sim, message->route);
     if (!from || (from->kind != SIM_CLIENT && from->kind != SIM_AGENT) || !sim_percent (sim, LIES))
         return;
-    if (message->type == MSG_DETOUR_REQUEST || message->type == MSG_DETOUR_ANSWER)
-        return; /* The receiver of a real envelope would notice the change. */
     frame_t *frame = frame_new();
     size_t size;
     if (frame_add (frame, message) == TXC_OK) {
@@ -311,9 +217,7 @@ void sim_net_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, const msg_t *me
 void sim_net_answer (sim_t *sim, sim_proc_t *from, uint64_t to_route, const msg_t *message)
 {
     sim_proc_t *to = s_at_route (sim, to_route);
-    if (from->kind == SIM_AGENT && to && to_route & DETOUR_FLAG)
-        s_answer_on_detour (sim, from, to_route & ~DETOUR_FLAG, message);
-    else if (to)
+    if (to)
         s_send (sim, from, to, to_route, message);
     else if (to_route == SIM_FORGERS_ROUTE)
         sim_forger_receive (sim, message);

@@ -18,9 +18,4 @@ void sim_net_inject (sim_t *sim, sim_proc_t *to, const msg_t *message);
 /* The route under which a process in its present life is answered. */
 uint64_t sim_net_route (const sim_t *sim, const sim_proc_t *proc);
 
-/* Sends a client's message to the agent at this endpoint, through the replica that it takes for the leader.
- */
-void sim_net_send_detour (sim_t *sim, sim_proc_t *from, sim_proc_t *leader, const char *endpoint,
-                          const msg_t *message);
-
 #endif

@@ -486,10 +486,6 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
         return s_from_client (self, message);
-    case MSG_PATH_PROBE:
-        update_message (self->context.update, MSG_PATH_PROBED, message->route)->path_probe =
-            message->path_probe;
-        return TXC_OK;
     case MSG_PRINCIPAL_REPLY:
         principals_reply (self->principals, message, s_serve_client, self);
         return TXC_OK;

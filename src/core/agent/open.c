@@ -364,7 +364,7 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
     reply->may_wait = statement->vote == VOTE_YES && open_is_preparing (self, &branch->id.gtrid);
 
     /* A large result is not kept for a repeated request.  Unless the connection breaks, it arrives before the
-     * answer to any repetition that takes the same path. */
+     * answer to any repetition. */
     if (blob_size (statement->body) > KEPT_RESULT_MAX)
         statement_drop_result (statement);
 }
@@ -819,15 +819,6 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
         open_refuse (self, exec, rc, error.text);
 }
 
-/* True if the answer "lost" to this repetition could overtake the result.  A large result holds up the
- * answers to the client's probes, so the client changes its path while the result is still arriving.  If the
- * result is really lost, the client learns that when it is back on the result's path. */
-static bool s_could_overtake_result (const branch_t *branch, const branch_statement_t *statement,
-                                     const msg_t *exec)
-{
-    return statement->is_dropped && !branch->error && exec->takes_detour != statement->takes_detour;
-}
-
 void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
 {
     ASSERT (exec->type == MSG_EXEC);
@@ -843,11 +834,8 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
     }
 
     branch_statement_t *repeated = statements_find (&branch->statements, exec);
-    if (repeated && s_could_overtake_result (branch, repeated, exec))
-        return;
     if (repeated) {
         repeated->route = branch->route = exec->route;
-        repeated->takes_detour = exec->takes_detour;
         if (repeated->state == STATEMENT_DONE)
             s_reply (self, branch, repeated);
         else if (branch->state == WAITING && !branch->permit->is_holder)

@@ -73,7 +73,6 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
     branch_statement_t *statement = mem_calloc (1, sizeof *statement);
     statement->state = STATEMENT_QUEUED;
     statement->route = exec->route;
-    statement->takes_detour = exec->takes_detour;
     statement->seq = exec->exec.seq;
     statement->read_only = exec->exec.read_only;
     statement->isolation = exec->exec.isolation;

@@ -18,7 +18,6 @@ typedef struct branch_statement {
     list_t link;
     uint8_t state; /* statement_state_t */
     uint64_t route;
-    bool takes_detour; /* the route leads through the leader */
     uint32_t seq;
     uint8_t isolation;
     bool read_only;

@@ -17,7 +17,6 @@
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/paths.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -65,13 +64,12 @@ client_t *client_new (const client_config_t *config)
     parts->context = &self->context;
     parts->table = tx_table_new (parts->context);
     parts->directory = client_directory_new (parts->context);
-    parts->paths = paths_new (parts->context);
     parts->sessions = client_sessions_new (parts->context, parts->directory);
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
 
-    bool has_tables = parts->table && parts->directory && parts->paths && parts->sessions;
+    bool has_tables = parts->table && parts->directory && parts->sessions;
     if (!has_tables || !parts->queries || !parts->kv)
         client_destroy (&self);
     return self;
@@ -92,7 +90,6 @@ void client_destroy (client_t **self_p)
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
     client_sessions_destroy (&self->parts.sessions);
-    paths_destroy (&self->parts.paths);
     client_directory_destroy (&self->parts.directory);
     tx_table_destroy (&self->parts.table);
 
@@ -195,23 +192,6 @@ static void s_directory (client_parts_t *self, const msg_t *message)
     session_complete_open (self->first_session);
 }
 
-/* Repeats the unanswered requests to an agent at once if they now take the detour. */
-static void s_path_probed (client_parts_t *self, const msg_t *message)
-{
-    uint64_t route = paths_probed (self->paths, message);
-    if (route == 0)
-        return;
-
-    TX_TABLE_EACH (self->table, tx) {
-        if (client_tx_is_over (tx))
-            continue;
-        for (uint32_t i = 0; i < tx->n_branches; i++)
-            if (tx->branches[i].route == route)
-                tx->branches[i].retry.due_ms = 0;
-        client_commit_advance (self, tx);
-    }
-}
-
 /* True for the messages to a client that only a leader sends. */
 static bool s_is_of_leader (msg_type_t type)
 {
@@ -258,9 +238,6 @@ static int s_message (client_parts_t *self, const msg_t *message)
     case MSG_EXEC_REPLY:
         s_advance (self, exec_reply (self, message));
         return TXC_OK;
-    case MSG_PATH_PROBED:
-        s_path_probed (self, message);
-        return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:
         s_outcome (self, message);
@@ -304,7 +281,6 @@ static void s_tick (client_parts_t *self)
     CLIENT_SESSIONS_EACH (self->sessions, session)
         session_tick (session);
     client_directory_tick (self->directory);
-    paths_tick (self->paths);
 
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
@@ -419,7 +395,6 @@ int client_step (client_t *self, const client_event_t *event, uint64_t *tx, upda
     self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
 
     int rc = s_event (&self->parts, event, &handle);
-    paths_mark_messages (self->parts.paths);
     leader_mark_messages (&self->context.leader, update);
     if (tx)
         *tx = handle;
@@ -433,7 +408,6 @@ uint64_t client_next_ms (const client_t *self)
     CLIENT_SESSIONS_EACH (self->parts.sessions, session)
         next = earlier_ms (next, session_next_ms (session));
     next = earlier_ms (next, client_directory_next_ms (self->parts.directory));
-    next = earlier_ms (next, paths_next_ms (self->parts.paths));
     next = earlier_ms (next, queries_next_ms (self->parts.queries));
     return earlier_ms (next, client_kv_next_ms (self->parts.kv));
 }

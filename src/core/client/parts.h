@@ -14,7 +14,6 @@ typedef struct client_parts {
     client_context_t *context;
     struct tx_table *table;
     struct client_directory *directory;
-    struct paths *paths;
     struct client_sessions *sessions;
     struct session *first_session;
     struct queries *queries;

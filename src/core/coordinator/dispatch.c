@@ -5,7 +5,6 @@
 #include "core/coordinator/handlers/callees.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/commit.h"
-#include "core/coordinator/handlers/detour.h"
 #include "core/coordinator/handlers/inquiry.h"
 #include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
@@ -96,12 +95,6 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_PRINCIPAL_QUERY:
         s_send_principal (self, message);
-        return TXC_OK;
-    case MSG_DETOUR_REQUEST:
-        detour_from_client (self, message);
-        return TXC_OK;
-    case MSG_DETOUR_ANSWER:
-        detour_from_agent (self, message);
         return TXC_OK;
     case MSG_COMMIT:
         commit_request (self, message);

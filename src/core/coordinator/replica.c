@@ -373,7 +373,7 @@ static bool s_is_too_high (epoch_t epoch)
 
 /* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
  * replica leads.  Without the leader's lease, a request therefore waits until a majority has confirmed the
- * leader.  Only reports and detours, which the leader does not answer, are served at once. */
+ * leader.  Only reports, which the leader does not answer, are served at once. */
 static bool s_needs_answer (msg_type_t type)
 {
     switch (type) {
@@ -384,8 +384,6 @@ static bool s_needs_answer (msg_type_t type)
     case MSG_LOCK_WAITS:
     case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDED:
-    case MSG_DETOUR_REQUEST:
-    case MSG_DETOUR_ANSWER:
         return false;
     default:
         return true;

@@ -193,7 +193,6 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_EPROTO, "not a ballot of its sender");
 
     paxos_note_handover (self, message->paxos.heartbeat.handover_round);
-    from->takes_relayed = message->paxos.heartbeat.takes_relayed;
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
         paxos_send (self, from, MSG_PAXOS_REJECT)->epoch = self->promised;

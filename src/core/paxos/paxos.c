@@ -480,7 +480,7 @@ uint32_t paxos_leader (const paxos_t *self)
 uint32_t paxos_relay_target (const paxos_t *self)
 {
     for (const paxos_peer_t *peer = &self->peers[1]; peer < self->peers + self->n_peers; peer++)
-        if (peer->id == self->leader && peer->takes_relayed)
+        if (peer->id == self->leader)
             return peer->id;
     return 0;
 }

@@ -123,7 +123,6 @@ typedef struct paxos_peer {
     uint64_t answered_ms; /* when its last grant arrived; 0: none has */
     paxos_condition_t condition;
     uint32_t version;      /* see paxos_version_of */
-    bool takes_relayed;    /* as its last heartbeat has said; the replicas of 0.5 do not */
     uint64_t no_better_ms; /* when it was last not better off than the leader */
 } paxos_peer_t;
 

@@ -135,6 +135,6 @@ const char *leader_endpoint_of (const leader_t *self, uint32_t id)
 void leader_mark_messages (const leader_t *self, update_t *update)
 {
     for (uint32_t i = 0; self->asks_for_relay && i < update->n_messages; i++)
-        if (update->messages[i].route == ROUTE_LEADER || update->messages[i].takes_detour)
+        if (update->messages[i].route == ROUTE_LEADER)
             update->messages[i].relay.step = RELAY_REQUESTED;
 }

@@ -168,11 +168,6 @@ typedef struct msg {
     bool denied;       /* the keyring forbids this key a database or an entry that the message names */
     key_grant_t grant; /* the limits of the sender's key */
     bool may_wait;     /* in an update: the message may wait up to 20 ms for others to the same peer */
-
-    /* The message travels between a client and an agent through the leader.  In an update, the client's
-     * machine sets this to ask for that way.  The shell sets it on a message that has arrived that way. */
-    bool takes_detour;
-
     relay_t relay;
     epoch_t epoch; /* the epoch in which the sender leads, campaigns or follows */
     gtrid_t gtrid; /* with rm and token: the branch that it is about */

@@ -81,12 +81,6 @@
     X (AGENT_KEYS, 70, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (JOIN, 71, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (JOIN_REPLY, 72, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
-    X (PATH_PROBE, 73, PROCESS_CLIENT, PROCESS_AGENT, ALWAYS) \
-    X (PATH_PROBED, 74, PROCESS_AGENT, PROCESS_CLIENT, ALWAYS) \
-    X (DETOUR_REQUEST, 75, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
-    X (DETOUR_DELIVERY, 76, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
-    X (DETOUR_ANSWER, 77, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
-    X (DETOUR_RETURN, 78, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (REPLICATION_QUERY, 79, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (REPLICATION_REPLY, 80, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM)
 
@@ -118,13 +112,13 @@
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
     "KV_RENEWED", "SWEEP", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "PRINCIPAL_REPLY", "AGENT_KEYS", \
-    "JOIN_REPLY", "DETOUR_DELIVERY", "DETOUR_RETURN", "REPLICATION_QUERY"
+    "JOIN_REPLY", "REPLICATION_QUERY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
     "EXEC_REPLY", "BRANCH_ENDED", "AGENT_HELLO", "VOTE", "PHASE2_DONE", "INQUIRY", "ADMIN_REPLY", \
     "SWEEP_REQUEST", "TERMINATE", "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", \
-    "LOCK_WAITS", "PRINCIPAL_QUERY", "PATH_PROBED", "DETOUR_ANSWER", "REPLICATION_REPLY"
+    "LOCK_WAITS", "PRINCIPAL_QUERY", "REPLICATION_REPLY"
 
 typedef struct member {
     uint32_t id;
@@ -185,9 +179,7 @@ typedef struct rm_entry {
     bool needs_prepare;
     uint64_t left;
     uint64_t age_ms;
-    /* the agent knows PathProbe and Detour; in the directory: so does the leader */
-    bool takes_detours;
-    /* in AgentHello: the agent reads the names of sessions whose pad is proof_callee_pad */
+    /* in AgentHello: always true, because a leader of 0.6 reads it */
     bool unmasks_tokens;
     /* in AgentHello: a yes vote counts only after a ReplicationReply */
     bool is_replicated;
@@ -303,7 +295,7 @@ typedef struct msg_paxos_heartbeat {
     uint64_t run;
     /* of a leader that has given way to a better replica in the last minute; 0: none has */
     uint64_t handover_round;
-    /* the leader understands RELAY_FORWARDED */
+    /* always true in a heartbeat, because a follower of 0.6 reads it */
     bool takes_relayed;
     /* as in Accepted */
     uint64_t stored_slot;
@@ -508,7 +500,7 @@ typedef struct msg_exec_reply {
     bool needs_prepare;
     /* for how long the branch has waited for its connection */
     uint32_t waited_ms;
-    /* repeats that of Exec.  An agent of 0.5 skips the field, so the client must roll back */
+    /* repeats that of Exec, because a library of 0.6 rolls back without it */
     bool keeps_order;
 } msg_exec_reply_t;
 
@@ -905,25 +897,6 @@ typedef struct msg_join_reply {
     bool waited_for_sibling;
 } msg_join_reply_t;
 
-/* PATH_PROBE, PATH_PROBED */
-typedef struct msg_path_probe {
-    /* the client's number for the agent */
-    uint64_t path;
-    bool is_detour;
-} msg_path_probe_t;
-
-/* DETOUR_REQUEST, DETOUR_DELIVERY, DETOUR_ANSWER, DETOUR_RETURN */
-typedef struct msg_detour {
-    /* in a request: the agent's */
-    char endpoint[ENDPOINT_MAX + 1];
-    /* drawn by the client for this agent */
-    uint64_t channel;
-    /* in a delivery and an answer: the leader's name for its connection to the client */
-    uint64_t route;
-    /* in a delivery: the digest of the client's key; 0: it needed none */
-    uint64_t key;
-} msg_detour_t;
-
 /* REPLICATION_QUERY */
 typedef struct msg_replication_query {
     uint64_t lock;
@@ -985,8 +958,6 @@ typedef struct msg_replication_reply {
     msg_mixed_report_t mixed_report; \
     msg_join_t join; \
     msg_join_reply_t join_reply; \
-    msg_path_probe_t path_probe; \
-    msg_detour_t detour; \
     msg_replication_query_t replication_query; \
     msg_replication_reply_t replication_reply;
 

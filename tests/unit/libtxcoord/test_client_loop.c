@@ -182,12 +182,6 @@ void link_polled (link_t *self, const struct pollfd *fds, int n)
     self->alert |= fds[0].revents != 0;
 }
 
-void link_send_detour (link_t *self, const char *endpoint, const char *leader, const msg_t *message)
-{
-    (void) leader;
-    link_send (self, endpoint, message);
-}
-
 const char *link_refusal (const link_t *self, const char *leader)
 {
     (void) self, (void) leader;

@@ -368,6 +368,26 @@ static void s_message_of_no_kind_is_refused (void **state)
     SPOILT (s_wire->messages[1].kind_case = TXCOORD__MESSAGE__KIND__NOT_SET, TXC_ECORRUPT);
 }
 
+/* A library of 0.6 can put a probe into the frame of a statement. */
+static void s_message_of_an_unknown_kind_is_skipped (void **state)
+{
+    (void) state;
+    enum { PROBE_OF_0_6 = 73 };
+    uint8_t empty[] = {0};
+    ProtobufCMessageUnknownField probe = {PROBE_OF_0_6, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED, 1, empty};
+    s_wire_init (s_wire);
+    s_wire->messages[1].kind_case = TXCOORD__MESSAGE__KIND__NOT_SET;
+    s_wire->messages[1].base.n_unknown_fields = 1;
+    s_wire->messages[1].base.unknown_fields = &probe;
+
+    size_t count = 0, size = txcoord__frame__get_packed_size (&s_wire->frame);
+    uint8_t *bytes = malloc (size);
+    txcoord__frame__pack (&s_wire->frame, bytes);
+    assert_int_equal (frame_read (bytes, size, s_count, &count), TXC_OK);
+    assert_int_equal (count, s_wire->frame.n_messages - 1);
+    free (bytes);
+}
+
 static void s_gtrid_must_be_whole (void **state)
 {
     (void) state;
@@ -490,6 +510,7 @@ int main (void)
         cmocka_unit_test (s_too_large_frame_is_refused_unread),
         cmocka_unit_test_setup_teardown (s_frame_of_another_version_is_refused, s_setup, s_teardown),
         cmocka_unit_test_setup_teardown (s_message_of_no_kind_is_refused, s_setup, s_teardown),
+        cmocka_unit_test_setup_teardown (s_message_of_an_unknown_kind_is_skipped, s_setup, s_teardown),
         cmocka_unit_test_setup_teardown (s_gtrid_must_be_whole, s_setup, s_teardown),
         cmocka_unit_test_setup_teardown (s_names_are_checked, s_setup, s_teardown),
         cmocka_unit_test_setup_teardown (s_texts_are_checked, s_setup, s_teardown),

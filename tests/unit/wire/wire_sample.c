@@ -128,7 +128,6 @@ static void s_entry (rm_entry_t *entry)
     entry->no_snapshots = s_bool();
     wire_sample_text (entry->schema, SCHEMA_MAX);
     entry->is_mariadb = s_bool();
-    entry->takes_detours = s_bool();
     entry->unmasks_tokens = s_bool();
     entry->needs_prepare = s_bool();
     entry->age_ms = s_u64();
@@ -738,21 +737,6 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
         m->mixed_report.voucher = s_u64();
         m->error = s_error (self);
         break;
-    case MSG_PATH_PROBE:
-    case MSG_PATH_PROBED:
-        m->path_probe.path = s_u64();
-        m->path_probe.is_detour = s_bool();
-        break;
-    case MSG_DETOUR_REQUEST:
-    case MSG_DETOUR_DELIVERY:
-    case MSG_DETOUR_ANSWER:
-    case MSG_DETOUR_RETURN:
-        strcpy (m->detour.endpoint, "tcp://10.0.0.1:7410");
-        m->detour.channel = s_u64();
-        m->detour.route = s_u64();
-        m->detour.key = s_u64();
-        m->body = s_body();
-        break;
     case MSG_PRINCIPAL_QUERY:
         m->principal_query.session = s_u64();
         break;
@@ -943,7 +927,7 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
         assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
         assert_true (x->no_snapshots == y->no_snapshots && x->is_mariadb == y->is_mariadb);
-        assert_true (x->takes_detours == y->takes_detours && x->unmasks_tokens == y->unmasks_tokens);
+        assert_true (x->unmasks_tokens == y->unmasks_tokens);
         assert_true (x->needs_prepare == y->needs_prepare && x->age_ms == y->age_ms);
         assert_string_equal (x->schema, y->schema);
     }

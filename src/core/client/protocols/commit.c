@@ -13,7 +13,6 @@
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/paths.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -298,10 +297,8 @@ static msg_type_t s_agent_request (const client_tx_t *tx, const client_branch_t 
 static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
                          msg_type_t type)
 {
-    if (branch->retry.tries > 0) {
+    if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
-        paths_doubt (self->paths, branch->route, client_directory_entry (self->directory, branch->ref.rm));
-    }
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries++);
 
     if (!branch->route)

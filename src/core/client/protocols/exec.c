@@ -11,7 +11,6 @@
 #include "core/client/protocols/queues.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/paths.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -304,10 +303,8 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     if (!s_locate (self, tx, branch))
         return;
 
-    if (branch->retry.tries > 0) {
+    if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
-        paths_doubt (self->paths, branch->route, client_directory_entry (self->directory, branch->ref.rm));
-    }
 
     /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
      * little. */
@@ -439,18 +436,6 @@ static bool s_is_elsewhere (client_parts_t *self, client_branch_t *branch, const
     return true;
 }
 
-/* The agent has run the statement as if the transaction were serializable only within this database. */
-static void s_refuse_old_agent (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
-{
-    errinfo_t error;
-    error_set (&error, TXC_EMODE,
-               "a serializable transaction needs agents of 0.6 or later: upgrade the agent of \"%s\"",
-               branch->ref.rm);
-    client_tx_set_reason (tx, TXC_EMODE, &error, NULL);
-    queues_answer_first (self, branch, TXC_EMODE, &error, NULL);
-    exec_fail_all (self, tx, TXC_EBRANCH, &tx->error);
-}
-
 client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_EXEC_REPLY);
@@ -492,11 +477,6 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
         branch->ref.lock = message->exec_reply.lock;
         branch->ref.marked = message->exec_reply.marked;
         branch->needs_prepare = message->exec_reply.needs_prepare;
-
-        if (branch->keeps_order && !message->exec_reply.keeps_order) {
-            s_refuse_old_agent (self, tx, branch);
-            return tx;
-        }
 
         if (statement->snapshot)
             client_snapshot_answered (tx, branch, message);

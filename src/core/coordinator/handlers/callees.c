@@ -71,7 +71,7 @@ static void s_grant (const msg_t *message, const rm_entry_t *offer, msg_t *reply
     branch_proof_t proof = proof_of_branch (session_key, gtrid->n, reply->token);
     reply->join_reply.proof = proof.marker;
     reply->join_reply.pad = proof.pad;
-    if (message->join.may_have_siblings && offer->unmasks_tokens)
+    if (message->join.may_have_siblings)
         reply->join_reply.pad = proof_callee_pad (session_key, gtrid->n, reply->token);
     reply->join_reply.voucher = proof_voucher (secret, gtrid, message->rm, reply->token);
 }

@@ -32,9 +32,8 @@ RULES = [
     ("commit enlisted_done mixed_report snapshot_open snapshot_close exec branch_rollback branch_commit", CLIENTS,
      "session database"),
     ("join", CLIENTS, "database"),
-    ("path_probe detour_request", CLIENTS, ""),
     ("agent_hello", {"agent"}, "name database"),
-    ("principal_query path_probed detour_answer", {"agent"}, ""),
+    ("principal_query", {"agent"}, ""),
     ("vote phase2_done inquiry sweep_request lock_waits exec_reply replication_reply", {"agent"}, "database"),
     ("participant_state pre_decided branch_ended", {"agent", "replica"}, "database"),
     # An agent names the branch of the one it asks.
@@ -43,7 +42,7 @@ RULES = [
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed snapshot_ready
         snapshot_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending
-        ended sweep deadlock agent_keys detour_delivery detour_return replication_query""", {"replica"}, ""),
+        ended sweep deadlock agent_keys replication_query""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")

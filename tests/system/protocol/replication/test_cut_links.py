@@ -88,24 +88,14 @@ def test_commits_go_on_without_one_link(site, link, directions):
         check_commits(judge)
 
 
-@pytest.mark.parametrize("directions", [["in"], ["out"], ["in", "out"]], ids="+".join)
-def test_commits_go_on_without_the_link_between_a_program_and_an_agent(site, directions):
-    with Judge(site) as judge:
-        judge.await_commit()
-        for direction in directions:
-            site.network.drop(AGENT_HOSTS["pg"], direction, HUB)
-        check_commits(judge)
-
-
 def test_a_program_that_reaches_only_one_follower_commits(site):
-    for host in site.group.leader(), site.group.followers()[0], *AGENT_HOSTS.values():
+    for host in site.group.leader(), site.group.followers()[0]:
         site.network.drop(host, "in", HUB)
     with Judge(site) as judge:
         check_commits(judge)
 
 
 def reverse_a_large_text(site):
-    """The statement and its result are larger than the frames that a replica accepts."""
     script = """if True:
         import sys, txcoord
         with txcoord.Client(sys.argv[1], connect_timeout=60) as client, client.begin(timeout=60) as tx:
@@ -115,13 +105,8 @@ def reverse_a_large_text(site):
                    env=site.environment() | {"PYTHONPATH": PYTHONPATH})
 
 
-def test_large_statements_and_results_take_the_detour(site):
-    site.network.drop(AGENT_HOSTS["pg"], "in", HUB)
-    reverse_a_large_text(site)
-
-
 def test_a_large_result_arrives_over_a_slow_link(site):
-    """The result needs 4 s, and holds up the answers to the direct probes.  So the program takes the detour."""
+    """The result needs 4 s, and holds up all other answers of its agent."""
     with site.network.limited(AGENT_HOSTS["pg"], megabits=16):
         reverse_a_large_text(site)
 

@@ -145,24 +145,6 @@ static void a_large_result_is_sent_once_and_never_repeated_as_empty (void **stat
     assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EBRANCH);
 }
 
-static void a_large_result_is_not_lost_while_a_repetition_can_overtake_it (void **state)
-{
-    static const char rows[1 << 20];
-    rig_t *rig = s_serve (state, 1);
-    msg_t exec = s_statement (rig, NEWCOMER);
-    rig_deliver (rig, exec);
-    rig_done (rig, (work_done_t){.op = WORK_EXEC, .status = WORK_OK, .body = blob_new (rows, sizeof rows)});
-    rig_expect (rig, MSG_EXEC_REPLY);
-
-    msg_t by_detour = exec;
-    by_detour.takes_detour = true;
-    rig_deliver (rig, by_detour);
-    assert_null (rig_take (rig, MSG_EXEC_REPLY));
-
-    rig_deliver (rig, exec);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EBRANCH);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
 
 int main (void)
@@ -176,7 +158,6 @@ int main (void)
         TEST (a_full_server_sends_the_statement_back_into_the_queue),
         TEST (a_pause_admits_only_holders_that_are_older),
         TEST (a_large_result_is_sent_once_and_never_repeated_as_empty),
-        TEST (a_large_result_is_not_lost_while_a_repetition_can_overtake_it),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }
