@@ -214,6 +214,7 @@ static agent_rm_t s_describe (const served_t *served)
 {
     const txc_rm_switch_t *plugin = served->target.plugin;
     agent_rm_t rm = {.markers = served->target.plugin->markers != NULL,
+                     .statement_size = (uint32_t) served->target.statement_size,
                      .needs_validation = served->target.plugin->recovery->validate != NULL,
                      .sessions = plugin->sessions != NULL,
                      .detaches = plugin->detaches,

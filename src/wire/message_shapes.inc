@@ -65,7 +65,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (is_replicated, is_replicated)},
        {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
        {SHAPE_U32 (schema_version, schema_version)},
-       {SHAPE_BOOL (has_cursor, has_cursor)})
+       {SHAPE_BOOL (has_cursor, has_cursor)},
+       {SHAPE_U32 (statement_size, statement_size)})
 #undef WIRE
 #undef CORE
 

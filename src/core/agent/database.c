@@ -908,6 +908,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->needs_prepare = facts->needs_prepare;
     entry->foreign = self->n_foreign;
     memcpy (entry->rm, self->config->name, sizeof entry->rm);
+    entry->statement_size = self->config->statement_size;
     entry->markers = self->config->markers;
     entry->last_resource = self->config->last_resource;
     entry->no_snapshots = !self->config->snapshots;

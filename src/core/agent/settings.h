@@ -24,11 +24,12 @@ typedef struct agent_rm {
     bool detaches; /* a prepared branch belongs to no connection (PostgreSQL), so it is unpinned at once */
     bool last_resource; /* the database cannot prepare, so a commit serves as the vote; needs markers */
     early_prepare_t early_prepare;
-    bool service;          /* its branches are calls: try, confirm, cancel */
-    bool needs_validation; /* a branch with keeps_order is checked after its prepare, and so needs one */
-    bool snapshots;        /* the plugin can take snapshots */
-    uint32_t waits_ms;     /* for how long the server caches its list of waits for locks */
-    uint32_t connections;  /* for branches [100] */
+    bool service;            /* its branches are calls: try, confirm, cancel */
+    bool needs_validation;   /* a branch with keeps_order is checked after its prepare, and so needs one */
+    bool snapshots;          /* the plugin can take snapshots */
+    uint32_t waits_ms;       /* for how long the server caches its list of waits for locks */
+    uint32_t statement_size; /* in bytes; the agent only announces this limit, and its shell enforces it */
+    uint32_t connections;    /* for branches [100] */
     /* Identifies its server (servers.h): 1 plus the index of the first resource manager there.  0: it is
      * alone. */
     uint8_t server;

@@ -189,6 +189,8 @@ typedef struct rm_entry {
     uint32_t schema_version;
     /* in AgentHello: the agent has read the cursor, for which it must know its cluster */
     bool has_cursor;
+    /* the most bytes of Statements that the agent takes; 0: not known, as with daemons of 0.6 */
+    uint32_t statement_size;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */

@@ -129,6 +129,7 @@ static void s_entry (rm_entry_t *entry)
     wire_sample_text (entry->schema, SCHEMA_MAX);
     entry->is_mariadb = s_bool();
     entry->unmasks_tokens = s_bool();
+    entry->statement_size = (uint32_t) s_u64();
     entry->needs_prepare = s_bool();
     entry->age_ms = s_u64();
     wire_sample_cursor (&entry->cursor);
@@ -927,7 +928,7 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
         assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
         assert_true (x->no_snapshots == y->no_snapshots && x->is_mariadb == y->is_mariadb);
-        assert_true (x->unmasks_tokens == y->unmasks_tokens);
+        assert_true (x->unmasks_tokens == y->unmasks_tokens && x->statement_size == y->statement_size);
         assert_true (x->needs_prepare == y->needs_prepare && x->age_ms == y->age_ms);
         assert_string_equal (x->schema, y->schema);
     }

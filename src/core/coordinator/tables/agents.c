@@ -306,6 +306,8 @@ static bool s_differ (const rm_entry_t *a, const rm_entry_t *b)
     if (a->up != b->up || a->code != b->code || a->database != b->database ||
         a->no_snapshots != b->no_snapshots || a->schema_version != b->schema_version)
         return true;
+    if (a->statement_size != b->statement_size)
+        return true;
     if (a->secret.high != b->secret.high || a->secret.low != b->secret.low)
         return true;
     return a->up && (a->lock != b->lock || a->ends_sessions != b->ends_sessions);
