@@ -26,6 +26,7 @@ typedef struct execution execution_t;
 typedef struct result {
     execution_t *execution;
     int index;
+    txc_rm_check_t check;
     int64_t count; /* of its rows; valid once the result has left in a piece */
 } result_t;
 
@@ -195,6 +196,52 @@ static txc_rm_status_t s_assemble (execution_t *self)
     return is_whole ? TXC_RM_OK : job_fail (job, TXC_RM_ERROR, TXC_ECORRUPT, "the statement is incomplete");
 }
 
+/* --- expected rows --------------------------------------------------------------------------------- */
+
+/* True if statement i, which has succeeded, has the number of rows that it expects.  Otherwise sets *error.
+ */
+static bool s_has_expected_rows (const execution_t *self, int i, txc_rm_error_t *error)
+{
+    int64_t expected = self->list->statements[i].rows;
+    int64_t count = i < self->n_sent ? self->results[i].count : rows_builder_count (self->builders[i]);
+    if (expected == ANY_ROWS || expected == count)
+        return true;
+
+    *error = (txc_rm_error_t){.code = TXC_EROWS};
+    if (count < 0)
+        snprintf (error->text, sizeof error->text,
+                  "the database gives no row count for this statement: remove the expected number");
+    else
+        snprintf (error->text, sizeof error->text,
+                  "the statement's number of rows is %" PRId64 ", but %" PRId64 " was expected", count,
+                  expected);
+    return false;
+}
+
+/* Implements txc_rm_check_t.  The server may already run the next statement, which could wait for a lock
+ * until the time-out.  So a wrong number of rows also cancels the rest of the list. */
+static bool s_passes_check (void *arg, txc_rm_error_t *error)
+{
+    const result_t *result = arg;
+    const execution_t *self = result->execution;
+    if (s_has_expected_rows (self, result->index, error))
+        return true;
+
+    if (!self->is_overtaken)
+        self->job->item->cancel_soon (self->job->item);
+    return false;
+}
+
+/* Returns the index of the first of n statements with an unexpected number of rows, and sets *error.  Returns
+ * n if there is none.  This covers the last statement of a list, and the plugins that call no check. */
+static int s_check_rows (const execution_t *self, int n, txc_rm_error_t *error)
+{
+    int i = 0;
+    while (i < n && s_has_expected_rows (self, i, error))
+        i++;
+    return i;
+}
+
 /* --- the arguments of the plugin ------------------------------------------------------------------- */
 
 /* With its last statement the branch is being prepared, so the core would take no further piece. */
@@ -242,11 +289,14 @@ static void s_make_sinks (execution_t *self)
     size_t limit = self->job->target->result_size + (s_takes_pieces (self) ? PIECE_BYTES : 0);
     for (size_t i = 0; i < n; i++) {
         rows_builder_t *builder = self->builders[i] = rows_builder_new (limit);
-        self->results[i] = (result_t){.execution = self, .index = (int) i};
+        result_t *result = &self->results[i];
+        *result = (result_t){.execution = self, .index = (int) i, .check = {result, s_passes_check}};
+        bool can_stop_list = self->list->statements[i].rows != ANY_ROWS && i + 1 < n;
+
         rows_builder_pace (builder, (rows_pacer_t){self->job->item->reader, reader_grow, reader_expect});
         rows_builder_share (builder, &self->results_size);
         if (s_takes_pieces (self))
-            rows_builder_watch (builder, s_after_row, &self->results[i]);
+            rows_builder_watch (builder, s_after_row, result);
         self->sinks[i] = (txc_rm_sink_t){builder,
                                          rows_builder_columns,
                                          rows_builder_row,
@@ -254,7 +304,8 @@ static void s_make_sinks (execution_t *self)
                                          rows_builder_insert_id,
                                          rows_builder_matched,
                                          rows_builder_expect,
-                                         rows_builder_stalled};
+                                         rows_builder_stalled,
+                                         can_stop_list ? &result->check : NULL};
     }
 }
 
@@ -272,29 +323,6 @@ static void s_execution_fini (execution_t *self)
 }
 
 /* --- answers --------------------------------------------------------------------------------------- */
-
-/* Returns the index of the first of n statements with an unexpected number of rows, and sets *error.  Returns
- * n if there is none. */
-static int s_check_rows (const execution_t *self, int n, txc_rm_error_t *error)
-{
-    for (int i = 0; i < n; i++) {
-        int64_t expected = self->list->statements[i].rows;
-        int64_t count = i < self->n_sent ? self->results[i].count : rows_builder_count (self->builders[i]);
-        if (expected == ANY_ROWS || expected == count)
-            continue;
-
-        *error = (txc_rm_error_t){.code = TXC_EROWS};
-        if (count < 0)
-            snprintf (error->text, sizeof error->text,
-                      "the database gives no row count for this statement: remove the expected number");
-        else
-            snprintf (error->text, sizeof error->text,
-                      "the statement's number of rows is %" PRId64 ", but %" PRId64 " was expected", count,
-                      expected);
-        return i;
-    }
-    return n;
-}
 
 /* True if the branch stays open after its failure, so that the application can roll back to a savepoint. */
 static bool s_stays_open (const execution_t *self)

@@ -92,7 +92,7 @@ typedef struct item {
     uint64_t began_ms;
     uint64_t lock_wait_ms;    /* when the server last listed its session as waiting for a lock, or 0 */
     uint64_t deadline_ms;     /* when its time-out passes; UINT64_MAX: never */
-    uint64_t canceled_ms;     /* when the core or the time-out first cancelled it, or 0 */
+    uint64_t canceled_ms;     /* when the core, the time-out or cancel_soon first cancelled it, or 0 */
     uint64_t due_ms;          /* when the pool looks after it next; UINT64_MAX: never */
     bool unconnected;         /* its worker could not connect, so the item has not run */
     bool has_large_statement; /* the client library's buffers grow for it, as they do for a large row */
@@ -101,6 +101,8 @@ typedef struct item {
     /* Answers this item although its statement goes on, and waits for the worker's next item.  NULL: the
      * agent stops, and the item is not answered.  Call it from where the plugin runs. */
     struct item *(*answer_and_await) (struct item *self);
+    /* Lets the pool cancel this item unless it ends very soon.  Call it from where the plugin runs. */
+    void (*cancel_soon) (struct item *self);
     struct reader *reader; /* of its worker */
     struct worker *worker; /* NULL: the item waits, or the pool has answered it */
 

@@ -20,6 +20,7 @@
 enum {
     CANCEL_AGAIN_MS = 1000, /* a cancel is repeated, because the first one can arrive before the statement */
     CANCEL_LAST_MS = 100,   /* the same interval while the pool is destroyed */
+    CANCEL_SOON_MS = 50,    /* most statements end within this time, and a cancel costs a new connection */
     FENCE_AFTER_MS = 200,   /* usually the branch's next item comes sooner, and ends the lost session */
     FENCE_AGAIN_MS = 2000,
     UNUSED_MS = 60000,       /* a connection that was not needed for this time is closed */
@@ -104,8 +105,25 @@ static void s_look_later (pool_t *self, item_t *item, uint64_t now_ms)
     item->due_ms = s_schedule (self, earlier_ms (look_ms, item->deadline_ms));
 }
 
+static void s_schedule_cancel (void *arg)
+{
+    item_t *item = arg;
+    if (item->canceled_ms != 0)
+        return;
+
+    pool_t *self = CONTAINER (item->worker->group, pool_t, group);
+    item->canceled_ms = clock_ms();
+    item->due_ms = s_schedule (self, item->canceled_ms + CANCEL_SOON_MS);
+}
+
+static void s_cancel_soon (item_t *item)
+{
+    fiber_call_back (s_schedule_cancel, item);
+}
+
 static void s_post (pool_t *self, worker_t *worker, item_t *item)
 {
+    item->cancel_soon = s_cancel_soon;
     if (item->work.op == WORK_EXEC && item->work.first) {
         ASSERT (item->work.branch != 0 && !s_pinned (self, item->work.branch));
         worker->branch = item->work.branch;

@@ -108,6 +108,8 @@ static bool s_shows_failure (const item_t *item)
 static bool s_shows_timeout (const item_t *item)
 {
     enum { LONG_MS = 1000 };
+    if (item->done.error.code == TXC_EROWS) /* The agent has cancelled the rest of a list that had failed. */
+        return false;
     return item->canceled_ms >= item->began_ms + LONG_MS && item->lock_wait_ms == 0;
 }
 

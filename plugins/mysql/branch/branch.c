@@ -267,9 +267,9 @@ static bool s_is_ordinary_failure (txc_rm_conn_t *conn, my_kind_t kind, const my
     return kind != MY_CALLS || s_guard_check (conn, &ignored) == 0;
 }
 
-/* Updates the branch's state with the outcome of a statement. */
+/* Updates the branch's state with the outcome of a statement.  check can be NULL. */
 static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
-                                          txc_rm_error_t *error)
+                                          const txc_rm_check_t *check, txc_rm_error_t *error)
 {
     if (conn->lost || outcome->rc == MY_LOST)
         return TXC_RM_LOST;
@@ -296,6 +296,8 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
     }
     if (good)
         good = s_check_engines (conn, error) && s_check_not_skipped (conn, kind, outcome, error);
+    if (good && check)
+        good = check->passes (check->arg, error);
     if (good)
         return TXC_RM_OK;
 
@@ -379,7 +381,7 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
                                : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
 
     my_session_note (conn, statement, verdict.kind);
-    txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, error);
+    txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, sink->check, error);
     if (status != TXC_RM_OK)
         return status;
 
@@ -495,8 +497,11 @@ static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int 
     int rc = 0;
     ASSERT (conn->failed);
 
+    /* The later statements can still change the session, which the next branch must not inherit. */
+    my_note_dirt (conn, MY_MAYBE_DIRTY);
     while (rc == 0 && ++i < chain->n)
-        rc = s_read_chained (conn, chain, i, &ignored);
+        if ((rc = s_read_chained (conn, chain, i, &ignored)) == 0)
+            my_note_state (conn);
     if (rc == 0)
         rc = s_read_steps (conn, chain, steps, &ignored);
 
@@ -514,7 +519,7 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
         if (rc == S_WRONG_ARGUMENTS)
             s_explain_arguments (conn, statement, error);
         my_outcome_t outcome = rc == 0 ? my_result_chained (conn, statement, s_sink (work)) : s_failed (rc);
-        txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, error);
+        txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, s_sink (work)->check, error);
         if (status != TXC_RM_OK)
             return rc == 0 ? s_skip_rest (conn, chain, i, steps) : status;
     }
@@ -539,7 +544,7 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
     for (int i = 0; i < chain->n; i++)
         my_session_note (conn, &work->statements[work->n_done + i], MY_WRITES);
     if (rc != 0)
-        return s_after_statement (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, error);
+        return s_after_statement (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, NULL, error);
 
     txc_rm_status_t status = s_read_statements (conn, work, chain, &steps, error);
     if (status == TXC_RM_OK && steps.n > 0) {

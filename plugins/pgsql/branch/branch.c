@@ -251,6 +251,23 @@ static int s_find_nul (const txc_rm_statement_t *statement)
 
 /* --- a round trip -------------------------------------------------------- */
 
+static const txc_rm_check_t *s_check_of (const s_plan_t *plan, int i)
+{
+    return plan->sinks ? plan->sinks[i].check : NULL;
+}
+
+/* Counts a statement that has succeeded in the server, or fails it if its number of rows is wrong. */
+static void s_accept (txc_rm_conn_t *conn, const s_plan_t *plan, int i, s_outcome_t *outcome,
+                      txc_rm_error_t *error)
+{
+    const txc_rm_check_t *check = s_check_of (plan, i);
+    if (check && !check->passes (check->arg, error)) {
+        outcome->status = TXC_RM_ERROR;
+        conn->doomed = true;
+    } else
+        outcome->n_done++;
+}
+
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
 {
     if (plan->first) {
@@ -264,6 +281,10 @@ static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
         s_params_init (&params, &plan->statements[i]);
         pg_send_entry (conn, plan->entries[i], plan->statements[i].sql, &params);
         s_params_fini (&params);
+
+        /* The server would keep the answer until the Sync, also while a later statement waits for a lock. */
+        if (s_check_of (plan, i) && i + 1 < plan->n)
+            pg_send_flush (conn);
     }
 
     if (plan->ask)
@@ -279,7 +300,7 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
     PGresult *failed;
 
     if (outcome->status != TXC_RM_OK) {
-        /* The server has skipped the statement, unless the problem was a result that the sink refused. */
+        /* The server has skipped the statement, unless the sink or its check has refused a result. */
         pg_stream (conn, NULL, &outcome->streamed, &failed, NULL);
         PQclear (failed);
         return;
@@ -288,7 +309,7 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
     outcome->status =
         pg_stream (conn, plan->sinks ? &plan->sinks[i] : NULL, &outcome->streamed, &failed, error);
     if (outcome->status == TXC_RM_OK)
-        outcome->n_done++;
+        s_accept (conn, plan, i, outcome, error);
     outcome->stale = pg_note_stale (conn, failed);
     if (pg_has_changed (conn, plan->entries[i], failed)) {
         outcome->stale = true;
@@ -414,8 +435,8 @@ static s_outcome_t s_carry_out_copy (txc_rm_conn_t *conn, const s_plan_t *plan, 
 
     s_conclude (conn, &outcome, error);
     if (outcome.status == TXC_RM_OK)
-        outcome.n_done = 1;
-    else
+        s_accept (conn, plan, 0, &outcome, error);
+    if (outcome.status != TXC_RM_OK)
         plan->entries[0]->branch = 0; /* as in s_carry_out */
     return outcome;
 }

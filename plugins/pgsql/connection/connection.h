@@ -274,6 +274,9 @@ typedef struct pg_params {
 void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, const pg_params_t *params);
 void pg_send_sync (txc_rm_conn_t *conn);
 
+/* Makes the server send its answers so far, before it runs the next command of the pipeline. */
+void pg_send_flush (txc_rm_conn_t *conn);
+
 /* The result of the oldest command; NULL once the connection is lost.  The caller clears it. */
 PGresult *pg_read (txc_rm_conn_t *conn);
 

@@ -182,6 +182,12 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
                 s_command);
 }
 
+void pg_send_flush (txc_rm_conn_t *conn)
+{
+    if (!conn->lost && !PQsendFlushRequest (conn->pg))
+        conn->lost = true;
+}
+
 void pg_send_sync (txc_rm_conn_t *conn)
 {
     if (!conn->lost)

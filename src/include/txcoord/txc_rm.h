@@ -279,6 +279,15 @@ typedef struct txc_rm_statement {
     const txc_rm_source_t *source; /* NULL: the application cannot send data to this statement */
 } txc_rm_statement_t;
 
+/* Checks the number of rows of a statement that has succeeded.  The agent implements it. */
+typedef struct txc_rm_check {
+    void *arg;
+    /* Call this when the sink has the whole result, and before you wait for a later statement.  False: the
+     * statement has failed with *error, so send no later one.  If the server already has some, read their
+     * answers: the agent calls `cancel` if that takes long. */
+    bool (*passes) (void *arg, txc_rm_error_t *error);
+} txc_rm_check_t;
+
 /* Receives the result of a statement while it is read.  The agent implements it.  Values must be valid only
  * during the call.  If a function does not return 0 (the result is too large), execute must stop, and return
  * TXC_RM_ERROR with TXC_ELIMIT.  `row` can wait for the application, until the transaction's time-out, so
@@ -302,6 +311,9 @@ typedef struct txc_rm_sink {
     /* Takes expect_large back, because the server has paused after `size` bytes of the row.  The call is
      * optional.  The function is NULL if expect_large is. */
     void (*stalled) (void *arg, size_t size);
+    /* NULL: later statements may run after any result.  If the plugin ignores this field, the agent checks
+     * the rows when all statements have ended. */
+    const txc_rm_check_t *check;
 } txc_rm_sink_t;
 
 typedef struct txc_rm_branch_options {

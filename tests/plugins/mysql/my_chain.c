@@ -170,8 +170,8 @@ static txc_rm_status_t s_run (fx_branch_t *branch, txc_rm_status_t *vote)
     s_list.n = 0;
     for (int i = 0; i < n; i++) {
         s_list.results[i] = (struct s_result){.affected = -2};
-        sinks[i] =
-            (txc_rm_sink_t){&s_list.results[i], s_columns, s_row, s_done, s_insert_id, s_matched, NULL, NULL};
+        sinks[i] = (txc_rm_sink_t){&s_list.results[i], s_columns, s_row, s_done, s_insert_id,
+                                   s_matched,          NULL,      NULL,  NULL};
     }
     branch->error = (txc_rm_error_t){0};
     return fx_rm->branch->execute (branch->conn, n, s_list.statements, sinks, &s_list.n_done, vote,

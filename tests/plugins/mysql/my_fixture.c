@@ -525,7 +525,7 @@ static txc_rm_status_t s_exec (fx_branch_t *branch, const char *sql, int n, cons
                                txc_rm_status_t *prepared)
 {
     txc_rm_statement_t statement = {sql, strlen (sql), n, params, NULL};
-    txc_rm_sink_t sink = {branch, s_columns, s_row, s_done, s_insert_id, s_matched, NULL, NULL};
+    txc_rm_sink_t sink = {branch, s_columns, s_row, s_done, s_insert_id, s_matched, NULL, NULL, NULL};
     branch->rows[0] = branch->columns[0] = '\0';
     branch->affected = -2;
     branch->error = (txc_rm_error_t){0};

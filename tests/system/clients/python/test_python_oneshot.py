@@ -9,6 +9,8 @@ import os
 import re
 import subprocess
 import sys
+import urllib.error
+import urllib.request
 
 import psycopg2
 import pytest
@@ -195,8 +197,12 @@ def test_the_guide_s_program_prints_what_its_comments_say(cluster):
             int(cluster.mariadb.sql(total))) == (before[0] - moved, before[1] + moved)
 
 
-def test_the_guide_s_request_books_once(cluster):
-    gate = Gateway(cluster).start()
+@pytest.fixture(scope="module")
+def gate(cluster):
+    return Gateway(cluster).start()
+
+
+def test_the_guide_s_request_books_once(cluster, gate):
     script, = blocks("sh")
     shown = re.findall(r"^    \d{3}  (\{.*)$", GUIDE, re.MULTILINE)
     assert len(shown) == 2
@@ -316,3 +322,71 @@ def test_the_option_read_only_refuses_writes(client, rm, isolation):
     for caught in single, pytest.raises(txcoord.RolledBack, client.oneshot, [(rm, write)], **options):
         assert caught.value.sqlstate == sqlstate and not caught.value.retryable
     client.oneshot([(rm, write)])  # The agent's connection does not stay read-only.
+
+
+# --- a wrong number of rows before a statement that waits
+
+@contextlib.contextmanager
+def wrong_and_waiting(cluster, client, rm):
+    """Gives a list whose statement 1 finds no row, and whose statement 2 would wait until the block has ended."""
+    add = "UPDATE acct SET bal = bal + 5 WHERE id = " + ("$1" if rm == "bank_pg" else "?")
+    with moves(cluster, 0), contextlib.closing(client.begin(timeout=600)) as holder:
+        holder.execute(rm, add, [9])
+        yield [Statement(rm, add, [account], rows=1) for account in (1, NO_ACCOUNT, 9, 9)]
+
+
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+@pytest.mark.parametrize("parallel", [False, True])
+@pytest.mark.parametrize("call", ["execute_list", "execute_at_commit"])
+def test_a_wrong_number_of_rows_stops_its_list(cluster, client, call, parallel, rm):
+    with wrong_and_waiting(cluster, client, rm) as statements:
+        with pytest.raises(txcoord.UnexpectedRows) as caught, client.begin(parallel=parallel, timeout=20) as tx:
+            getattr(tx, call)(statements)
+        assert (caught.value.statement, caught.value.rm) == (1, rm) and "is 0, but 1" in str(caught.value)
+        client.oneshot([(rm, "UPDATE acct SET bal = bal WHERE id = 1")], timeout=20)  # The list has left no lock.
+
+
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+@pytest.mark.parametrize("first", ["SELECT id FROM acct WHERE id IN (1, 2)",
+                                   "UPDATE acct SET bal = 0 WHERE id IN (1, 2) OR id < 0",
+                                   "DELETE FROM acct WHERE id < 0 RETURNING id"], ids=lambda sql: sql.split()[0])
+def test_each_kind_of_statement_stops_its_list(cluster, client, first, rm):
+    """The list is longer than one round trip to the database."""
+    with wrong_and_waiting(cluster, client, rm) as statements, pytest.raises(txcoord.UnexpectedRows) as caught:
+        client.oneshot([Statement(rm, first, rows=1), *[statements[0]] * 300, statements[-1]], timeout=20)
+    assert caught.value.statement == 0
+
+
+@pytest.mark.parametrize("call", ["execute_list", "execute_at_commit"])
+def test_a_wrong_number_of_rows_stops_the_other_database_of_a_parallel_list(cluster, client, call):
+    with wrong_and_waiting(cluster, client, "bank_my") as statements:
+        with pytest.raises(txcoord.UnexpectedRows) as caught, client.begin(parallel=True, timeout=20) as tx:
+            getattr(tx, call)([transfer(NO_ACCOUNT)[0], statements[-1]])
+        assert (caught.value.statement, caught.value.rm) == (0, "bank_pg")
+
+
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+def test_a_wrong_number_of_rows_stops_its_batch(cluster, client, rm):
+    def fail(_):
+        return pytest.raises(txcoord.UnexpectedRows, client.oneshot, statements[1:], batch=True, timeout=20).value
+
+    with wrong_and_waiting(cluster, client, rm) as statements, concurrent.futures.ThreadPoolExecutor(8) as threads:
+        assert {error.statement for error in threads.map(fail, range(8))} == {0}
+
+
+def test_a_wrong_number_of_rows_stops_its_list_over_http(cluster, client, gate):
+    def send(method, url, body):
+        request = urllib.request.Request(url, json.dumps(body).encode(), method=method, headers={
+            "Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
+        try:
+            return json.load(urllib.request.urlopen(request))
+        except urllib.error.HTTPError as problem:
+            return json.load(problem)
+
+    for rm in "bank_pg", "bank_my":
+        with wrong_and_waiting(cluster, client, rm) as statements:
+            body = {"statements": [{"rm": rm, "sql": one.sql, "params": one.params, "rows": 1} for one in statements]}
+            url = send("POST", f"{gate.url}/v1/transactions", {"timeout": 20})["url"]
+            for answer in (send("PUT", f"{url}/statements/1", body),
+                           send("POST", f"{gate.url}/v1/oneshot", body | {"timeout": 20})):
+                assert (answer["code"], answer["statement"]) == ("TXC_EROWS", 1)
