@@ -32,11 +32,10 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates curl bzip2 zstd
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # The test of the upgrade builds the previous release.
+          fetch-depth: 0 # The linters and the test of the upgrade need the commit of the previous release.
       - run: git config --global --add safe.directory "$PWD"
-      # The slow tests take other versions of the databases from conda-forge.
-      - if: matrix.script != '.ci/run'
-        uses: mamba-org/setup-micromamba@v2
+      # The slow tests take other versions of the databases from conda-forge, and the linters can need a newer Go.
+      - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Static analysis of C, and linters for Python and shell.  Each must also find a planted fault."""
-import os
+"""Static analysis of C, and linters for Python and shell.  Each must also find a planted fault.
+
+These checks cover files of any age.  test_added_files.py has further ones for newer files.
+"""
 import re
 from pathlib import Path
 
 import pytest
 
+from linters import CPPCHECK
 from paths import TOP
 from programs import NICE, run
 
@@ -13,23 +16,6 @@ GENERATED = {"target", "build", "node_modules", "__pycache__", ".libs"}
 FILES = [path for name in ("src", "plugins", "clients", "tests", "contrib", "doc")
          for path in sorted(Path(TOP, name).rglob("*"))
          if path.is_file() and not GENERATED & set(path.relative_to(TOP).parent.parts)]
-
-# These findings of cppcheck are no faults, for the given reasons.
-EXCUSED = {
-    "readdirCalled": "glibc deprecates readdir_r, and no two threads share a stream",
-    "varFuncNullUB": "POSIX makes NULL a pointer, so it can end a list of arguments",
-    "getgrnamCalled:*/net/endpoint.c": "only a daemon's main thread binds sockets",
-    "getcontextCalled": "glibc keeps the functions for coroutines",
-    "makecontextCalled": "glibc keeps the functions for coroutines",
-    "resourceLeak:*/xa/java_xa.c": "a JVM cannot be unloaded",
-    "leakReturnValNotUsed:*/os/system.c": "the standard descriptors must stay open",
-    "uninitvar:*/pgsql/recovery/markers.c": "pg_int8 only writes to its buffer",
-    "arrayIndexOutOfBoundsCond:*/pgsql/connection/pipe.c": "the assertion before the access checks the index",
-    "returnDanglingLifetime:*/txgate/api.c": "an answer does not point into its operation",
-    "returnDanglingLifetime:*/admin/survey.c": "the parameter is a view of an array that lives on",
-    "nullPointer:*/txgate/metrics.c": "_Generic does not evaluate its first operand",
-    "ctunullpointer:*/txgate/metrics.c": "a sample without a value has no key either",
-}
 
 
 def head(path):
@@ -52,12 +38,9 @@ def lint(command, files, planted, fault):
 @pytest.mark.computing
 @pytest.mark.timeout(3600)
 def test_c(tmp_path):
-    command = ["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--library=posix,gnu",
-               "--std=c11", "-D__GNUC__", "-D_Noreturn=__attribute__((noreturn))",
-               "-Djson_array_foreach(a,i,v)=while((v=json_array_get(a,i=0)))",
-               f"-I{os.getcwd()}", "-Isrc", "-Isrc/include", "-Iplugins", *(f"--suppress={one}" for one in EXCUSED)]
     files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.c")]
-    lint(command, files, tmp_path / "planted.c", "int f (void) { int a[2] = {0}; return a[2]; }\n")
+    lint([*CPPCHECK, "--std=c11"], files, tmp_path / "planted.c",
+         "int f (void) { int a[2] = {0}; return a[2]; }\n")
 
 
 def test_python(tmp_path):

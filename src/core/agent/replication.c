@@ -393,9 +393,10 @@ static void s_polled (replication_t *self, const work_done_t *done)
 {
     query_t *query = &self->query;
     uint64_t now_ms = self->context->now_ms;
-    query->failure = done->status == WORK_OK ? (errinfo_t){.code = TXC_OK} : done->error;
+    query->failure = done->error;
 
     if (done->status == WORK_OK) {
+        query->failure = (errinfo_t){.code = TXC_OK};
         if (query->position == 0)
             query->position = done->standbys.flushed;
         if (!s_find_behind (self) && s_has_synchronous_quorum (self, &done->standbys)) {
