@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core_world.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,8 +28,65 @@ static void s_trace (world_t *self, const char *what, const char *name)
     snprintf (self->trace + at, sizeof self->trace - at, "%s%s ", what, name);
 }
 
-static void s_post (world_t *self, int to, const msg_t *message)
+__attribute__ ((format (printf, 2, 3))) static void s_print (world_t *self, const char *format, ...)
 {
+    size_t at = strlen (self->lines);
+    va_list args;
+    va_start (args, format);
+    vsnprintf (self->lines + at, sizeof self->lines - at, format, args);
+    va_end (args);
+}
+
+static const char *s_name_of (int process)
+{
+    if (process == 'L')
+        return "leader";
+    if (process == 'A')
+        return "agent";
+    return process == 'C' ? "client" : "another";
+}
+
+static void s_print_message (world_t *self, int from, int to, const msg_t *message)
+{
+    if (message->gtrid.session == 0)
+        return;
+
+    s_print (self, "%s -> %s: %s", s_name_of (from), s_name_of (to), msg_name (message->type));
+    if (message->rm[0])
+        s_print (self, " %s", message->rm);
+    if (message->type == MSG_VOTE)
+        s_print (self, " %s", vote_name (message->vote.vote));
+    else if (message->type >= MSG_TERMINATE && message->type <= MSG_DECIDED && message->participant.vote)
+        s_print (self, " %s", vote_name (message->participant.vote));
+    else if (message->type == MSG_OUTCOME || message->type == MSG_DECISION)
+        s_print (self, " %s", txc_code_name (message->outcome.code));
+    else if (message->type == MSG_BRANCH_ENDED)
+        s_print (self, " %s", txc_code_name (message->branch_ended.code));
+    s_print (self, "%s\n", message->type == self->drop || message->type == self->drop_too ? " (lost)" : "");
+}
+
+static void s_print_record (world_t *self, const entry_t *entry)
+{
+    static rec_t record;
+    if (record_codec.decode (entry->bytes, entry->size, &record) && record.gtrid.session != 0)
+        s_print (self, "leader logs %s%s\n", rec_name (entry->kind), entry->forced ? " with an fsync" : "");
+}
+
+static void s_print_work (world_t *self, const work_t *work, uint8_t status)
+{
+    static const char *const failures[WORK_PREPARED + 1] = {
+        [WORK_READ_ONLY] = "read-only", [WORK_ERROR] = "error",         [WORK_ROLLED_BACK] = "rolled back",
+        [WORK_LOST] = "lost",           [WORK_ABSENT] = "absent",       [WORK_RETRY] = "retry",
+        [WORK_UNKNOWN] = "unknown",     [WORK_HEURISTIC] = "heuristic", [WORK_HELD] = "held",
+        [WORK_PREPARED] = "prepared"};
+    if (work->id.gtrid.session != 0 || work->op == WORK_WRITE_ROWS)
+        s_print (self, "%s runs %s: %s\n", s_rms[work->id.rm], work_name (work->op),
+                 status == WORK_OK ? "ok" : failures[status]);
+}
+
+static void s_post (world_t *self, int from, int to, const msg_t *message)
+{
+    s_print_message (self, from, to, message);
     s_trace (self, "", msg_name (message->type));
     self->last[message->type] = *message;
     msg_strip (&self->last[message->type]);
@@ -66,6 +124,7 @@ static void s_replica_step (world_t *self, event_t event)
     for (uint32_t i = 0; i < update.n_entries; i++) {
         const entry_t *entry = &update.entries[i];
         s_trace (self, "+", rec_name (entry->kind));
+        s_print_record (self, entry);
         number = entry->number;
         if (s_log_size++ >= LOG_MAX)
             continue; /* nothing starts from so long a log */
@@ -75,7 +134,7 @@ static void s_replica_step (world_t *self, event_t event)
         kept->entry.bytes = kept->bytes;
     }
     for (uint32_t i = 0; i < update.n_messages; i++)
-        s_post (self, s_peer (update.messages[i].route), &update.messages[i]);
+        s_post (self, 'L', s_peer (update.messages[i].route), &update.messages[i]);
     update_fini (&update);
     if (number)
         s_replica_step (self, (event_t){.type = EVENT_DURABLE, .number = number});
@@ -155,6 +214,7 @@ static void s_finish (world_t *self, const work_t *work, uint8_t status)
         db_prepare (db, &work->id);
     if (done.status == WORK_ERROR || done.status == WORK_ROLLED_BACK)
         error_set (&done.error, TXC_ERM, "as the script says");
+    s_print_work (self, work, done.status);
     s_agent_step (self, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
@@ -193,7 +253,7 @@ static void s_agent_step (world_t *self, agent_event_t event)
     event.now_ms = self->now_ms;
     agent_step (self->agent, &event, &update);
     for (uint32_t i = 0; i < update.n_messages; i++)
-        s_post (self, update.messages[i].route == 1 ? 'C' : 'L', &update.messages[i]);
+        s_post (self, 'A', update.messages[i].route == 1 ? 'C' : 'L', &update.messages[i]);
     for (uint32_t i = 0; i < update.n_work; i++)
         s_work (self, &update.work[i]);
     update_fini (&update);
@@ -212,12 +272,14 @@ static uint64_t s_session_step_of (world_t *self, client_t *session, client_even
     client_step (session, &event, &tx, &update);
     self->other_speaks = session == self->other;
     for (uint32_t i = 0; i < update.n_messages; i++)
-        s_post (self, update.messages[i].route == 0 ? 'L' : 'A', &update.messages[i]);
+        s_post (self, self->other_speaks ? 'O' : 'C', update.messages[i].route == 0 ? 'L' : 'A',
+                &update.messages[i]);
     self->other_speaks = false;
     for (uint32_t i = 0; i < update.n_completions; i++) {
         completion_t *completion = &update.completions[i];
         ASSERT (self->codes[completion->operation] == TXC_PENDING);
         self->codes[completion->operation] = completion->code;
+        s_print (self, "the call returns %s\n", txc_code_name (completion->code));
         self->errors[completion->operation] = completion->error;
         self->bodies[completion->operation] = completion->body;
         completion->body = NULL;
@@ -347,7 +409,7 @@ void world_forge (world_t *self, int to, msg_t message)
         message.participant.lock = self->locks[strcmp (message.rm, s_rms[1]) == 0];
     int drop = self->drop;
     self->drop = 0;
-    s_post (self, to, &message);
+    s_post (self, 'O', to, &message);
     self->drop = drop;
     world_run (self);
 }
@@ -434,7 +496,7 @@ static void s_open (world_t *self, const replica_config_t *limits, unsigned last
     world_pass (self, 1500);
     uint64_t operation = world_do (self, (client_event_t){.op = OP_OPEN});
     ASSERT (self->codes[operation] == TXC_OK);
-    self->trace[0] = '\0';
+    self->trace[0] = self->lines[0] = '\0';
 }
 
 void world_open (world_t *self)

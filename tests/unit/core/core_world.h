@@ -53,6 +53,7 @@ typedef struct world {
     /* The branches that the latest TERMINATE or PARTICIPANT_STATE lists.  Unused places are zero. */
     branch_ref_t last_participants[MSG_TYPES][WORLD_RMS];
     char trace[WORLD_TRACE]; /* messages, records and work, a word each */
+    char lines[WORLD_TRACE]; /* the same for transactions alone, with a line for each event */
 } world_t;
 
 /* Fixtures for cmocka: a world of its own for each test, as *state. */

@@ -1,6 +1,6 @@
 # Unit tests of src/core: single flows through all its machines.  The directories below test one machine each.
 if HAVE_CMOCKA
-check_PROGRAMS += tests/unit/core/test_core
+check_PROGRAMS += tests/unit/core/test_core tests/unit/core/test_core_traces
 check_LTLIBRARIES += tests/unit/core/libcoreworld.la
 endif
 
@@ -14,6 +14,10 @@ core_ldadd = tests/unit/core/libcoreworld.la src/wire/libwire.la src/core/libcor
 tests_unit_core_test_core_SOURCES = tests/unit/core/test_core.c
 tests_unit_core_test_core_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_test_core_LDADD = $(core_ldadd)
+
+tests_unit_core_test_core_traces_SOURCES = tests/unit/core/test_core_traces.c
+tests_unit_core_test_core_traces_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_test_core_traces_LDADD = $(core_ldadd)
 
 include tests/unit/core/agent/local.mk
 include tests/unit/core/client/local.mk
