@@ -5,6 +5,9 @@ These programs are in tests/system/protocol/waiting.  Each has one caller for ea
 caller moves 1 from its account in PostgreSQL to that in MariaDB, again and again, until the standard input ends.  With
 an even account it begins in MariaDB, as a one shot does, and with an odd one in PostgreSQL.  For each call it prints
 the number of tries, the milliseconds, and "ok" or the error.
+
+A caller waits for $PAUSE_MS after each call, if that is set.  With $EACH_ISOLATION, its calls take the four isolation
+levels in turn.  callers.py knows neither variable.
 """
 import collections
 import contextlib
@@ -48,11 +51,11 @@ def stop_as_planned(cluster, name):
 class Callers:
     """One of the programs, and what it has printed so far.  Use it as a context manager."""
 
-    def __init__(self, cluster, command, accounts):
+    def __init__(self, cluster, command, accounts, **variables):
         self.commits = self.retries = self.longest_ms = 0
         self.failures = collections.Counter()
         self.child = subprocess.Popen([*command, *map(str, accounts)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                      env=cluster.environment(), text=True)
+                                      env=cluster.environment() | variables, text=True)
         self.reader = threading.Thread(target=self._read)
         self.reader.start()
 

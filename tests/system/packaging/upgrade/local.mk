@@ -2,6 +2,7 @@
 # txcoord_next is the coordinator as the next release may have it (src/base/version.h).
 check_PROGRAMS += tests/system/packaging/upgrade/txcoord_next
 EXTRA_DIST += tests/system/packaging/upgrade/write_formats tests/formats
+EXTRA_DIST += tests/system/packaging/upgrade/tx_callers.c
 
 tests_system_packaging_upgrade_txcoord_next_SOURCES = $(src_txcoord_txcoord_SOURCES) src/wire/frame.c src/wire/rows.c \
 	src/log/format.c src/log/segment.c

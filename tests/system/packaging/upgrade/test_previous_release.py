@@ -2,25 +2,34 @@
 """The real programs of version 0.6 run a cluster.  Under load, its daemons are then replaced one at a time.
 
 The steps are those of "Upgrading" in doc/operations/runbook.md, and the promises those of releases.md.  The load uses
-the library of 0.6 throughout, and none of its calls may fail.  The test needs the history of git.
+each interface with each isolation level, through the libraries of 0.6 and those of today.  None of its calls may fail.
+The test needs the history of git.
 """
 import contextlib
+import itertools
 import os
+import shutil
+import sys
+import unittest.mock
 from pathlib import Path
 
 import pytest
 
+import enlisted
+import jvm
 import txcoord
 from cluster import await_nothing_in_doubt, poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
-from paths import TOP
+from paths import COMMIT_OF_0_6, TOP
 from programs import NICE, install_once, run
 from shop import Gateway
 
 pytestmark = pytest.mark.environment
 
-COMMIT_OF_0_6 = "91935651"
-CALLS_PER_STEP = 30  # of each program
+HERE, CALLERS = Path(__file__).parent, Path(TOP, PROGRAMS)
+LEVELS = ["default", "read_committed", "repeatable_read", "serializable"]
+JAVA_LEVELS = 5  # Java also has READ_UNCOMMITTED.
+PYTHON_FEATURES = 8  # in feature_callers.py
 
 
 @pytest.fixture(scope="module")
@@ -28,11 +37,51 @@ def old_build():
     def build(tree):
         tree.mkdir()
         run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_6)
-        run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure --without-java CFLAGS=-O0", cwd=tree)
-        for target in "all", f"{PROGRAMS}/callers":
-            run(*NICE, "make", f"-j{os.cpu_count()}", target, cwd=tree)
+        run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure CFLAGS=-O0", cwd=tree)
+        run(*NICE, "make", f"-j{os.cpu_count()}", cwd=tree)
 
-    return str(install_once(f"txcoord-{COMMIT_OF_0_6}", build))
+    return str(install_once(f"txcoord-{COMMIT_OF_0_6}-with-java", build))
+
+
+class Release:
+    """The programs of the load, compiled with the libraries of one release."""
+
+    def __init__(self, name, sources, build, directory):
+        self.name, self.sources, self.build, self.directory = name, sources, build, directory
+        folders = [f"{build}/src/{library}/.libs" for library in ("libtxcoord", "libtxcoord-tx")]
+        self.variables = {"LD_LIBRARY_PATH": ":".join(folders), "TXCOORD_LIBRARY": f"{folders[0]}/libtxcoord.so.3",
+                          "PYTHONPATH": f"{sources}/clients/python", "TXSQL": f"{build}/src/txsql/txsql"}
+
+        drivers = run("pkg-config", "--cflags", "--libs", "libpq", "libmariadb").split()
+        for source, library in (CALLERS / "callers.c", "txcoord"), (HERE / "tx_callers.c", "txcoord-tx"):
+            run("cc", "-pthread", "-Wall", "-Werror", "-o", directory / source.stem, source, f"-I{build}",
+                f"-I{sources}/src/include", *(f"-L{folder}" for folder in folders), f"-l{library}-pg",
+                f"-l{library}-mysql", f"-l{library}", "-ltxcoord", *drivers, env=self.variables)
+
+        shutil.copytree(f"{sources}/clients/go", directory / "src/txcoord")
+        run("go", "build", "-o", directory / "go", CALLERS / "callers.go", env={
+            "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
+        with unittest.mock.patch.dict(os.environ, TXC_BUILD=build):
+            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], *jvm.JDBC)
+
+    def programs(self, cluster):
+        """Yields the name of each program, its command, its variables, and how many calls cover all its cases."""
+        python = [sys.executable, "-B", HERE / "feature_callers.py"]
+        for kind in "agents", "oneshot", "own":
+            yield f"C, {kind}", [self.directory / "callers", kind], {}, len(LEVELS)
+        for level in LEVELS:
+            variables = enlisted.configuration(cluster, f"isolation = {level}", name=f"tx_{level}.cfg")
+            yield f"TX, {level}", [self.directory / "tx_callers"], variables, 1
+        yield "Python", [*python, "python"], {}, PYTHON_FEATURES * len(LEVELS)
+        yield "txsql", [*python, "txsql"], {}, len(LEVELS)
+        yield "Java", jvm.java(self.classes, "Callers", properties=cluster.properties), {}, JAVA_LEVELS
+        yield "Go", [self.directory / "go"], {}, len(LEVELS)
+
+
+@pytest.fixture(scope="module")
+def releases(old_build, tmp_path_factory):
+    return (Release("0.6", old_build, old_build, tmp_path_factory.mktemp("old")),
+            Release("today", TOP, os.getcwd(), tmp_path_factory.mktemp("new")))
 
 
 def use_build(cluster, build):
@@ -51,7 +100,7 @@ def total(server):
 
 
 def transfer_in_three_phases(cluster):
-    """Returns the gtrid.  The callers use only two-phase commit."""
+    """Returns the gtrid."""
     def commits():
         status, out, _ = cluster.txsql("\\begin 3pc", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 100;",
                                        "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 100;", "\\commit")
@@ -65,24 +114,48 @@ class Upgrade(contextlib.ExitStack):
     """A running cluster of the old build, and its callers."""
 
     def start(self, old, new):
-        self.old, self.new = old, new
-        self.cluster = self.enter_context(default_cluster(build=old, pools=10, standbys=["pg"], replicas=3,
+        self.old, self.new = old.build, new.build
+        self.cluster = self.enter_context(default_cluster(build=self.old, pools=30, standbys=["pg"], replicas=3,
                                                           settings={"whole_database": False}))
         self.gate = Gateway(self.cluster).start()
-        self.cluster.variables |= self.gate.environment()
         self.before = total(self.cluster.postgres), total(self.cluster.mariadb)
+        self.cluster.variables |= self.gate.environment()
+        self.cluster.variables |= {"TOTAL": str(sum(self.before)), "EACH_ISOLATION": "1", "PAUSE_MS": "20"}
         self.gtrids = []  # of the three-phase commits
 
         self.load = self.enter_context(contextlib.ExitStack())
-        accounts = {"agents": (1, 2, 3), "oneshot": (4, 6), "own": (7, 8, 9)}
-        self.callers = [self.load.enter_context(Callers.in_c(self.cluster, kind, accounts[kind])) for kind in accounts]
+        self.callers, self.n_cases = {}, {}
+        self.accounts = itertools.count(101, 31)
+        for release in old, new:
+            for name, command, variables, n_cases in release.programs(self.cluster):
+                self.start_program(f"{name}, {release.name}", command, release.variables | variables, n_cases)
+        self.start_program("C of 0.6 with the library of today", [old.directory / "callers", "agents"], new.variables,
+                           len(LEVELS))
+        self.start_program("HTTP", [sys.executable, "-B", CALLERS / "http_callers.py"],
+                           {"TXGATES": self.gate.url, "TXCOORD_KEY": self.cluster.path("shop.key")}, len(LEVELS))
+        for callers in self.callers.values():  # All programs end their last calls at the same time.
+            self.load.callback(callers.child.stdin.close)
         self.check_commits()
-        assert [builds_in(callers.child.pid, old, new) for callers in self.callers] == [[old]] * len(accounts)
+
+        for release, name in itertools.product((old, new), ("C, own", "TX, default", "Python", "Java")):
+            pid = self.callers[f"{name}, {release.name}"].child.pid
+            assert builds_in(pid, self.old, self.new) == [release.build], f"{name} has loaded the right library"
+
+    def start_program(self, name, command, variables, n_cases):
+        self.callers[name] = self.load.enter_context(Callers(self.cluster, command, [next(self.accounts)], **variables))
+        self.n_cases[name] = n_cases
+
+    def failures(self):
+        return {name: callers.failures for name, callers in self.callers.items() if callers.failures}
 
     def check_commits(self):
-        for callers in self.callers:
-            callers.await_calls(CALLS_PER_STEP)
-            assert not callers.failures, "calls have failed"
+        """Waits until each program has begun and ended each of its cases."""
+        def calls(name):
+            return self.callers[name].commits + self.callers[name].failures.total()
+
+        for name, goal in {name: calls(name) + n_cases + 1 for name, n_cases in self.n_cases.items()}.items():
+            poll(lambda: calls(name) >= goal or self.failures(), 180, f"{name} goes through all its cases")
+        assert not self.failures(), "calls have failed"
         self.gtrids.append(transfer_in_three_phases(self.cluster))
 
     def replace(self, name, build):
@@ -105,11 +178,10 @@ class Upgrade(contextlib.ExitStack):
         self.check_commits()
 
 
-def test_the_daemons_are_replaced_one_at_a_time(old_build):
-    new_build = os.getcwd()
+def test_the_daemons_are_replaced_one_at_a_time(releases):
     with Upgrade() as upgrade:
-        upgrade.start(old_build, new_build)
-        cluster = upgrade.cluster
+        upgrade.start(*releases)
+        cluster, old_build, new_build = upgrade.cluster, upgrade.old, upgrade.new
         assert cluster.txctl("entry", "put", "/setting", "kept")[0] == 0
 
         # Each version leads the other one.  A replica can also return to the old version, after it has led.
@@ -132,21 +204,22 @@ def test_the_daemons_are_replaced_one_at_a_time(old_build):
             upgrade.replace(name, new_build)
 
         upgrade.load.close()
-        assert [callers.failures for callers in upgrade.callers if callers.failures] == []
+        assert upgrade.failures() == {}
         await_nothing_in_doubt(cluster)
-        commits = len(upgrade.gtrids) + sum(callers.commits for callers in upgrade.callers)
+        commits = len(upgrade.gtrids) + sum(callers.commits for callers in upgrade.callers.values())
         assert (total(cluster.postgres), total(cluster.mariadb)) == (upgrade.before[0] - commits,
                                                                      upgrade.before[1] + commits)
         with txcoord.Client(cluster.endpoint) as client:
             assert {client.outcome(gtrid) for gtrid in upgrade.gtrids} == {txcoord.Code.OK}
             assert client.get_entry("/setting").text == "kept"
         poll(lambda: cluster.txctl("status")[0] == 0, 90, "the cluster is healthy")
-        print(f"{commits} commits, {sum(callers.retries for callers in upgrade.callers)} retries")
+        for name, callers in upgrade.callers.items():
+            print(f"{name:40}{callers.commits:8} commits{callers.retries:8} retries")
 
 
-def test_control_a_setup_that_drops_a_function_of_the_old_library_is_noticed(old_build):
+def test_control_a_setup_that_drops_a_function_of_the_old_library_is_noticed(releases):
     with Upgrade() as upgrade:
-        upgrade.start(old_build, os.getcwd())
+        upgrade.start(*releases)
         upgrade.cluster.postgres.rows("DROP FUNCTION txcoord.mark_enlisted_branch")
         with pytest.raises(AssertionError, match="calls have failed"):
             upgrade.check_commits()

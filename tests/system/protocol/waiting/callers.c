@@ -4,7 +4,6 @@
  *
  * usage: callers agents|oneshot|own ACCOUNT...
  *
- * A thread waits for $PAUSE_MS after each call, if that is set.
  * day.py describes what this program and its twins in other languages do.
  */
 #include "config.h"
@@ -103,10 +102,12 @@ static void *s_call (void *arg)
     snprintf (debit, sizeof debit, "UPDATE acct SET bal = bal - 1 WHERE id = %d", self->account);
     self->statements[self->account % 2] = (txc_statement_t){.rm = "bank_my", .sql = credit};
     self->statements[1 - self->account % 2] = (txc_statement_t){.rm = "bank_pg", .sql = debit};
-    while (!s_stops) {
+    for (unsigned n = 0; !s_stops; n++) {
+        txc_tx_options_t level = {.isolation = (txc_isolation_t) (n % (TXC_ISOLATION_SERIALIZABLE + 1))};
+        const txc_tx_options_t *options = getenv ("EACH_ISOLATION") ? &level : NULL;
         long began_ms = s_now_ms();
         self->tries = 0;
-        const char *text = txc_run (s_client, NULL, s_work, self) == TXC_OK ? "ok" : txc_last_error().text;
+        const char *text = txc_run (s_client, options, s_work, self) == TXC_OK ? "ok" : txc_last_error().text;
         printf ("%d %ld %.*s\n", self->tries, s_now_ms() - began_ms, (int) strcspn (text, "\n"), text);
         if (getenv ("PAUSE_MS"))
             poll (NULL, 0, atoi (getenv ("PAUSE_MS")));

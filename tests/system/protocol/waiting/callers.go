@@ -37,9 +37,9 @@ func open(driver, variable string) *sql.DB {
 	return pool
 }
 
-func transfer(account int, sides ...side) {
+func transfer(account int, level string, sides ...side) {
 	ctx, began, tries, text := context.Background(), time.Now(), 0, "ok"
-	client := txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY")}
+	client := txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY"), Isolation: level}
 	err := client.Run(ctx, func(tx *txcoord.Tx) error {
 		tries++
 		for _, s := range sides {
@@ -62,6 +62,11 @@ func transfer(account int, sides ...side) {
 
 func main() {
 	sides := []side{{"bank_my", open("mysql", "MYSQL_DSN"), 1}, {"bank_pg", open("postgres", "PG_DSN"), -1}}
+	pauseMs, _ := strconv.Atoi(os.Getenv("PAUSE_MS"))
+	levels := []string{""}
+	if os.Getenv("EACH_ISOLATION") != "" {
+		levels = append(levels, "read committed", "repeatable read", "serializable")
+	}
 	var stops atomic.Bool
 	var callers sync.WaitGroup
 	for _, argument := range os.Args[1:] {
@@ -69,8 +74,9 @@ func main() {
 		callers.Add(1)
 		go func() {
 			defer callers.Done()
-			for !stops.Load() {
-				transfer(account, sides[account%2], sides[1-account%2])
+			for n := 0; !stops.Load(); n++ {
+				transfer(account, levels[n%len(levels)], sides[account%2], sides[1-account%2])
+				time.Sleep(time.Duration(pauseMs) * time.Millisecond)
 			}
 		}()
 	}

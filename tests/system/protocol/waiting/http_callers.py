@@ -14,6 +14,7 @@ import urllib.request
 KEY = pathlib.Path(os.environ["TXCOORD_KEY"]).read_text(encoding="ascii").split()[-1]
 GATES = itertools.cycle(os.environ["TXGATES"].split())
 CALL_SECONDS = 60
+LEVELS = ["default", "read committed", "repeatable read", "serializable"]
 
 
 class Problem(Exception):
@@ -38,8 +39,8 @@ def send(method, url, body, until):
         time.sleep(0.1)
 
 
-def transfer(account, until):
-    url = send("POST", None, {}, until)["url"]
+def transfer(account, options, until):
+    url = send("POST", None, options, until)["url"]
     for number, (rm, amount) in enumerate([("bank_my", 1), ("bank_pg", -1)][::-1 if account % 2 else 1], 1):
         statement = {"rm": rm, "sql": f"UPDATE acct SET bal = bal + {amount} WHERE id = {account}"}
         send("PUT", f"{url}/statements/{number}", statement, until)
@@ -47,12 +48,13 @@ def transfer(account, until):
 
 
 def call(account, stops):
+    choices = itertools.cycle([{"isolation": level} for level in LEVELS] if "EACH_ISOLATION" in os.environ else [{}])
     while not stops.wait(int(os.environ["PAUSE_MS"]) / 1000):
-        began, tries, text = time.monotonic(), 0, None
+        began, tries, text, options = time.monotonic(), 0, None, next(choices)
         while not text:
             tries += 1
             try:
-                transfer(account, began + CALL_SECONDS)
+                transfer(account, options, began + CALL_SECONDS)
                 text = "ok"
             except Problem as problem:
                 if problem.args[0]["retry"] != "transaction" or time.monotonic() > began + CALL_SECONDS:
