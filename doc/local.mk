@@ -21,6 +21,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/tcc.md doc/guide/example-projects.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
 	doc/internals/architecture.md doc/internals/crash-tests.md doc/internals/clients.md doc/internals/found-bugs.md \
 	doc/internals/durability.md \
+	doc/internals/flow-control.md \
 	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/internals/terms.md \
 	doc/operations/backups.md \
 	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \

@@ -20,11 +20,12 @@ enum {
     DIRECTORY_MAX = 16384,  /* resource managers of one cluster */
     ROSTER_AGENTS_MAX = 8,  /* agents of one database that the participants of a three-phase commit know */
     ROSTER_MAX = 40000,     /* bytes of the list of these participants */
-    AGENTS_MAX = 256,       /* agents of one cluster */
-    REPLICAS_MAX = 7,       /* members of a group: 5, and two on their way in or out */
-    LABEL_MAX = 95,         /* bytes of an application's name for a transaction */
-    TRACEPARENT_SIZE = 55,  /* bytes of a traceparent of W3C Trace Context */
-    TEXT_MAX = 255,         /* bytes of an error's text on its way between processes */
+    AGENT_QUEUE_BYTES = 16 << 20, /* of one key's first statements that wait at an agent for a connection */
+    AGENTS_MAX = 256,             /* agents of one cluster */
+    REPLICAS_MAX = 7,             /* members of a group: 5, and two on their way in or out */
+    LABEL_MAX = 95,               /* bytes of an application's name for a transaction */
+    TRACEPARENT_SIZE = 55,        /* bytes of a traceparent of W3C Trace Context */
+    TEXT_MAX = 255,               /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
     CONSTRAINT_MAX = 64,              /* bytes of the name of a violated constraint */
     LOCK_WAITS_MAX = 1024,            /* waits for locks in one report of an agent */

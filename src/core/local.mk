@@ -118,6 +118,7 @@ client_sources = \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
+	src/core/client/tables/links.c src/core/client/tables/links.h \
 	src/core/client/tables/sessions.c src/core/client/tables/sessions.h \
 	src/core/client/tables/session.c src/core/client/tables/session.h src/core/client/tables/transaction.c \
 	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h

@@ -8,13 +8,15 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/mem.h"
 #include "libtxcoord/resources.h"
 #include "net/replica_links.h"
 
 enum {
     LINK_MAGIC = 0x7c0117c5,
-    ROUTES_MAX = AGENTS_MAX * 4, /* as core remembers endpoints: agents may have moved */
+    LOOK_MS = 20, /* between two looks at the connections to agents, if no request waits for one */
+    POLL_MS = 2,  /* between two looks at a full queue */
     RECEIVE_BUDGET = 64,
     LINGER_MS = 200,
     /* ZeroMQ needs two threads, five descriptors for itself, and four for a connection with keys.  The loop
@@ -25,17 +27,18 @@ enum {
 };
 
 typedef struct s_agent {
-    uint64_t number; /* the core's */
-    uint64_t route;  /* the net's */
-    char endpoint[ENDPOINT_MAX + 1];
+    uint64_t route;     /* the net's; 0: there is no socket */
+    uint64_t since_ms;  /* since when requests wait for a connection; 0: none does */
+    uint64_t wanted_ms; /* the value of client_link_t when the link last tried to open the socket */
 } s_agent_t;
 
 struct link {
     unsigned magic;
     net_t *net;
     replica_links_t coordinators;
-    s_agent_t *agents;
-    int n_agents;
+    s_agent_t agents[CLIENT_ROUTES_MAX + 1]; /* by the core's number */
+    uint64_t n_agents;                       /* the highest number that is in use */
+    uint64_t looked_ms, look_ms; /* the last look at their connections, and the next one that is needed */
     unsigned version;
     link_visit_fn *visit; /* of the link_receive under way */
     void *visit_arg;
@@ -62,45 +65,91 @@ static void s_note_no_memory (link_t *self)
 
 /* --- agents -------------------------------------------------------------------- */
 
-/* Returns the route to an agent, and connects at the first use.  Returns 0 if no connection can be made. */
-static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoint)
+static void s_open_agent (link_t *self, s_agent_t *agent, const char *endpoint)
 {
-    for (int i = 0; i < self->n_agents; i++)
-        if (self->agents[i].number == number && strcmp (self->agents[i].endpoint, endpoint) == 0)
-            return self->agents[i].route;
-
-    if (self->n_agents == ROUTES_MAX)
-        return 0;
-
-    s_agent_t *agents = realloc (self->agents, (size_t) (self->n_agents + 1) * sizeof *agents);
-    if (!agents) {
-        s_note_no_memory (self);
-        return 0;
-    }
-    self->agents = agents;
-
     errinfo_t error;
-    uint64_t route = net_connect (self->net, endpoint, &error);
-    if (route == 0) {
+    agent->route = net_connect_watched (self->net, endpoint, &error);
+    if (agent->route == 0)
         s_note_shortage (self, &error);
-        return 0;
-    }
+    else
+        self->version++;
+}
 
-    s_agent_t *agent = &self->agents[self->n_agents++];
-    agent->number = number;
-    agent->route = route;
-    copy_text (agent->endpoint, sizeof agent->endpoint, endpoint);
+static void s_close_agent (link_t *self, s_agent_t *agent)
+{
+    net_disconnect (self->net, agent->route);
+    *agent = (s_agent_t){0};
     self->version++;
-    return route;
 }
 
 /* Returns the core's number for the agent on this route, or 0 if the route does not lead to an agent. */
 static uint64_t s_agent_number (const link_t *self, uint64_t route)
 {
-    for (int i = 0; i < self->n_agents; i++)
-        if (self->agents[i].route == route)
-            return self->agents[i].number;
+    for (uint64_t number = 1; number <= self->n_agents; number++)
+        if (self->agents[number].route == route)
+            return number;
     return 0;
+}
+
+/* A new connection wakes nobody.  So the link looks again after a pause, which adds at most a quarter to the
+ * time to connect. */
+static void s_await_connection (link_t *self, s_agent_t *agent)
+{
+    enum { PAUSE_MAX_MS = 100 };
+    if (!agent->since_ms)
+        agent->since_ms = self->now_ms;
+
+    uint64_t pause_ms = earlier_ms (1 + (self->now_ms - agent->since_ms) / 4, PAUSE_MAX_MS);
+    self->look_ms = earlier_ms (self->look_ms, self->now_ms + pause_ms);
+}
+
+static void s_visit_leader (link_t *self, const client_t *core, link_change_fn *visit, void *arg)
+{
+    if (!client_link (core, ROUTE_LEADER).is_full)
+        return;
+
+    uint64_t route = replica_links_route (&self->coordinators, self->net, client_leader (core));
+    if (net_unsent (self->net, route) < LINK_WINDOW / CLIENT_LEADER_SHARE)
+        visit (arg, ROUTE_LEADER, 0, true);
+    self->look_ms = earlier_ms (self->look_ms, self->now_ms + POLL_MS);
+}
+
+void link_visit_changes (link_t *self, const client_t *core, link_change_fn *visit, void *arg)
+{
+    MAGIC_CHECK (self, LINK_MAGIC);
+    bool is_due = self->now_ms >= earlier_ms (self->look_ms, self->looked_ms + LOOK_MS);
+    if (is_due) {
+        self->looked_ms = self->now_ms;
+        self->look_ms = NEVER_MS;
+    }
+
+    s_visit_leader (self, core, visit, arg);
+    while (client_endpoint (core, self->n_agents + 1))
+        self->n_agents++;
+
+    for (uint64_t number = 1; number <= self->n_agents; number++) {
+        s_agent_t *agent = &self->agents[number];
+        client_link_t known = client_link (core, number);
+        if (!agent->route && known.wanted_ms > self->now_ms && known.wanted_ms != agent->wanted_ms) {
+            agent->wanted_ms = known.wanted_ms;
+            s_open_agent (self, agent, client_endpoint (core, number));
+        }
+
+        bool must_look = is_due || !agent->route || (known.wanted_ms > self->now_ms && !agent->since_ms);
+        uint64_t connection = must_look ? net_connection (self->net, agent->route) : known.connection;
+        bool is_drained = known.is_full && net_unsent (self->net, agent->route) < LINK_WINDOW;
+        if (is_drained || connection != known.connection) {
+            visit (arg, number, connection, is_drained);
+            known = client_link (core, number);
+        }
+
+        if (known.is_full)
+            self->look_ms = earlier_ms (self->look_ms, self->now_ms + POLL_MS);
+        if (known.wanted_ms <= self->now_ms)
+            agent->since_ms = 0;
+        else if (is_due || !agent->since_ms)
+            s_await_connection (self, agent);
+    }
 }
 
 static const char *s_nth (const void *core, uint32_t i)
@@ -116,11 +165,9 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
 
     /* replica_links_route tells a lack of memory only by errno. */
     errno = 0;
-    uint64_t route;
-    if (message->route == ROUTE_LEADER || route_is_replica (message->route))
-        route = replica_links_route (&self->coordinators, self->net, endpoint);
-    else
-        route = s_agent_route (self, message->route, endpoint);
+    bool is_for_replica = message->route == ROUTE_LEADER || route_is_replica (message->route);
+    uint64_t route = is_for_replica ? replica_links_route (&self->coordinators, self->net, endpoint)
+                                    : self->agents[message->route].route;
 
     if (route == 0 && errno == ENOMEM)
         s_note_no_memory (self);
@@ -128,21 +175,13 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
         s_note_no_memory (self);
 }
 
-static void s_close_agent (link_t *self, int i)
-{
-    net_disconnect (self->net, self->agents[i].route);
-    self->agents[i] = self->agents[--self->n_agents];
-    self->version++;
-}
-
 void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    for (int i = self->n_agents; i-- > 0;) {
-        uint64_t route = self->agents[i].route;
-        if (net_is_refused (self->net, route) &&
-            visit (arg, self->agents[i].number, net_last_error_of (self->net, route)))
-            s_close_agent (self, i);
+    for (uint64_t number = 1; number <= self->n_agents; number++) {
+        uint64_t route = self->agents[number].route;
+        if (net_is_refused (self->net, route) && visit (arg, number, net_last_error_of (self->net, route)))
+            s_close_agent (self, &self->agents[number]);
     }
 }
 
@@ -150,9 +189,9 @@ void link_close_others (link_t *self, const client_t *core)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     replica_links_close_others (&self->coordinators, self->net, s_nth, core);
-    for (int i = self->n_agents; i-- > 0;)
-        if (net_is_blocked (self->net, self->agents[i].route))
-            s_close_agent (self, i);
+    for (uint64_t number = 1; number <= self->n_agents; number++)
+        if (net_is_blocked (self->net, self->agents[number].route))
+            s_close_agent (self, &self->agents[number]);
 }
 
 void link_flush (link_t *self, uint64_t now_ms)
@@ -171,7 +210,7 @@ void link_flush (link_t *self, uint64_t now_ms)
 uint64_t link_next_ms (const link_t *self)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    return net_next_ms (self->net);
+    return earlier_ms (net_next_ms (self->net), self->look_ms);
 }
 
 /* Accepts the coordinator's messages from every replica, but never from an agent.  Both send BRANCH_ENDED. */
@@ -207,7 +246,7 @@ bool link_receive (link_t *self, link_visit_fn *visit, void *arg)
 int link_fds (const link_t *self, struct pollfd *fds, int max)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    ASSERT (max >= REPLICA_LINKS_MAX + ROUTES_MAX);
+    ASSERT (max >= REPLICA_LINKS_MAX + CLIENT_ROUTES_MAX);
     return (int) net_fds (self->net, fds, (size_t) max);
 }
 
@@ -237,7 +276,7 @@ const char *link_last_error (const link_t *self)
 const char *link_refusal (const link_t *self, const char *leader)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    for (int i = 0; i < self->n_agents; i++)
+    for (uint64_t i = 1; i <= self->n_agents; i++)
         if (net_is_refused (self->net, self->agents[i].route))
             return net_last_error_of (self->net, self->agents[i].route);
 
@@ -280,6 +319,7 @@ link_t *link_new (const char *key, const char *keyring, errinfo_t *error)
 
     MAGIC_SET (self, LINK_MAGIC);
     self->net = net;
+    self->look_ms = NEVER_MS;
     return self;
 }
 
@@ -291,7 +331,6 @@ void link_destroy (link_t **self_p)
     MAGIC_CLEAR (self, LINK_MAGIC);
     *self_p = NULL;
     net_destroy (&self->net);
-    free (self->agents);
     free (self);
 }
 

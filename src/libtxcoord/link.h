@@ -14,6 +14,9 @@
 
 typedef struct link link_t;
 
+/* For client_config_t.  The queue for an agent has at most twice as many bytes, and one more statement. */
+enum { LINK_WINDOW = 1 << 20 };
+
 /* key, keyring: files, as in txc_client_options_t.  NULL on failure, told in *error. */
 link_t *link_new (const char *key, const char *keyring, errinfo_t *error);
 
@@ -24,18 +27,23 @@ uint64_t link_key (const link_t *self);
 void link_destroy (link_t **self_p);
 
 /* Queues a message for the coordinator or the agent at this endpoint.  message->route is ROUTE_LEADER, or the
- * agent's number.  This connects if necessary, without waiting.  A message that cannot be queued is dropped,
- * because the core repeats its requests. */
+ * agent's number.  This connects to a coordinator if necessary, without waiting.  A message that cannot be
+ * queued is dropped, because the core repeats its requests. */
 void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
-/* Closes the routes to former coordinators, and the blocked ones, which the next message opens again.  Must
+/* Connects to the agents for which the core has requests, and visits each link whose state the core does not
+ * know yet (OP_LINK).  Call this after link_flush, and not while messages are received. */
+typedef void link_change_fn (void *arg, uint64_t agent, uint64_t connection, bool is_drained);
+void link_visit_changes (link_t *self, const client_t *core, link_change_fn *visit, void *arg);
+
+/* Closes the routes to former coordinators, and the blocked ones, which the next request opens again.  Must
  * not be called while messages are received. */
 void link_close_others (link_t *self, const client_t *core);
 
 /* Sends the queued messages, except those that may wait a little for others. */
 void link_flush (link_t *self, uint64_t now_ms);
 
-/* Returns when link_flush must send those, or UINT64_MAX if there are none. */
+/* Returns when link_flush must send those, or link_visit_changes must look again.  UINT64_MAX: never. */
 uint64_t link_next_ms (const link_t *self);
 
 /* Calls visit for each message that has arrived.  message->route is 0 for a coordinator, or else the agent's

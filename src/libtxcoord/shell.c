@@ -58,7 +58,7 @@ static const char *s_refusal (const shell_t *self)
 static void s_explain_silence (const shell_t *self, client_call_t *call)
 {
     errinfo_t *error = &call->error;
-    if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT)
+    if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT && error->code != TXC_ECONN)
         return;
 
     const char *refusal = s_refusal (self);
@@ -141,6 +141,18 @@ static bool s_take_refusal (void *arg, uint64_t agent, const char *why)
     return rc == TXC_OK;
 }
 
+static void s_take_change (void *arg, uint64_t agent, uint64_t connection, bool is_drained)
+{
+    shell_t *self = arg;
+    client_event_t event = {.op = OP_LINK,
+                            .now_ms = shell_now_ms(),
+                            .route = agent,
+                            .connection = connection,
+                            .is_drained = is_drained};
+    client_step (self->core, &event, NULL, &self->update);
+    s_carry_out (self);
+}
+
 static void s_tick (shell_t *self)
 {
     uint64_t now_ms = shell_now_ms();
@@ -163,6 +175,7 @@ void shell_turn (shell_t *self)
         while (link_receive (self->link, s_take_message, self))
             continue;
         s_tick (self);
+        link_visit_changes (self->link, self->core, s_take_change, self);
     } while (self->unsent > 0);
 }
 

@@ -76,12 +76,9 @@ static void s_free (net_t *self)
 
 static void s_close_link (const net_t *self, route_t *route)
 {
-    outgoing_t *outgoing = route->outgoing;
     socket_t *socket = route->socket;
     host_t *host = route->host;
     host_destroy (&host);
-    if (outgoing)
-        secure_unwatch (socket, outgoing->monitor);
     socket_destroy (&socket, self->config.linger_ms);
 }
 
@@ -171,7 +168,7 @@ static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket,
         self->links = links;
     route_t *route = links && (host || !is_named) ? routes_link (&self->routes, socket) : NULL;
     if (!route) {
-        s_close_link (self, &(route_t){.socket = socket, .outgoing = outgoing, .host = host});
+        s_close_link (self, &(route_t){.socket = socket, .host = host});
         free (outgoing);
         return NULL;
     }
@@ -182,7 +179,7 @@ static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket,
     return route;
 }
 
-static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinfo_t *error)
+static uint64_t s_connect (net_t *self, const char *endpoint, route_kind_t kind, errinfo_t *error)
 {
     MAGIC_CHECK (self, MAGIC);
     errinfo_t unused = {0};
@@ -203,7 +200,7 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         outgoing->pause_ms = RECONNECT_PAUSE_MS;
     }
 
-    socket_t *socket = net_open (self, endpoint, fresh, outgoing, principal, error);
+    socket_t *socket = net_open (self, endpoint, kind, outgoing, principal, error);
     if (!socket) {
         free (outgoing);
         return 0;
@@ -215,7 +212,7 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         return 0;
     }
 
-    route->is_fresh = fresh;
+    route->kind = kind;
     if (route->host) {
         host_use (route->host, socket);
         self->hosts_due_ms = 0;
@@ -226,12 +223,17 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
 
 uint64_t net_connect (net_t *self, const char *endpoint, errinfo_t *error)
 {
-    return s_connect (self, endpoint, false, error);
+    return s_connect (self, endpoint, ROUTE_QUEUED, error);
 }
 
 uint64_t net_connect_fresh (net_t *self, const char *endpoint, errinfo_t *error)
 {
-    return s_connect (self, endpoint, true, error);
+    return s_connect (self, endpoint, ROUTE_FRESH, error);
+}
+
+uint64_t net_connect_watched (net_t *self, const char *endpoint, errinfo_t *error)
+{
+    return s_connect (self, endpoint, ROUTE_WATCHED, error);
 }
 
 /* --- routes ---------------------------------------------------------------- */
@@ -241,6 +243,24 @@ bool net_is_connected (const net_t *self, uint64_t number)
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
     return route && route->socket && socket_can_send (route->socket);
+}
+
+uint64_t net_connection (net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    route_t *route = routes_find (&self->routes, number);
+    if (!route)
+        return 0;
+
+    ASSERT (route->kind == ROUTE_WATCHED);
+    if (route->outgoing)
+        net_look_at_link (self, route, net_now_ms());
+
+    socket_t *socket = route->socket;
+    uint32_t value;
+    while (!route->outgoing && socket_event (socket, &value) != 0)
+        continue;
+    return socket->connection;
 }
 
 bool net_is_blocked (const net_t *self, uint64_t number)
@@ -288,7 +308,7 @@ static bool s_awaits_connection (const route_t *route)
 {
     if (net_awaits_handshake (route))
         return true;
-    return route->host && !route->is_fresh && !host_is_connected (route->host);
+    return route->host && route->kind != ROUTE_FRESH && !host_is_connected (route->host);
 }
 
 void net_flush (net_t *self)

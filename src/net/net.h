@@ -139,6 +139,15 @@ uint64_t net_connect (net_t *self, const char *endpoint, errinfo_t *error);
  * dropped, not kept for later.  A connection on which TCP makes no progress is closed within seconds. */
 uint64_t net_connect_fresh (net_t *self, const char *endpoint, errinfo_t *error);
 
+/* Like net_connect, for a sender that waits while the link is slow or down.  The route drops no message for
+ * lack of room, so the sender must limit net_unsent.  A link that is cut loses its connection within about 10
+ * s. */
+uint64_t net_connect_watched (net_t *self, const char *endpoint, errinfo_t *error);
+
+/* Returns a number for the present connection of such a route, which is new for each connection, or 0 if it
+ * has none.  A change wakes nobody.  Costs a system call, and must not be called inside of net_receive. */
+uint64_t net_connection (net_t *self, uint64_t route);
+
 /* True if a route from net_connect_fresh has a connection that takes messages now. */
 bool net_is_connected (const net_t *self, uint64_t route);
 
@@ -153,7 +162,8 @@ void net_disconnect (net_t *self, uint64_t route);
  * counted as dropped); TXC_ELIMIT: the message is too large; TXC_ENOMEM. */
 int net_send (net_t *self, uint64_t route, const msg_t *message);
 
-/* Returns the bytes of the large frames that ZeroMQ has not sent to this peer yet (send_quota.h). */
+/* Returns the bytes of the large frames that ZeroMQ has not sent to this peer yet (send_quota.h).  For a
+ * route from net_connect_watched, the small frames count too. */
 size_t net_unsent (net_t *self, uint64_t route);
 
 /* False if the route has been forgotten. */

@@ -32,8 +32,7 @@ typedef struct outgoing {
     unsigned turn;     /* of the keys that the keyring has for the endpoint */
     bool is_guess;     /* there are several such keys, so a frame that is not full waits for the handshake */
     uint64_t began_ms; /* when the socket was opened */
-    void *monitor;
-    uint64_t due_ms; /* when to connect again; 0: no new attempt is planned */
+    uint64_t due_ms;   /* when to connect again; 0: no new attempt is planned */
     uint32_t pause_ms;
     bool accepted;                 /* its last handshake succeeded */
     uint64_t look_ms;              /* when the monitor is read next */
@@ -108,7 +107,7 @@ int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, err
 /* Opens a socket to an endpoint.  outgoing is NULL without keys.  principal has the key that is expected at
  * the endpoint; if that is NULL although keys are used, the socket leads nowhere for now.  A socket for a
  * host name is connected later, by host_use.  Returns NULL with error set on failure. */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *outgoing,
+socket_t *net_open (net_t *self, const char *endpoint, route_kind_t kind, outgoing_t *outgoing,
                     const principal_t *principal, errinfo_t *error);
 
 /* --- net_keys.c */
@@ -123,6 +122,10 @@ void net_set_key (route_t *route, const principal_t *principal);
 
 /* True if the route keeps its messages, because a handshake with the wrong key would lose them. */
 bool net_awaits_handshake (const route_t *route);
+
+/* Reads the results of the handshakes of a link with keys.  After a failure it plans another attempt, or
+ * makes it if it is due. */
+void net_look_at_link (net_t *self, route_t *route, uint64_t now_ms);
 
 /* Looks after the connections with keys: ZeroMQ gives up one that was refused, and tries for ever with a key
  * that is wrong.  Returns after how many milliseconds to call it again, or 0 if no message waits for that. */

@@ -143,22 +143,17 @@ static void s_reconnect (net_t *self, route_t *route)
 {
     outgoing_t *outgoing = route->outgoing;
     errinfo_t error;
-    void *monitor = outgoing->monitor;
     if (self->secure->follow)
         net_reload_keyring (self, &error);
 
-    outgoing->monitor = NULL;
     outgoing->accepted = false;
     const principal_t *principal = net_expect (self, outgoing->endpoint, outgoing->turn, &error);
     socket_t *old = route->socket;
-    socket_t *socket = net_open (self, outgoing->endpoint, route->is_fresh, outgoing, principal, &error);
+    socket_t *socket = net_open (self, outgoing->endpoint, route->kind, outgoing, principal, &error);
     outgoing->due_ms = principal && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
-    if (!socket) {
-        outgoing->monitor = monitor;
+    if (!socket)
         return;
-    }
 
-    secure_unwatch (old, monitor);
     socket_destroy (&old, 0);
     route->socket = socket;
     if (route->host) {
@@ -175,9 +170,7 @@ static void s_reconnect (net_t *self, route_t *route)
     self->version++;
 }
 
-/* Reads the results of a link's handshakes, and after a failure plans another attempt, or makes it if it is
- * due. */
-static void s_look (net_t *self, route_t *route, uint64_t now_ms)
+void net_look_at_link (net_t *self, route_t *route, uint64_t now_ms)
 {
     outgoing_t *outgoing = route->outgoing;
     if (outgoing->due_ms && outgoing->due_ms <= now_ms) {
@@ -186,7 +179,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
     }
 
     errinfo_t error;
-    for (handshake_t result; (result = secure_handshake (outgoing->monitor)) != HANDSHAKE_NONE;) {
+    for (handshake_t result; (result = secure_handshake (route->socket)) != HANDSHAKE_NONE;) {
         outgoing->accepted = result == HANDSHAKE_DONE;
         outgoing->refused = result == HANDSHAKE_REFUSED;
         if (outgoing->accepted) {
@@ -227,9 +220,10 @@ bool net_awaits_handshake (const route_t *route)
 
     /* If the keyring has several keys for the endpoint, the chosen one is a guess.  A failed handshake would
      * lose the socket's queue, so the messages wait in the frame. */
-    if (!outgoing || route->is_fresh || !outgoing->is_guess)
+    if (!outgoing || route->kind == ROUTE_FRESH || !outgoing->is_guess)
         return false;
-    if (!outgoing->monitor) /* Nothing would report the end of the handshake. */
+    const socket_t *socket = route->socket;
+    if (!socket->monitor) /* Nothing would report the end of the handshake. */
         return false;
     return !outgoing->accepted && !outgoing->refused;
 }
@@ -249,7 +243,7 @@ uint32_t net_look_at_links (net_t *self)
         route_t *route = self->links[i];
         outgoing_t *outgoing = route->outgoing;
         if (outgoing && now_ms >= outgoing->look_ms) {
-            s_look (self, route, now_ms);
+            net_look_at_link (self, route, now_ms);
             uint32_t pause_ms = net_awaits_handshake (route) ? s_pause_ms (outgoing, now_ms) : LOOK_MS;
             outgoing->look_ms = now_ms + (outgoing->accepted ? LOOK_LATER_MS : pause_ms);
         }
@@ -289,7 +283,8 @@ static void s_leave_revoked (net_t *self)
 {
     for (size_t i = 0; i < self->n_links; i++) {
         outgoing_t *outgoing = self->links[i]->outgoing;
-        if (outgoing && outgoing->monitor && !keyring_find (self->secure->keyring, self->links[i]->key)) {
+        const socket_t *socket = self->links[i]->socket;
+        if (outgoing && socket->monitor && !keyring_find (self->secure->keyring, self->links[i]->key)) {
             outgoing->due_ms = 1; /* at once */
             outgoing->turn = 0;
         }

@@ -90,7 +90,16 @@ static void s_set_fresh (socket_t *socket)
     socket_set_int (socket, ZMQ_CONNECT_TIMEOUT, 1000);
 }
 
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *outgoing,
+/* Sets the options of net_connect_watched.  A sender that waits for an answer sends nothing, so only TCP's
+ * keepalives can tell it that the link is cut. */
+static void s_set_watched (socket_t *socket)
+{
+    socket_set_int (socket, ZMQ_SNDHWM, 0);
+    socket_set_int (socket, ZMQ_TCP_KEEPALIVE_IDLE, 4);
+    socket_set_int (socket, ZMQ_TCP_KEEPALIVE_INTVL, 2);
+}
+
+socket_t *net_open (net_t *self, const char *endpoint, route_kind_t kind, outgoing_t *outgoing,
                     const principal_t *principal, errinfo_t *error)
 {
     endpoint_t parsed;
@@ -101,10 +110,21 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *o
         return NULL;
 
     socket_set_int (socket, ZMQ_IPV6, parsed.ipv6);
-    if (fresh)
+    if (kind == ROUTE_FRESH)
         s_set_fresh (socket);
+    if (kind == ROUTE_WATCHED)
+        s_set_watched (socket);
+
+    bool can_connect = !outgoing || principal;
+    bool needs_monitor = can_connect && kind == ROUTE_WATCHED;
+    if ((principal || needs_monitor) && !socket_watch (socket, self->context) && needs_monitor) {
+        error_set (error, TXC_ELIMIT, "cannot create a socket: %s", zmq_strerror (errno));
+        socket_destroy (&socket, 0);
+        return NULL;
+    }
+
     if (principal) {
-        outgoing->monitor = secure_connect (self->secure, self->context, socket, principal->key);
+        secure_connect (self->secure, socket, principal->key);
 
         /* keyring_at goes round the keys of an endpoint, so the next turn differs only if there are
          * several. */
@@ -112,11 +132,8 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *o
         outgoing->began_ms = net_now_ms();
     }
 
-    bool can_connect_now = !parsed.is_named && (!outgoing || principal);
-    if (can_connect_now && zmq_connect (socket->zmq, endpoint) != 0) {
+    if (can_connect && !parsed.is_named && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
-        if (principal)
-            secure_unwatch (socket, outgoing->monitor);
         socket_destroy (&socket, 0);
     }
     return socket;
@@ -149,19 +166,27 @@ void net_forget (net_t *self, route_t *route)
     routes_remove (&self->routes, route);
 }
 
+static bool s_has_room (const route_t *route, size_t size)
+{
+    return route->kind == ROUTE_WATCHED || send_quota_has_room (route->send_quota, size);
+}
+
 /* Gives a frame to ZeroMQ.  Returns false with errno set if it was dropped. */
 static bool s_send_bytes (net_t *self, route_t *route, const void *bytes, size_t size)
 {
-    if (!send_quota_has_room (route->send_quota, size)) {
+    if (!s_has_room (route, size)) {
         errno = EAGAIN;
         return false;
     }
-    if (route->socket)
-        return send_quota_send (&route->send_quota, route->socket, bytes, size);
 
     /* On the listening socket, the peer's routing id comes first. */
-    return socket_send (self->listener, route->identity, route->identity_size, true) &&
-           send_quota_send (&route->send_quota, self->listener, bytes, size);
+    socket_t *socket = route->socket ? route->socket : self->listener;
+    if (!route->socket && !socket_send (socket, route->identity, route->identity_size, true))
+        return false;
+
+    if (size < SEND_QUOTA_SMALL && route->kind != ROUTE_WATCHED)
+        return socket_send (socket, bytes, size, false);
+    return send_quota_send (&route->send_quota, socket, bytes, size);
 }
 
 bool net_send_frame (net_t *self, route_t *route)
@@ -216,7 +241,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         self->counters.dropped++;
         return TXC_ECONN;
     }
-    if (message->body && !send_quota_has_room (route->send_quota, blob_size (message->body))) {
+    if (message->body && !s_has_room (route, blob_size (message->body))) {
         self->counters.dropped++; /* now, not after it was encoded */
         return TXC_OK;
     }

@@ -21,6 +21,13 @@
 
 enum { IDENTITY_MAX = 255 /* the limit of ZeroMQ */ };
 
+/* What a route does with messages that cannot leave now. */
+typedef enum route_kind {
+    ROUTE_QUEUED, /* it keeps a limited number of frames, and drops the rest */
+    ROUTE_FRESH,  /* the same, but it drops all messages while there is no connection */
+    ROUTE_WATCHED /* it keeps all frames, because its user limits them (net_connect_watched) */
+} route_kind_t;
+
 typedef struct route {
     hash_node_t by_number, by_identity;
     list_t used;    /* peers of the listening socket: in the list of peers, the most recent one last */
@@ -33,7 +40,7 @@ typedef struct route {
     void *outgoing; /* outgoing_t, for a connection with keys */
     void *host;     /* host_t, for a connection to a host name */
 
-    bool is_fresh;          /* messages are dropped while there is no connection */
+    route_kind_t kind;
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t principal;     /* principal_t.id of this key, for counting connections; 0: none */
     uint64_t seen_ms;       /* when the connection was last known to be open */

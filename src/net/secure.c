@@ -3,7 +3,6 @@
 
 #include "net/secure.h"
 
-#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -43,50 +42,22 @@ int secure_listen (secure_t *self, void *context, const net_config_t *config, so
     return TXC_OK;
 }
 
-void *secure_connect (const secure_t *self, void *context, socket_t *socket, const char *key)
+void secure_connect (const secure_t *self, socket_t *socket, const char *key)
 {
-    static atomic_uint count;
-    char endpoint[64];
     s_set (socket, ZMQ_CURVE_SERVERKEY, key);
     s_set (socket, ZMQ_CURVE_PUBLICKEY, self->pair.public_key);
     s_set (socket, ZMQ_CURVE_SECRETKEY, self->pair.secret_key);
-    snprintf (endpoint, sizeof endpoint, "inproc://handshakes-%u", atomic_fetch_add (&count, 1));
-    int events = ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
-                 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
-    void *monitor = zmq_socket (context, ZMQ_PAIR);
-    if (!monitor)
-        return NULL;
-
-    /* ZeroMQ's thread would wait for ever if the queue were full. */
-    int rc = zmq_setsockopt (monitor, ZMQ_RCVHWM, &(int){0}, sizeof (int));
-    ASSERT (rc == 0);
-    if (zmq_socket_monitor (socket->zmq, endpoint, events) == 0 && zmq_connect (monitor, endpoint) == 0)
-        return monitor;
-    zmq_close (monitor);
-    return NULL;
 }
 
-/* Monitoring must end before the monitor is closed, because ZeroMQ's thread waits for ever if nobody reads.
- */
-void secure_unwatch (socket_t *socket, void *monitor)
+handshake_t secure_handshake (socket_t *socket)
 {
-    if (!monitor)
-        return;
-    zmq_socket_monitor (socket->zmq, NULL, 0);
-    zmq_close (monitor);
-}
-
-handshake_t secure_handshake (void *monitor)
-{
-    uint8_t head[6] = {0}, endpoint[256]; /* the event and its value, then the endpoint */
-    uint16_t event;
-    if (!monitor || zmq_recv (monitor, head, sizeof head, ZMQ_DONTWAIT) < 0)
+    uint32_t value;
+    unsigned event;
+    while ((event = socket_event (socket, &value)) == ZMQ_EVENT_DISCONNECTED)
+        continue;
+    if (event == 0)
         return HANDSHAKE_NONE;
 
-    zmq_recv (monitor, endpoint, sizeof endpoint, ZMQ_DONTWAIT);
-    uint32_t value;
-    memcpy (&event, head, sizeof event);
-    memcpy (&value, head + sizeof event, sizeof value);
     if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH && value == ZAP_TOO_MANY)
         return HANDSHAKE_TOO_MANY;
 

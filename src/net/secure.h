@@ -29,12 +29,8 @@ typedef struct secure {
 int secure_listen (secure_t *self, void *context, const net_config_t *config, socket_t *listener, bool tcp,
                    errinfo_t *error);
 
-/* Prepares a new socket for a connection to the holder of this key.  Returns a monitor, from which
- * secure_handshake reads the results of its handshakes.  The caller gives the monitor to secure_unwatch
- * before it closes the socket. NULL: there are too many sockets. */
-void *secure_connect (const secure_t *self, void *context, socket_t *socket, const char *key);
-
-void secure_unwatch (socket_t *socket, void *monitor);
+/* Prepares a new socket for a connection to the holder of this key. */
+void secure_connect (const secure_t *self, socket_t *socket, const char *key);
 
 /* After REFUSED and TOO_MANY, ZeroMQ does not try again. */
 typedef enum handshake {
@@ -45,8 +41,8 @@ typedef enum handshake {
     HANDSHAKE_TOO_MANY /* the peer has as many connections of this key as it allows */
 } handshake_t;
 
-/* Returns the next result of a handshake, HANDSHAKE_NONE if there is none. */
-handshake_t secure_handshake (void *monitor);
+/* Returns the next result of a handshake of a watched socket, HANDSHAKE_NONE if there is none. */
+handshake_t secure_handshake (socket_t *socket);
 
 /* ZAP's code for a temporary error, 300, would not reach the peer. */
 typedef enum zap_status { ZAP_ACCEPTED = 200, ZAP_UNKNOWN = 400, ZAP_TOO_MANY = 500 } zap_status_t;

@@ -10,14 +10,12 @@
 #include "base/mem.h"
 #include "os/sanitizer.h"
 
-enum { SMALL = 16 << 10 }; /* smaller frames are not counted */
-
 struct send_quota {
     atomic_uint users; /* the route, and each frame that waits */
     atomic_size_t bytes;
 };
 
-/* A copy of a large frame, which ZeroMQ owns until it calls s_sent. */
+/* A copy of a frame, which ZeroMQ owns until it calls s_sent. */
 typedef struct parcel {
     send_quota_t *send_quota;
     size_t size;
@@ -46,7 +44,8 @@ static void s_sent (void *bytes, void *hint)
 
 bool send_quota_has_room (const send_quota_t *self, size_t size)
 {
-    return size < SMALL || !self || atomic_load (&self->bytes) + atomic_load (&s_all) < SEND_QUOTA_BYTES;
+    return size < SEND_QUOTA_SMALL || !self ||
+           atomic_load (&self->bytes) + atomic_load (&s_all) < SEND_QUOTA_BYTES;
 }
 
 size_t send_quota_used (const send_quota_t *self)
@@ -61,8 +60,6 @@ size_t send_quota_all (void)
 
 bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size)
 {
-    if (size < SMALL)
-        return socket_send (socket, bytes, size, false);
     if (!*self_p) {
         *self_p = calloc (1, sizeof **self_p);
         if (!*self_p)

@@ -16,7 +16,10 @@
 
 #include "net/socket.h"
 
-enum { SEND_QUOTA_BYTES = 128 << 20 }; /* that wait for all peers */
+enum {
+    SEND_QUOTA_BYTES = 128 << 20, /* that wait for all peers */
+    SEND_QUOTA_SMALL = 16 << 10   /* a smaller frame always has room, and need not be counted */
+};
 
 /* Counts the bytes that wait for one peer.  The route and each waiting frame keep the quota alive. */
 typedef struct send_quota send_quota_t;
@@ -28,7 +31,7 @@ bool send_quota_has_room (const send_quota_t *self, size_t size);
 size_t send_quota_used (const send_quota_t *self);
 size_t send_quota_all (void);
 
-/* Like socket_send, for the last part of a message.  *self_p: NULL before the first large frame. */
+/* Like socket_send, for the last part of a message, which it counts.  *self_p: NULL before the first call. */
 bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size);
 
 /* Releases the route's reference when the route is removed.  Frames that are already queued may still be

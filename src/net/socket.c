@@ -4,6 +4,8 @@
 #include "net/socket.h"
 
 #include <errno.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -77,9 +79,60 @@ void socket_destroy (socket_t **self_p, uint32_t linger_ms)
     if (!self)
         return;
     *self_p = NULL;
+
+    /* Monitoring must end before the monitor is closed, because ZeroMQ's thread waits for ever if nobody
+     * reads. */
+    if (self->monitor) {
+        zmq_socket_monitor (self->zmq, NULL, 0);
+        zmq_close (self->monitor);
+    }
+
     socket_set_int (self, ZMQ_LINGER, (int) linger_ms);
     zmq_close (self->zmq);
     free (self);
+}
+
+/* Returns a number that this process has not used before, and never 0. */
+static uint64_t s_new_number (void)
+{
+    static atomic_ulong count;
+    return atomic_fetch_add (&count, 1) + 1;
+}
+
+bool socket_watch (socket_t *self, void *context)
+{
+    void *monitor = zmq_socket (context, ZMQ_PAIR);
+    if (!monitor)
+        return false;
+
+    /* ZeroMQ's thread would wait for ever if the queue were full. */
+    int rc = zmq_setsockopt (monitor, ZMQ_RCVHWM, &(int){0}, sizeof (int));
+    ASSERT (rc == 0);
+
+    char endpoint[64];
+    snprintf (endpoint, sizeof endpoint, "inproc://monitor-%llu", (unsigned long long) s_new_number());
+    int events = ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
+                 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH |
+                 ZMQ_EVENT_DISCONNECTED;
+    if (zmq_socket_monitor (self->zmq, endpoint, events) == 0 && zmq_connect (monitor, endpoint) == 0)
+        self->monitor = monitor;
+    else
+        zmq_close (monitor);
+    return self->monitor != NULL;
+}
+
+unsigned socket_event (socket_t *self, uint32_t *value)
+{
+    uint8_t head[6] = {0}, endpoint[256]; /* the event and its value, then the endpoint */
+    if (!self->monitor || zmq_recv (self->monitor, head, sizeof head, ZMQ_DONTWAIT) < 0)
+        return 0;
+    zmq_recv (self->monitor, endpoint, sizeof endpoint, ZMQ_DONTWAIT);
+
+    uint16_t event;
+    memcpy (&event, head, sizeof event);
+    memcpy (value, head + sizeof event, sizeof *value);
+    self->connection = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED ? s_new_number() : 0;
+    return event;
 }
 
 bool socket_send (socket_t *self, const void *bytes, size_t size, bool more)

@@ -20,8 +20,10 @@
 
 typedef struct socket {
     void *zmq;
-    int fd;     /* for poll; belongs to ZeroMQ */
-    bool alert; /* there may be a message that the descriptor does not report */
+    int fd;              /* for poll; belongs to ZeroMQ */
+    bool alert;          /* there may be a message that the descriptor does not report */
+    void *monitor;       /* see socket_watch; NULL: the socket is not watched */
+    uint64_t connection; /* as of the last socket_event: a number that is new for each one, or 0 for none */
 } socket_t;
 
 /* Creates a socket with all limits of config; 0 is replaced by the default.  NULL with error set if there are
@@ -31,6 +33,13 @@ socket_t *socket_new (void *context, int type, const net_config_t *config, errin
 /* Closes the socket, and sets the caller's pointer to NULL.  Messages that were sent have up to linger_ms to
  * leave. */
 void socket_destroy (socket_t **self_p, uint32_t linger_ms);
+
+/* Records the handshakes and the ends of a new socket's connections for socket_event.  False: there are too
+ * many sockets. */
+bool socket_watch (socket_t *self, void *context);
+
+/* Returns the next recorded ZMQ_EVENT, and sets its value.  0: there is none. */
+unsigned socket_event (socket_t *self, uint32_t *value);
 
 void socket_set_int (socket_t *self, int option, int value);
 

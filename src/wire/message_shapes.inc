@@ -270,7 +270,8 @@ SHAPE (s_exec, exec,
        {SHAPE_BOOL (pauses_results, exec.pauses_results)},
        {SHAPE_BOOL (read_only, exec.read_only)},
        {SHAPE_U32 (depth, exec.depth)},
-       {SHAPE_BOOL (keeps_order, exec.keeps_order)})
+       {SHAPE_BOOL (keeps_order, exec.keeps_order)},
+       {SHAPE_BOOL (is_reminder, exec.is_reminder)})
 #undef WIRE
 #undef CORE
 

@@ -197,6 +197,7 @@ struct sim {
     uint32_t n_given;
     uint64_t awaited_at; /* us: a leader said "pending" because a database had not accepted its log */
     uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
+    uint32_t breaks[SIM_PROCS_MAX][SIM_PROCS_MAX];  /* how often the connection of two processes has broken */
     uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
 
     uint32_t loser; /* the agent that loses its machine */

@@ -26,7 +26,7 @@ static const char *s_op_name (op_t op)
         "receipt", "reattach", "drop",      "forbid-writes", "enlist",
         "owned",   "change",   "get",       "list",          "watch",
         "release", "await",    "interrupt", "item",          "snapshot",
-        "pause",   "refused",  "message",   "tick"};
+        "pause",   "refused",  "link",      "message",       "tick"};
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];
 }
@@ -93,6 +93,16 @@ static void s_carry_out (sim_t *sim, sim_client_t *self, update_t *update)
         s_complete (sim, self, &update->completions[i]);
 }
 
+static void s_step (sim_t *sim, sim_client_t *self, client_event_t *event, uint64_t *tx);
+
+static void s_on_link (sim_t *sim, sim_event_t *event)
+{
+    sim_client_t *self = sim->clients[event->owner->index];
+    client_event_t news;
+    if (sim_net_link_news (sim, self, &news))
+        s_step (sim, self, &news, NULL);
+}
+
 static void s_step (sim_t *sim, sim_client_t *self, client_event_t *event, uint64_t *tx)
 {
     event->now_ms = sim_proc_ms (sim, &self->proc);
@@ -107,6 +117,8 @@ static void s_step (sim_t *sim, sim_client_t *self, client_event_t *event, uint6
         sim_kv_check_holders (sim);
     if (self->proc.up)
         sim_proc_tick_at (sim, &self->proc, client_next_ms (self->core), s_on_tick);
+    if (self->proc.up && sim_net_link_news (sim, self, &(client_event_t){0}))
+        sim_after (sim, sim_between (sim, 1, 2 * sim->delay_us), &self->proc, self->proc.life, s_on_link);
 }
 
 static void s_on_tick (sim_t *sim, sim_event_t *event)
@@ -170,6 +182,7 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
     self->config.retry_ms = (uint32_t) sim_between (sim, 20, 300);
     self->config.retry_max_ms = (uint32_t) sim_between (sim, 500, 3000);
     self->config.timeout_ms = (uint32_t) sim_between (sim, 2000, 15000);
+    self->config.link_window = (uint32_t) sim_between (sim, 8, 8u << sim_below (sim, 14));
     if (sim_crowded)
         self->config.max_lag = (uint32_t) sim_between (sim, 1, 8);
     if (sim->names && !sim->calm)

@@ -188,17 +188,24 @@ void sim_lasting_cut_link (sim_t *sim)
         one = &sim->coordinators[sim_below (sim, sim->n_replicas)]->proc;
     else if (sim_percent (sim, 40))
         one = &sim->agents[sim_below (sim, sim->n_agents)]->proc;
-
-    /* A client needs its link to each agent that it uses. */
     do
         other = sim->procs[sim_below (sim, sim->n_procs)];
-    while (other == one || other->kind == SIM_RM || (one->kind == SIM_AGENT && other->kind == SIM_CLIENT));
+    while (other == one || other->kind == SIM_RM);
 
     uint32_t directions = 1 + sim_below (sim, 3);
     sim_trace (sim, "network", "cuts the link of %s and %s, in the directions %u", one->name, other->name,
                directions);
     sim->cut[one->number][other->number] = directions & 1;
     sim->cut[other->number][one->number] = (directions & 2) != 0;
+
+    /* A client needs its link to each agent that it uses, so it can commit again only after the repair. */
+    if (one->kind == SIM_AGENT && other->kind == SIM_CLIENT) {
+        sim->calm = false;
+        s_run_for (sim, START_S * SIM_S);
+        sim->cut[one->number][other->number] = sim->cut[other->number][one->number] = 0;
+        s_run_until_all_commit (sim, START_S, "repaired-link-stops-commits");
+        return;
+    }
 
     /* The first second can still bring the answers that were on their way. */
     s_run_for (sim, SIM_S);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim_net.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -34,6 +35,41 @@ static sim_proc_t *s_at_route (const sim_t *sim, uint64_t route)
 {
     uint64_t number = route & ((1u << ROUTE_SHIFT) - 1);
     return number >= 1 && number <= sim->n_procs ? sim->procs[number - 1] : NULL;
+}
+
+/* --- the links of clients ----------------------------------------------------------- */
+
+static const sim_proc_t *s_agent_at (const sim_t *sim, const char *endpoint)
+{
+    unsigned agent;
+    bool is_known = sscanf (endpoint, "sim://%u", &agent) == 1 && agent < sim->n_agents;
+    return is_known ? &sim->agents[agent]->proc : NULL;
+}
+
+/* Returns the number of the connection between a client and an agent, or 0 if they have none. */
+static uint64_t s_connection (const sim_t *sim, const sim_proc_t *client, const sim_proc_t *agent)
+{
+    if (!agent || !agent->up || sim->cut[client->number][agent->number] ||
+        sim->cut[agent->number][client->number])
+        return 0;
+    return (agent->life + 1) << 32 | sim->breaks[client->number][agent->number];
+}
+
+bool sim_net_link_news (sim_t *sim, const sim_client_t *client, client_event_t *news)
+{
+    for (uint64_t route = ROUTE_LEADER; client->config.link_window > 0; route++) {
+        const char *endpoint = client_endpoint (client->core, route);
+        if (route != ROUTE_LEADER && !endpoint)
+            break;
+
+        client_link_t known = client_link (client->core, route);
+        uint64_t connection = endpoint ? s_connection (sim, &client->proc, s_agent_at (sim, endpoint)) : 0;
+        *news = (client_event_t){
+            .op = OP_LINK, .route = route, .connection = connection, .is_drained = known.is_full};
+        if (known.is_full || connection != known.connection)
+            return true;
+    }
+    return false;
 }
 
 /* --- delivery --------------------------------------------------------------------- */
@@ -202,6 +238,12 @@ static void s_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t route
         return;
     if (sim->cut[from->number][to->number] || sim_strikes (sim, SIM_FAULT_MESSAGE_LOST)) {
         sim_trace (sim, "network", "loses it");
+
+        /* A message is lost with its connection, or else by a process that lacks memory. */
+        if (sim_percent (sim, 70)) {
+            sim->breaks[from->number][to->number]++;
+            sim->breaks[to->number][from->number]++;
+        }
         return;
     }
     s_launch (sim, from, to, route, message, false);

@@ -5,6 +5,7 @@
 #ifndef SIM_SIM_NET_H
 #define SIM_SIM_NET_H
 
+#include "core/client/client.h"
 #include "sim.h"
 
 /* Sends a copy of message.  to_route: only to the life that this route names; otherwise to whoever holds the
@@ -17,5 +18,9 @@ void sim_net_inject (sim_t *sim, sim_proc_t *to, const msg_t *message);
 
 /* The route under which a process in its present life is answered. */
 uint64_t sim_net_route (const sim_t *sim, const sim_proc_t *proc);
+
+/* Stands for link_visit_changes.  True if the client has a link whose state it does not know: news then tells
+ * it. */
+bool sim_net_link_news (sim_t *sim, const sim_client_t *client, client_event_t *news);
 
 #endif

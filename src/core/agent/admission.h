@@ -39,7 +39,7 @@
 #include "core/protocol/work.h"
 
 /* The waiting holders of one key may have this many bytes, and so may its waiting newcomers. */
-enum { ADMISSION_QUEUE_BYTES = 16 << 20 };
+enum { ADMISSION_QUEUE_BYTES = AGENT_QUEUE_BYTES };
 
 enum {
     ADMISSION_DEPTH_MAX = 3,   /* Deeper levels of nesting count as this one. */

@@ -64,6 +64,8 @@ static void s_apply_defaults (agent_config_t *settings)
     }
 }
 
+static principals_resume_fn s_serve_client;
+
 agent_t *agent_new (const agent_config_t *config)
 {
     ASSERT (config->incarnation != 0 && config->n_rms <= RMS_MAX);
@@ -76,7 +78,7 @@ agent_t *agent_new (const agent_config_t *config)
     list_init (&context->notes);
 
     self->registration = registration_new (context);
-    self->principals = principals_new (context);
+    self->principals = principals_new (context, s_serve_client, self);
     self->stop = stop_new (context);
     self->open = open_new (context);
     self->resolve = resolve_new (context);
@@ -446,8 +448,10 @@ static void s_serve_client (void *arg, const msg_t *request, const errinfo_t *re
         return;
     }
 
-    self->context.denied++;
-    context_drop (&self->context, request, "the session belongs to another client");
+    if (refusal->code != TXC_ENOTREADY) {
+        self->context.denied++;
+        context_drop (&self->context, request, "the session belongs to another client");
+    }
     if (request->type == MSG_EXEC)
         open_refuse (self->open, request, refusal->code, refusal->text);
 }
@@ -487,7 +491,7 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_BRANCH_COMMIT:
         return s_from_client (self, message);
     case MSG_PRINCIPAL_REPLY:
-        principals_reply (self->principals, message, s_serve_client, self);
+        principals_reply (self->principals, message);
         return TXC_OK;
     case MSG_AGENT_WELCOME:
         s_welcome (self, message, from);

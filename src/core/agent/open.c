@@ -552,6 +552,14 @@ static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
     return TXC_OK;
 }
 
+/* TXC_OK unless the request only reminds the agent of a statement, which has not arrived. */
+static int s_check_has_body (const msg_t *exec, errinfo_t *error)
+{
+    if (exec->exec.is_reminder)
+        return error_set (error, TXC_ENOTREADY, "the statement has not reached the agent");
+    return TXC_OK;
+}
+
 /* TXC_OK if the resource manager can take part in the transaction's commit protocol. */
 static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t *exec, errinfo_t *error)
 {
@@ -809,6 +817,8 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
         rc = s_check_is_ready (self, id, &error);
     if (rc == TXC_OK)
         rc = s_check_step (self, id, NULL, exec, &error);
+    if (rc == TXC_OK)
+        rc = s_check_has_body (exec, &error);
 
     permit_t request = s_permit_request (self, id, exec);
     if (rc == TXC_OK && !admission_has_room (self->context->admission[id->rm], &request))
@@ -854,7 +864,8 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
     else if (!statements_is_next (&branch->statements, exec))
         context_drop (self->context, exec,
                       "the statement is out of order; its sender repeats the missing one");
-    else if (s_check_step (self, id, branch, exec, &error) != TXC_OK)
+    else if (s_check_step (self, id, branch, exec, &error) != TXC_OK ||
+             s_check_has_body (exec, &error) != TXC_OK)
         open_refuse (self, exec, error.code, error.text);
     else
         s_enqueue (self, branch, exec);

@@ -10,10 +10,10 @@
 enum {
     KNOWN_MAX = 65536, /* sessions; the one that has been silent the longest is forgotten first */
 
-    /* A request beyond these limits is dropped, and its sender repeats it. */
+    /* A request beyond these limits is refused, and its sender repeats it. */
     WAIT_MS = 1000,
-    WAITING_MAX = 256,          /* of one sender */
-    WAITING_BYTES_MAX = 4 << 20 /* of one sender */
+    WAITING_BYTES_MAX = 16 << 20, /* of one sender */
+    REQUEST_BYTES = 1024          /* the memory of a waiting request, without its body */
 };
 
 typedef struct known {
@@ -33,12 +33,17 @@ struct principals {
     hash_t by_session;
     list_t known;   /* the one that was used last is at the end */
     list_t waiting; /* in the order of their arrival */
+    size_t waiting_bytes;
+    principals_resume_fn *resume;
+    void *arg;
 };
 
-principals_t *principals_new (context_t *context)
+principals_t *principals_new (context_t *context, principals_resume_fn *resume, void *arg)
 {
     principals_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
+    self->resume = resume;
+    self->arg = arg;
     hash_init (&self->by_session);
     list_init (&self->known);
     list_init (&self->waiting);
@@ -52,8 +57,14 @@ static void s_forget (principals_t *self, known_t *known)
     free (known);
 }
 
-static void s_free_waiting (waiting_t *waiting)
+static size_t s_size (const msg_t *request)
 {
+    return REQUEST_BYTES + blob_size (request->body);
+}
+
+static void s_free_waiting (principals_t *self, waiting_t *waiting)
+{
+    self->waiting_bytes -= s_size (waiting->request);
     list_remove (&waiting->link);
     msg_destroy (&waiting->request);
     free (waiting);
@@ -66,7 +77,7 @@ void principals_destroy (principals_t **self_p)
     LIST_EACH (&self->known, link)
         s_forget (self, CONTAINER (link, known_t, link));
     LIST_EACH (&self->waiting, link)
-        s_free_waiting (CONTAINER (link, waiting_t, link));
+        s_free_waiting (self, CONTAINER (link, waiting_t, link));
     hash_fini (&self->by_session);
     free (self);
 }
@@ -81,27 +92,36 @@ static known_t *s_find (const principals_t *self, uint64_t cluster, uint64_t ses
     return NULL;
 }
 
-static void s_drop_expired (principals_t *self)
+static void s_refuse_for_now (principals_t *self, const msg_t *request)
+{
+    static const errinfo_t error = {
+        .code = TXC_ENOTREADY, .text = "the coordinator has not yet told the agent who owns the session"};
+    self->resume (self->arg, request, &error);
+}
+
+static void s_refuse_expired (principals_t *self)
 {
     LIST_EACH (&self->waiting, link) {
         waiting_t *waiting = CONTAINER (link, waiting_t, link);
         if (waiting->until_ms > self->context->now_ms)
             return;
-        s_free_waiting (waiting);
+        s_refuse_for_now (self, waiting->request);
+        s_free_waiting (self, waiting);
     }
 }
 
 static bool s_has_room (principals_t *self, uint64_t sender)
 {
-    size_t count = 0, bytes = 0;
+    if (self->waiting_bytes < WAITING_BYTES_MAX)
+        return true;
+
+    size_t bytes = 0;
     LIST_EACH (&self->waiting, link) {
         const msg_t *request = CONTAINER (link, waiting_t, link)->request;
-        if (request->sender != sender)
-            continue;
-        count++;
-        bytes += blob_size (request->body);
+        if (request->sender == sender)
+            bytes += s_size (request);
     }
-    return count < WAITING_MAX && bytes < WAITING_BYTES_MAX;
+    return bytes < WAITING_BYTES_MAX;
 }
 
 /* Keeps the request, and asks the leader for the session's principal.  Each repeated request asks again, so
@@ -109,10 +129,10 @@ static bool s_has_room (principals_t *self, uint64_t sender)
 static void s_ask (principals_t *self, const msg_t *request)
 {
     context_t *context = self->context;
-    s_drop_expired (self);
+    s_refuse_expired (self);
 
     if (!s_has_room (self, request->sender)) {
-        context_drop (context, request, "too many requests of this key wait for the leader");
+        s_refuse_for_now (self, request);
         return;
     }
 
@@ -120,6 +140,7 @@ static void s_ask (principals_t *self, const msg_t *request)
     waiting->request = msg_copy (request);
     waiting->until_ms = context->now_ms + WAIT_MS;
     list_append (&self->waiting, &waiting->link);
+    self->waiting_bytes += s_size (request);
     update_message (context->update, MSG_PRINCIPAL_QUERY, ROUTE_LEADER)->principal_query.session =
         request->gtrid.session;
 }
@@ -168,12 +189,12 @@ static void s_learn (principals_t *self, const msg_principal_reply_t *reply)
     list_append (&self->known, &known->link);
 }
 
-void principals_reply (principals_t *self, const msg_t *message, principals_resume_fn *resume, void *arg)
+void principals_reply (principals_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_PRINCIPAL_REPLY);
     const msg_principal_reply_t *reply = &message->principal_reply;
     s_learn (self, reply);
-    s_drop_expired (self);
+    s_refuse_expired (self);
 
     LIST_EACH (&self->waiting, link) {
         waiting_t *waiting = CONTAINER (link, waiting_t, link);
@@ -181,7 +202,8 @@ void principals_reply (principals_t *self, const msg_t *message, principals_resu
         if (request->gtrid.cluster != reply->cluster || request->gtrid.session != reply->session)
             continue;
         errinfo_t error;
-        resume (arg, request, s_compare (reply->principal, request, &error) == TXC_OK ? NULL : &error);
-        s_free_waiting (waiting);
+        self->resume (self->arg, request,
+                      s_compare (reply->principal, request, &error) == TXC_OK ? NULL : &error);
+        s_free_waiting (self, waiting);
     }
 }

@@ -17,16 +17,18 @@
 
 typedef struct principals principals_t;
 
-principals_t *principals_new (context_t *context);
+/* Gets a request that waits no longer.  refusal NULL: the request is allowed.  TXC_ENOTREADY: the leader has
+ * not answered in time, or too many requests wait. */
+typedef void (principals_resume_fn) (void *arg, const msg_t *request, const errinfo_t *refusal);
+
+principals_t *principals_new (context_t *context, principals_resume_fn *resume, void *arg);
 void principals_destroy (principals_t **self_p);
 
-/* Checks a client's request.  TXC_OK: the caller obeys it.  TXC_PENDING: the request waits for the leader's
- * answer, or was dropped.  Any other code is set in error, and refuses the request. */
+/* Checks a client's request.  TXC_OK: the caller obeys it.  TXC_PENDING: the request goes to `resume`,
+ * now or later.  Any other code is set in error, and refuses the request. */
 int principals_check (principals_t *self, const msg_t *request, errinfo_t *error);
 
-/* Takes PRINCIPAL_REPLY, and calls `resume` for each request that has waited for it.  refusal NULL: the
- * request is allowed. */
-typedef void (principals_resume_fn) (void *arg, const msg_t *request, const errinfo_t *refusal);
-void principals_reply (principals_t *self, const msg_t *reply, principals_resume_fn *resume, void *arg);
+/* Takes PRINCIPAL_REPLY, and resumes each request that has waited for it. */
+void principals_reply (principals_t *self, const msg_t *reply);
 
 #endif

@@ -17,6 +17,7 @@
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
+#include "core/client/tables/links.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -64,12 +65,13 @@ client_t *client_new (const client_config_t *config)
     parts->context = &self->context;
     parts->table = tx_table_new (parts->context);
     parts->directory = client_directory_new (parts->context);
+    parts->links = client_links_new (parts->context, parts->directory, parts->table);
     parts->sessions = client_sessions_new (parts->context, parts->directory);
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
 
-    bool has_tables = parts->table && parts->directory && parts->sessions;
+    bool has_tables = parts->table && parts->directory && parts->links && parts->sessions;
     if (!has_tables || !parts->queries || !parts->kv)
         client_destroy (&self);
     return self;
@@ -90,6 +92,7 @@ void client_destroy (client_t **self_p)
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
     client_sessions_destroy (&self->parts.sessions);
+    client_links_destroy (&self->parts.links);
     client_directory_destroy (&self->parts.directory);
     tx_table_destroy (&self->parts.table);
 
@@ -192,6 +195,45 @@ static void s_directory (client_parts_t *self, const msg_t *message)
     session_complete_open (self->first_session);
 }
 
+/* Sends the transaction's requests that wait for this link.  If the link's connection has changed, all
+ * unanswered requests to its agent are due. */
+static void s_resume (client_parts_t *self, client_tx_t *tx, uint64_t route, bool has_changed)
+{
+    bool is_due = false;
+    for (uint32_t i = 0; !client_tx_is_over (tx) && i < tx->n_branches; i++) {
+        client_branch_t *branch = &tx->branches[i];
+        bool may_be_lost = has_changed && branch->route == route;
+        if (!may_be_lost && branch->awaited_route != route)
+            continue;
+        branch->has_news = is_due = true;
+        branch->retry.due_ms = 0;
+    }
+    if (is_due)
+        client_commit_advance (self, tx);
+}
+
+static void s_link (client_parts_t *self, const client_event_t *event)
+{
+    bool has_changed = client_links_report (self->links, event);
+    TX_TABLE_EACH (self->table, tx) {
+        if (!has_changed && client_links_state (self->links, event->route).is_full)
+            return;
+        if (event->route != ROUTE_LEADER)
+            s_resume (self, tx, event->route, has_changed);
+        else if (tx->state == CLIENT_TX_COMMITTING && tx->retry.tries == 0)
+            client_commit_advance (self, tx);
+    }
+}
+
+static void s_end_backlog (client_parts_t *self, uint64_t route)
+{
+    TX_TABLE_EACH (self->table, tx) {
+        if (client_links_state (self->links, route).is_full || client_links_has_backlog (self->links, route))
+            return;
+        s_resume (self, tx, route, false);
+    }
+}
+
 /* True for the messages to a client that only a leader sends. */
 static bool s_is_of_leader (msg_type_t type)
 {
@@ -237,6 +279,8 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_EXEC_REPLY:
         s_advance (self, exec_reply (self, message));
+        if (client_links_heard (self->links, message->route))
+            s_end_backlog (self, message->route);
         return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:
@@ -273,6 +317,10 @@ static int s_refused (client_parts_t *self, const client_event_t *event)
         client_commit_advance (self, tx);
         rc = TXC_OK;
     }
+
+    /* The shell closes the connection now, and must not open it again before the next request. */
+    if (rc == TXC_OK)
+        client_links_report (self->links, &(client_event_t){.route = event->route});
     return rc;
 }
 
@@ -367,6 +415,9 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
         break;
     case OP_PAUSE_RESULTS:
         exec_pause_results (self, event->pauses);
+        break;
+    case OP_LINK:
+        s_link (self, event);
         break;
     case OP_REFUSED:
         return s_refused (self, event);
@@ -527,6 +578,11 @@ const char *client_endpoint (const client_t *self, uint64_t route)
     if (route_is_replica (route))
         return leader_endpoint_of (&self->context.leader, (uint32_t) route);
     return client_directory_endpoint (self->parts.directory, route);
+}
+
+client_link_t client_link (const client_t *self, uint64_t route)
+{
+    return client_links_state (self->parts.links, route);
 }
 
 lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms)

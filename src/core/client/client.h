@@ -64,6 +64,9 @@ uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t tx, const char 
 /* Returns the encoded position of rm in a whole snapshot, or NULL.  The blob is borrowed. */
 blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const char *rm);
 
+/* Returns the state of the link to the agent at this route. */
+client_link_t client_link (const client_t *self, uint64_t route);
+
 /* True if this client has the transaction, and has not begun to end it. */
 bool client_is_active (const client_t *self, const gtrid_t *gtrid);
 

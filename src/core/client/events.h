@@ -32,9 +32,24 @@ typedef struct client_config {
     uint32_t max_transactions; /* open at the same time [10,000] */
     uint32_t max_lag;          /* transactions that begin in a session after its oldest open one [4,096] */
     uint32_t request_ms;       /* how long a request about an entry or a lock waits for the leader [30,000] */
+
+    /* The bytes that may be sent to an agent before OP_LINK says that they have left.  0: the caller sends no
+     * OP_LINK, and requests never wait for a link. */
+    uint32_t link_window;
 } client_config_t;
 
 /* Routes of messages: 0 is the leader (client_leader).  A number from 1 is an agent (client_endpoint). */
+enum { CLIENT_ROUTES_MAX = AGENTS_MAX * 4 }; /* An agent that moves gets another route. */
+
+/* The window for the leader is link_window divided by this number, because keepalives share that link. */
+enum { CLIENT_LEADER_SHARE = 8 };
+
+/* What the client knows of the link to an agent, and what it waits to hear by OP_LINK. */
+typedef struct client_link {
+    uint64_t connection; /* the shell's number for it, which is new for each one; 0: there is none */
+    uint64_t wanted_ms; /* requests wait for a connection until then; each of their tries extends this time */
+    bool is_full;       /* requests wait until the shell's queue has drained */
+} client_link_t;
 
 /*
  * The operations of a client.  Each comment says what the operation does, which fields of client_event_t it
@@ -157,6 +172,10 @@ typedef enum op {
      * It has no completion.  The step returns TXC_ENOTA if there are no such statements. */
     OP_REFUSED,
 
+    /* Reports the present `connection` to the agent at `route`, and with is_drained that the queue for this
+     * agent has room again.  For the leader, only is_drained counts.  It has no completion. */
+    OP_LINK,
+
     /* Delivers `message`. */
     OP_MESSAGE,
 
@@ -175,6 +194,7 @@ typedef struct client_event {
     bool has_independent_calls;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */
     bool pauses;
+    bool is_drained;
     uint32_t flags;
     /* BEGIN: the transaction's time-out; COMMIT, OUTCOME, ...: how long the caller waits, 0: default */
     uint32_t timeout_ms;
@@ -183,7 +203,7 @@ typedef struct client_event {
     uint64_t now_ms;
     uint64_t operation;
     uint64_t tx; /* the handle from BEGIN or JOIN, never 0 */
-    uint64_t route;
+    uint64_t route, connection;
     const char *rm;
     blob_t *body; /* borrowed */
     gtrid_t gtrid;

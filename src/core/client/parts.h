@@ -14,6 +14,7 @@ typedef struct client_parts {
     client_context_t *context;
     struct tx_table *table;
     struct client_directory *directory;
+    struct client_links *links;
     struct client_sessions *sessions;
     struct session *first_session;
     struct queries *queries;

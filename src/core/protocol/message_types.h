@@ -482,6 +482,7 @@ typedef struct msg_exec {
     /* how many transactions with branches wait for this one; they count for held_ms, too */
     uint32_t depth;
     bool keeps_order;
+    bool is_reminder;
 } msg_exec_t;
 
 /* EXEC_REPLY */

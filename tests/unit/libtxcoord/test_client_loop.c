@@ -119,6 +119,11 @@ void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
     (void) self, (void) visit, (void) arg;
 }
 
+void link_visit_changes (link_t *self, const client_t *core, link_change_fn *visit, void *arg)
+{
+    (void) self, (void) core, (void) visit, (void) arg;
+}
+
 void link_close_others (link_t *self, const client_t *session)
 {
     (void) self, (void) session;

@@ -403,6 +403,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.isolation = s_below (4);
         m->exec.read_only = s_bool();
         m->exec.keeps_order = s_bool();
+        m->exec.is_reminder = s_bool();
         m->exec.depth = s_u32();
         m->exec.last = s_bool();
         m->exec.snapshot = s_below (SNAPSHOT_TAKE_POSITION + 1);

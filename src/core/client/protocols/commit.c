@@ -13,6 +13,7 @@
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
+#include "core/client/tables/links.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -223,6 +224,11 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
 static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
 {
     bool commit = tx->state == CLIENT_TX_COMMITTING;
+    if (commit && tx->items.size > 0 && !client_links_admit_entries (self->links, tx->items.size)) {
+        tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries);
+        return;
+    }
+
     if (tx->retry.tries > 0)
         context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);
@@ -299,8 +305,11 @@ static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_bra
 {
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
-    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries++);
+    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
+    if (branch->route && !client_links_admit (self->links, branch, 0, false))
+        return;
 
+    branch->retry.tries++;
     if (!branch->route)
         return;
 
@@ -542,6 +551,25 @@ void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
         tx->by_leader = true;
 }
 
+/* Gives up what waits for a link that is cut.  A commit that was sent may have been carried out, so it waits
+ * on, and the link only explains an unknown outcome. */
+static void s_follow_links (client_parts_t *self, client_tx_t *tx)
+{
+    if (tx->state == CLIENT_TX_ACTIVE)
+        exec_fail_if_cut (self, tx);
+
+    for (uint32_t i = 0; tx->state == CLIENT_TX_ONE_PHASE && i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (!client_links_is_cut (self->links, branch, &tx->waits))
+            continue;
+        if (branch->phase != BRANCH_ACTIVE || branch->enlisted.state != ENLISTED_NONE)
+            continue;
+        client_tx_set_reason (tx, TXC_ECONN, &tx->waits, NULL);
+        client_commit_enter_rollback (self, tx);
+        client_commit_limit_wait (self, tx);
+    }
+}
+
 void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
 {
     if (tx->state == CLIENT_TX_ROLLING_BACK || tx->decision == TXC_ROLLED_BACK)
@@ -601,6 +629,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
         return;
     }
 
+    s_follow_links (self, tx);
     client_commit_follow_enlisted (self, tx);
     callee_review_loss (self, tx);
     enlisted_wake (self, tx);

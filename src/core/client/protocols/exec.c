@@ -11,6 +11,7 @@
 #include "core/client/protocols/queues.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
+#include "core/client/tables/links.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -238,7 +239,8 @@ static bool s_has_branch_at (const client_tx_t *tx, uint64_t route)
 
 /* Adds the transactions in which this one is nested to the first statement of a branch.  Transactions that a
  * program merely keeps open side by side also form a chain, so its length is limited. */
-static void s_add_ancestors (const client_parts_t *self, const client_tx_t *tx, msg_t *message)
+static void s_add_ancestors (const client_parts_t *self, const client_tx_t *tx, uint64_t route,
+                             msg_exec_t *exec)
 {
     enum { CHAIN_MAX = 8 };
     for (int i = 0; i < CHAIN_MAX && !gtrid_is_none (&tx->parent); i++) {
@@ -252,12 +254,23 @@ static void s_add_ancestors (const client_parts_t *self, const client_tx_t *tx, 
 
         /* A stopping agent waits for its own branches, whose age the client can only estimate.  So it must
          * let this one pass in any case. */
-        if (s_has_branch_at (tx, message->route))
+        if (s_has_branch_at (tx, route))
             held_ms = UINT32_MAX;
-        if (held_ms > message->exec.held_ms)
-            message->exec.held_ms = held_ms;
-        message->exec.depth++;
+        if (held_ms > exec->held_ms)
+            exec->held_ms = held_ms;
+        exec->depth++;
     }
+}
+
+/* True if the branch has not begun, and neither its transaction nor an ancestor holds a connection. */
+static bool s_is_newcomer (const client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
+{
+    if (branch->ref.token)
+        return false;
+
+    msg_exec_t exec = {.held_ms = s_held_ms (tx, self->context->now_ms)};
+    s_add_ancestors (self, tx, branch->route, &exec);
+    return exec.held_ms == 0;
 }
 
 static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
@@ -286,12 +299,21 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
 
     if (!branch->ref.token) {
         message->exec.held_ms = s_held_ms (tx, self->context->now_ms);
-        s_add_ancestors (self, tx, message);
+        s_add_ancestors (self, tx, branch->route, &message->exec);
         message->exec.databases = tx->databases;
     }
 
     message->exec.pauses_results = self->context->pauses_results;
-    message->body = blob_ref (statement->body);
+    message->exec.is_reminder = branch->delivery == DELIVERY_REMINDED;
+    if (!message->exec.is_reminder)
+        message->body = blob_ref (statement->body);
+}
+
+/* True if the branch's agent understands Exec.is_reminder.  An agent of 0.6 announces no statement_size. */
+static bool s_takes_reminders (const client_parts_t *self, const client_branch_t *branch)
+{
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+    return entry && entry->statement_size > 0 && entry->incarnation == branch->incarnation;
 }
 
 static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
@@ -305,6 +327,22 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
 
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
+
+    bool is_repetition = branch->retry.tries > 0 && branch->delivery != DELIVERY_DUE;
+    bool is_reminder = is_repetition && s_takes_reminders (self, branch);
+    if (is_repetition && !branch->has_news &&
+        !client_links_may_repeat (self->links, branch->route, is_reminder))
+        return;
+
+    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    size_t size = is_reminder ? 0 : blob_size (statement->body);
+    bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch);
+    if (!client_links_admit (self->links, branch, size, is_newcomer)) {
+        if (!branch->sent && !branch->ref.token)
+            branch->route = 0; /* No agent knows the branch, so a rollback need not wait for this one. */
+        return;
+    }
+    branch->delivery = is_reminder ? DELIVERY_REMINDED : DELIVERY_SENT;
 
     /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
      * little. */
@@ -361,8 +399,8 @@ void exec_pause_results (client_parts_t *self, bool pauses)
         for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
             if (!s_awaits_reply (&tx->branches[i]))
                 continue;
-            tx->branches[i].retry.tries++;
-            s_send_exec (self, tx, &tx->branches[i]);
+            tx->branches[i].has_news = true;
+            s_send_statement (self, tx, &tx->branches[i]);
         }
     }
 }
@@ -371,7 +409,8 @@ bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *
 {
     for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
-        if (!s_awaits_reply (branch) || branch->route != event->route)
+        bool is_at_agent = branch->route == event->route || branch->awaited_route == event->route;
+        if (list_is_empty (&branch->statements) || !is_at_agent)
             continue;
 
         errinfo_t error = *event->error;
@@ -452,6 +491,11 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     branch->not_ready = message->exec_reply.code == TXC_ENOTREADY;
     if (branch->not_ready && message->error)
         tx->waits = *message->error;
+
+    /* An agent refuses a reminder if it lacks the statement. */
+    if (branch->not_ready && branch->delivery == DELIVERY_REMINDED)
+        branch->retry.due_ms = 0;
+    branch->delivery = DELIVERY_DUE;
 
     /* In these cases the statement is sent again, at once or a little later. */
     if (branch->not_ready || s_is_renewed (self, branch, message) || s_is_elsewhere (self, branch, message))
@@ -597,6 +641,16 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
         error_set (error, TXC_ETIMEDOUT,
                    "the time-out passed before an agent could take the statement for \"%s\": %.150s",
                    branch->ref.rm, tx->waits.code ? tx->waits.text : "\"txctl status\" says why");
+    else if (client_links_is_down (self->links, branch))
+        error_set (
+            error, TXC_ETIMEDOUT,
+            "the transaction's time-out passed while there was no connection to the agent of \"%s\" at %s",
+            branch->ref.rm, client_directory_endpoint (self->directory, branch->awaited_route));
+    else if (branch->awaited_route)
+        error_set (
+            error, TXC_ETIMEDOUT,
+            "the transaction's time-out passed while other statements filled the link to the agent of \"%s\"",
+            branch->ref.rm);
     else if (!endpoint)
         error_set (
             error, TXC_ETIMEDOUT,
@@ -624,4 +678,14 @@ client_tx_t *exec_expire (client_parts_t *self, client_tx_t *tx)
         s_fail (self, tx, &error);
     }
     return tx;
+}
+
+void exec_fail_if_cut (client_parts_t *self, client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        errinfo_t error;
+        const client_branch_t *branch = &tx->branches[i];
+        if (!list_is_empty (&branch->statements) && client_links_is_cut (self->links, branch, &error))
+            s_fail (self, tx, &error);
+    }
 }

@@ -42,4 +42,7 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
 /* Fails a snapshot or a statement whose time is up.  The transaction's timer calls this. */
 client_tx_t *exec_expire (client_parts_t *self, client_tx_t *tx);
 
+/* Fails the statements of an active transaction if one of them waits for a link that is cut. */
+void exec_fail_if_cut (client_parts_t *self, client_tx_t *tx);
+
 #endif

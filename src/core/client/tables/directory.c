@@ -111,6 +111,11 @@ const rm_entry_t *client_directory_entry (const client_directory_t *self, const 
     return NULL;
 }
 
+uint64_t client_directory_heard_ms (const client_directory_t *self, const rm_entry_t *entry)
+{
+    return self->heard_ms - earlier_ms (self->heard_ms, entry->age_ms);
+}
+
 int client_directory_unknown_rm (const char *rm, errinfo_t *error)
 {
     error_set (error, TXC_ENORM,
@@ -153,7 +158,7 @@ uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
         if (strcmp (self->endpoints[i], endpoint) == 0)
             return i + 1;
 
-    if (self->n_endpoints == AGENTS_MAX * 4)
+    if (self->n_endpoints == CLIENT_ROUTES_MAX)
         return 0;
     void *grown = realloc (self->endpoints, (self->n_endpoints + 1) * sizeof *self->endpoints);
     if (!grown)

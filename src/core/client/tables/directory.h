@@ -30,6 +30,9 @@ void client_directory_suspect_agent (client_directory_t *self);
 /* Returns the entry of this resource manager, or NULL. */
 const rm_entry_t *client_directory_entry (const client_directory_t *self, const char *rm);
 
+/* Returns when the leader has last heard the agent of an entry that is up, by this client's clock. */
+uint64_t client_directory_heard_ms (const client_directory_t *self, const rm_entry_t *entry);
+
 /* Sets the error for a resource manager that the directory lacks.  Returns TXC_ENORM. */
 int client_directory_unknown_rm (const char *rm, errinfo_t *error);
 

@@ -244,9 +244,11 @@ void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)
 
     /* The transaction has a connection now, so its waiting statements go before newcomers
      * (agent/admission.h).  Their agents learn this from the next repetition, which is brought forward. */
-    for (uint32_t i = 0; i < tx->n_branches; i++)
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        tx->branches[i].has_news = true;
         if (tx->branches[i].retry.due_ms > now_ms + QUEUED_MS)
             tx->branches[i].retry.due_ms = now_ms + QUEUED_MS;
+    }
 }
 
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text)

@@ -90,6 +90,13 @@ typedef enum client_phase {
     BRANCH_ENDED       /* the agent has confirmed the end */
 } client_phase_t;
 
+/* What the agent has of a branch's running statement, as far as the client knows. */
+typedef enum client_delivery {
+    DELIVERY_DUE,     /* the statement was not sent yet, or the agent has refused it */
+    DELIVERY_SENT,    /* the statement was sent */
+    DELIVERY_REMINDED /* a reminder has followed: a repetition without the body */
+} client_delivery_t;
+
 typedef struct client_branch {
     branch_ref_t ref;
     uint8_t phase;         /* client_phase_t */
@@ -103,6 +110,9 @@ typedef struct client_branch {
     uint64_t route, incarnation;
     uint64_t lock; /* the agent's lock when the directory last listed the resource manager as up */
     retry_t retry;
+    uint64_t awaited_route; /* the request waits for this link (links.h); 0: for none */
+    uint8_t delivery;       /* client_delivery_t */
+    bool has_news;   /* the next repetition tells the agent something new, or follows a lost connection */
     bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
 
     /* Statements */

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/client/tables/links.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+enum {
+    REQUEST_BYTES = 256, /* what a request takes of the window, besides its body */
+    QUEUED_BYTES = 1024, /* what a first statement takes of the agent's queue, besides its body */
+    BACKLOG_MAX = AGENT_QUEUE_BYTES - 2 * STATEMENT_MAX,
+    COUNT_MS = 5,   /* between two counts of a backlog that is at its limit */
+    CUT_MS = 5000,  /* for how long the leader must hear an agent to which there is no connection */
+    HEARD_MS = 4000 /* an older heartbeat is no evidence that the agent runs */
+};
+
+typedef struct link {
+    uint64_t connection; /* see client_link_t */
+    size_t used;         /* bytes of the window that were sent since the queue last drained */
+    uint64_t wanted_ms;  /* until when a request is known to wait for the connection */
+    uint64_t heard_ms, repeated_ms;
+
+    /* The bytes of the first statements without an answer, as of counted_ms, and of those sent since. */
+    size_t backlog;
+    uint64_t counted_ms;
+
+    /* The leader has heard this incarnation of the agent from since_ms to alive_ms, while the link was down.
+     */
+    uint64_t incarnation, since_ms, alive_ms;
+} link_t;
+
+struct client_links {
+    client_context_t *context;
+    client_directory_t *directory;
+    const tx_table_t *table;
+    link_t links[CLIENT_ROUTES_MAX + 1]; /* by route */
+};
+
+client_links_t *client_links_new (client_context_t *context, client_directory_t *directory,
+                                  const tx_table_t *table)
+{
+    client_links_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
+
+    self->context = context;
+    self->directory = directory;
+    self->table = table;
+    return self;
+}
+
+void client_links_destroy (client_links_t **self_p)
+{
+    free (*self_p);
+    *self_p = NULL;
+}
+
+static bool s_is_down (const client_links_t *self, const link_t *link)
+{
+    return self->context->config.link_window > 0 && link->connection == 0;
+}
+
+static bool s_is_full (const client_links_t *self, const link_t *link)
+{
+    size_t window = self->context->config.link_window;
+    if (link == &self->links[ROUTE_LEADER])
+        window /= CLIENT_LEADER_SHARE;
+    return window > 0 && link->used >= window;
+}
+
+bool client_links_report (client_links_t *self, const client_event_t *event)
+{
+    ASSERT (event->route <= CLIENT_ROUTES_MAX);
+    link_t *link = &self->links[event->route];
+    if (event->is_drained)
+        link->used = 0;
+    link->wanted_ms = 0;
+    if (link->connection == event->connection)
+        return false;
+
+    link->connection = event->connection;
+    link->incarnation = 0;
+    return true;
+}
+
+client_link_t client_links_state (const client_links_t *self, uint64_t route)
+{
+    ASSERT (route <= CLIENT_ROUTES_MAX);
+    const link_t *link = &self->links[route];
+    return (client_link_t){.connection = link->connection,
+                           .wanted_ms = link->wanted_ms,
+                           .is_full =
+                               (link->connection != 0 || route == ROUTE_LEADER) && s_is_full (self, link)};
+}
+
+static size_t s_count_backlog (const client_links_t *self, uint64_t route)
+{
+    size_t bytes = 0;
+    TX_TABLE_EACH (self->table, tx) {
+        for (uint32_t i = 0; i < tx->n_branches; i++) {
+            const client_branch_t *branch = &tx->branches[i];
+            bool is_sent = !list_is_empty (&branch->statements) && branch->delivery != DELIVERY_DUE;
+            if (is_sent && branch->route == route && !branch->ref.token)
+                bytes += QUEUED_BYTES +
+                         blob_size (CONTAINER (branch->statements.next, client_statement_t, link)->body);
+        }
+    }
+    return bytes;
+}
+
+bool client_links_has_backlog (client_links_t *self, uint64_t route)
+{
+    link_t *link = &self->links[route];
+    if (link->backlog >= BACKLOG_MAX && self->context->now_ms >= link->counted_ms + COUNT_MS) {
+        link->backlog = s_count_backlog (self, route);
+        link->counted_ms = self->context->now_ms;
+    }
+    return link->backlog >= BACKLOG_MAX;
+}
+
+bool client_links_heard (client_links_t *self, uint64_t route)
+{
+    if (route > CLIENT_ROUTES_MAX)
+        return false;
+
+    link_t *link = &self->links[route];
+    link->heard_ms = self->context->now_ms;
+    return link->backlog >= BACKLOG_MAX && !client_links_has_backlog (self, route);
+}
+
+bool client_links_admit (client_links_t *self, client_branch_t *branch, size_t size, bool is_newcomer)
+{
+    ASSERT (branch->route >= 1 && branch->route <= CLIENT_ROUTES_MAX);
+    link_t *link = &self->links[branch->route];
+    bool must_yield = is_newcomer && client_links_has_backlog (self, branch->route);
+    if (!s_is_down (self, link) && !s_is_full (self, link) && !must_yield) {
+        link->used += REQUEST_BYTES + size;
+        if (is_newcomer)
+            link->backlog += QUEUED_BYTES + size;
+        branch->awaited_route = 0;
+        branch->has_news = false;
+        return true;
+    }
+
+    /* The agent may have moved.  A first connection gets one pause before the leader is asked about that. */
+    if (branch->awaited_route == branch->route)
+        client_directory_suspect_agent (self->directory);
+
+    uint64_t pause_ms = context_backoff (self->context, 1);
+    branch->awaited_route = branch->route;
+    branch->retry.due_ms = self->context->now_ms + pause_ms;
+    if (s_is_down (self, link))
+        link->wanted_ms = branch->retry.due_ms + pause_ms;
+    return false;
+}
+
+bool client_links_admit_entries (client_links_t *self, size_t size)
+{
+    link_t *link = &self->links[ROUTE_LEADER];
+    if (s_is_full (self, link))
+        return false;
+    link->used += REQUEST_BYTES + size;
+    return true;
+}
+
+/* A link that brings answers is working, and the missing answer is probably behind them.  Its repetitions are
+ * therefore rare.  They do not stop, because an agent that lacks memory can drop a message. */
+bool client_links_may_repeat (client_links_t *self, uint64_t route, bool is_paced)
+{
+    link_t *link = &self->links[route];
+    if (s_is_down (self, link))
+        return true; /* The request then waits for the link. */
+    if (s_is_full (self, link))
+        return false;
+    if (!is_paced)
+        return true;
+
+    const client_context_t *context = self->context;
+    uint64_t used_ms = link->heard_ms > link->repeated_ms ? link->heard_ms : link->repeated_ms;
+    bool is_quiet = context->now_ms >= used_ms + context->config.retry_ms;
+    if (!is_quiet && context->now_ms < link->repeated_ms + context->config.retry_max_ms)
+        return false;
+
+    link->repeated_ms = context->now_ms;
+    return true;
+}
+
+bool client_links_is_down (const client_links_t *self, const client_branch_t *branch)
+{
+    return branch->awaited_route != 0 && s_is_down (self, &self->links[branch->awaited_route]);
+}
+
+/* An agent that restarts or moves also has no connection.  So the link is to blame only if the leader has
+ * heard one incarnation at this endpoint all the time.  Any gap in that evidence starts the count again. */
+bool client_links_is_cut (client_links_t *self, const client_branch_t *branch, errinfo_t *error)
+{
+    if (!client_links_is_down (self, branch))
+        return false;
+
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+    const char *endpoint = client_directory_endpoint (self->directory, branch->awaited_route);
+    if (!entry || !entry->up || strcmp (entry->endpoint, endpoint) != 0)
+        return false;
+
+    link_t *link = &self->links[branch->awaited_route];
+    uint64_t now_ms = self->context->now_ms;
+    if (link->incarnation != entry->incarnation || now_ms > link->alive_ms + HEARD_MS) {
+        link->incarnation = entry->incarnation;
+        link->since_ms = now_ms;
+    }
+
+    link->alive_ms = client_directory_heard_ms (self->directory, entry);
+    if (link->alive_ms < link->since_ms + CUT_MS)
+        return false;
+
+    error_set (error, TXC_ECONN,
+               "no connection to the agent %s of \"%s\" at %s, although the coordinator hears it: check the "
+               "network from this machine, and the agent's \"advertise\"",
+               entry->agent, entry->rm, endpoint);
+    memcpy (error->rm, entry->rm, sizeof error->rm);
+    return true;
+}
