@@ -53,7 +53,7 @@ static inline uint64_t my_sql_order_lock (uint64_t lock)
 
 #define MY_SQL_NO_ORDER_TEXT                                                                                 \
     "the database takes no serializable branch now, because those from before its restart have not ended, "  \
-    "or its agent is restarting or older than 0.6: run the transaction again"
+    "or its agent is restarting: run the transaction again"
 #define MY_SQL_HAS_WRITTEN_TEXT "the transaction was begun as read-only, but has written"
 
 /* The arguments of the procedures that insert and change a branch's marker. */

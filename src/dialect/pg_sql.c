@@ -295,46 +295,34 @@ static uint64_t s_decode (const char *text)
     return number;
 }
 
-static void s_write_unsigned_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE])
-{
-    char rm[S_DIGITS + 1], token[S_DIGITS + 1];
-    s_encode (key->rm, rm);
-    s_encode (key->token ^ pad, token);
-    snprintf (name, PG_SQL_NAME_SIZE, "txc:%s%s %" PRIx64 ".%" PRIx64 "%c", rm, token, key->session, key->n,
-              key->mode);
-}
-
 void pg_sql_name (const txc_rm_key_t *key, branch_proof_t proof, uint32_t login, char name[PG_SQL_NAME_SIZE])
 {
-    char signature[S_DIGITS + 1];
+    char rm[S_DIGITS + 1], signature[S_DIGITS + 1], token[S_DIGITS + 1];
+    s_encode (key->rm, rm);
     s_encode (proof_of_login (proof, login), signature);
-    s_write_unsigned_name (key, proof.pad, name);
-    memcpy (name + PG_SQL_NAME_SIGNATURE, signature + S_DIGITS - S_SIGNATURE_DIGITS, S_SIGNATURE_DIGITS);
+    s_encode (key->token ^ proof.pad, token);
+    snprintf (name, PG_SQL_NAME_SIZE, "txc:%.*s%s%s %" PRIx64 ".%" PRIx64 "%c", S_DIGITS - S_SIGNATURE_DIGITS,
+              rm, signature + S_DIGITS - S_SIGNATURE_DIGITS, token, key->session, key->n, key->mode);
 }
 
-/* Compares a name with those that the branch would have, if its token were written as `masked`. */
-static pg_sql_name_kind_t s_compare_name (const char *name, const txc_rm_key_t *key, proof_key_t session_key,
-                                          uint64_t masked, uint32_t login)
+/* True if the branch would have this name, with its token written as `masked`. */
+static bool s_is_name_of (const char *name, const txc_rm_key_t *key, proof_key_t session_key, uint64_t masked,
+                          uint32_t login)
 {
     char again[PG_SQL_NAME_SIZE];
     branch_proof_t proof = {.marker = proof_of_marker (session_key, key->n, key->token),
                             .pad = masked ^ key->token};
     pg_sql_name (key, proof, login, again);
-    if (strcmp (name, again) == 0)
-        return PG_SQL_NAME_SIGNED;
-
-    s_write_unsigned_name (key, proof.pad, again);
-    return strcmp (name, again) == 0 ? PG_SQL_NAME_UNSIGNED : PG_SQL_NAME_INVALID;
+    return strcmp (name, again) == 0;
 }
 
 /* Any program can choose any name.  So this function reads leniently, and then compares the name with those
  * that the result would have. */
-pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login,
-                                      txc_rm_key_t *key)
+bool pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login, txc_rm_key_t *key)
 {
     size_t size = strlen (name);
     if (size <= S_GTRID_AT || size >= PG_SQL_NAME_SIZE)
-        return PG_SQL_NAME_INVALID;
+        return false;
 
     char numbers[PG_SQL_NAME_SIZE], *end;
     snprintf (numbers, sizeof numbers, "%.*s", (int) (size - S_GTRID_AT - 1), name + S_GTRID_AT);
@@ -343,7 +331,7 @@ pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t
                           .session = strtoull (numbers, &end, 16),
                           .mode = name[size - 1]};
     if (*end != '.' || key->mode < 'a' || key->mode > 'z')
-        return PG_SQL_NAME_INVALID;
+        return false;
 
     key->n = strtoull (end + 1, NULL, 16);
     proof_key_t session_key = proof_session_key (secret, key->rm, key->session);
@@ -351,14 +339,9 @@ pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t
 
     /* The branch of the process that began the transaction has another kind of pad than that of a callee. */
     key->token = masked ^ proof_pad (session_key, key->n);
-    pg_sql_name_kind_t kind = s_compare_name (name, key, session_key, masked, login);
-    if (kind == PG_SQL_NAME_SIGNED)
-        return kind;
+    if (s_is_name_of (name, key, session_key, masked, login))
+        return true;
 
-    txc_rm_key_t of_callee = *key;
-    of_callee.token = proof_unmask_callee (session_key, key->n, masked);
-    if (s_compare_name (name, &of_callee, session_key, masked, login) != PG_SQL_NAME_SIGNED)
-        return kind;
-    *key = of_callee;
-    return PG_SQL_NAME_SIGNED;
+    key->token = proof_unmask_callee (session_key, key->n, masked);
+    return s_is_name_of (name, key, session_key, masked, login);
 }

@@ -232,9 +232,7 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text);
  *
  * Every role can read the name, and can give it to a session of its own.  So the signature binds the name to
  * the role that has logged in.  The token is hidden with a pad (branch_proof_t), because a role that knew it
- * could take the branch's gid.
- *
- * The library of 0.5 writes the rest of rm in the place of the signature. */
+ * could take the branch's gid. */
 enum {
     PG_SQL_NAME_SIZE = 64,
     PG_SQL_NAME_SIGNATURE = 8, /* All names of one resource manager are equal up to this offset. */
@@ -244,15 +242,8 @@ enum {
 /* login: the oid of the role that has logged in. */
 void pg_sql_name (const txc_rm_key_t *key, branch_proof_t proof, uint32_t login, char name[PG_SQL_NAME_SIZE]);
 
-typedef enum pg_sql_name_kind {
-    PG_SQL_NAME_INVALID,  /* not the name of a branch of rm, or a copy in a session of another role */
-    PG_SQL_NAME_UNSIGNED, /* the library of 0.5 has written it, or any role that imitates this library */
-    PG_SQL_NAME_SIGNED    /* a holder of the branch's proof has written it for this role */
-} pg_sql_name_kind_t;
-
-/* Reads the name of a session of the role `login`.  Sets *key unless the name is invalid.  secret: of the
- * database. */
-pg_sql_name_kind_t pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login,
-                                      txc_rm_key_t *key);
+/* Reads the name of a session of the role `login` into *key.  False: it is not the name of a branch of rm, or
+ * it is a copy in a session of another role.  secret: of the database. */
+bool pg_sql_name_parse (const char *name, uint64_t rm, proof_key_t secret, uint32_t login, txc_rm_key_t *key);
 
 #endif

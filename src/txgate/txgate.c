@@ -152,12 +152,6 @@ static bool s_take_option (options_t *self, int option, const char *value)
     case 'k':
         self->api.keyring = value;
         return true;
-    case 'm':
-        /* A service file of 0.5 may have this option, and must not stop the upgrade. */
-        fputs (
-            "txgate: remove --max-transactions: it has no effect, because transactions wait at the agents\n",
-            stderr);
-        return true;
     case 'F':
         return report_set_format (value) || s_refuse ("--log-format must be text or json");
     case 'u':
@@ -192,7 +186,6 @@ static bool s_read_options (options_t *self, int argc, char **argv)
     static const struct option options[] = {{"listen", required_argument, NULL, 'l'},
                                             {"coordinator", required_argument, NULL, 'C'},
                                             {"keyring", required_argument, NULL, 'k'},
-                                            {"max-transactions", required_argument, NULL, 'm'},
                                             {"log-format", required_argument, NULL, 'F'},
                                             {"url", required_argument, NULL, 'u'},
                                             {"host", required_argument, NULL, 'H'},

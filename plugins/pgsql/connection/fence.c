@@ -131,9 +131,10 @@ static const char s_named[] = "SELECT pid, application_name, usesysid::int8 FROM
 enum { S_NAMED_PID, S_NAMED_NAME, S_NAMED_LOGIN };
 #define S_NAMED_SHAPE "*inI"
 
-/* Returns what the name in a row of s_named is worth, and sets *key unless the name is invalid. */
-static pg_sql_name_kind_t s_read_name (const txc_rm_conn_t *conn, const PGresult *named, int row, uint64_t rm,
-                                       txc_rm_key_t *key)
+/* Reads the name in a row of s_named into *key.  False: the name is not valid for the role of that session.
+ */
+static bool s_read_name (const txc_rm_conn_t *conn, const PGresult *named, int row, uint64_t rm,
+                         txc_rm_key_t *key)
 {
     return pg_sql_name_parse (PQgetvalue (named, row, S_NAMED_NAME), rm,
                               shared_secret_get (&conn->rm->secret),
@@ -152,14 +153,8 @@ txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
     txc_rm_status_t status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &result, error);
 
     for (int row = 0; row < PQntuples (result); row++) {
-        txc_rm_session_t session = {0};
-        pg_sql_name_kind_t kind = s_read_name (conn, result, row, rm, &session.key);
-
-        /* An unsigned name is enough to end its session when the transaction is over, because that harms only
-         * the session which claims the name.  But its waits must not count as those of the branch. */
-        if (kind == PG_SQL_NAME_SIGNED)
-            session.session = pg_get_int8 (result, row, S_NAMED_PID);
-        if (kind != PG_SQL_NAME_INVALID)
+        txc_rm_session_t session = {.session = pg_get_int8 (result, row, S_NAMED_PID)};
+        if (s_read_name (conn, result, row, rm, &session.key))
             found (arg, &session);
     }
     PQclear (result);
@@ -190,7 +185,7 @@ static txc_rm_status_t s_end_named (txc_rm_conn_t *conn, const txc_rm_key_t *key
     status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &left, error);
     for (int row = 0; row < PQntuples (left); row++) {
         txc_rm_key_t claimed;
-        if (s_read_name (conn, left, row, key->rm, &claimed) != PG_SQL_NAME_INVALID)
+        if (s_read_name (conn, left, row, key->rm, &claimed))
             status =
                 pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
                          PQgetvalue (left, row, S_NAMED_PID));

@@ -211,21 +211,16 @@ static void the_name_of_a_session_holds_every_key (void **state)
         const uint32_t login = 16400;
         proof_key_t session_key = proof_session_key (secret, rm, keys[i].session);
         pg_sql_name (&keys[i], proof_of_branch (session_key, keys[i].n, keys[i].token), login, name);
-        assert_int_equal (pg_sql_name_parse (name, rm, secret, login, &key), PG_SQL_NAME_SIGNED);
+        assert_true (pg_sql_name_parse (name, rm, secret, login, &key));
         assert_memory_equal (&key, &keys[i], offsetof (txc_rm_key_t, mode) + 1);
 
-        assert_int_equal (pg_sql_name_parse (name, rm, secret, login + 1, &key), PG_SQL_NAME_INVALID);
-        assert_int_equal (pg_sql_name_parse (name, rm ^ 1, secret, login, &key), PG_SQL_NAME_INVALID);
-
-        /* The library of 0.5 has the last digits of rm in the place of the signature. */
-        memset (name + PG_SQL_NAME_SIGNATURE, rm ? '_' : '0', PG_SQL_NAME_BRANCH - PG_SQL_NAME_SIGNATURE);
-        assert_int_equal (pg_sql_name_parse (name, rm, secret, login, &key), PG_SQL_NAME_UNSIGNED);
-        assert_memory_equal (&key, &keys[i], offsetof (txc_rm_key_t, mode) + 1);
+        assert_false (pg_sql_name_parse (name, rm, secret, login + 1, &key));
+        assert_false (pg_sql_name_parse (name, rm ^ 1, secret, login, &key));
 
         name[PG_SQL_NAME_BRANCH] = '!';
-        assert_int_equal (pg_sql_name_parse (name, rm, secret, login, &key), PG_SQL_NAME_INVALID);
+        assert_false (pg_sql_name_parse (name, rm, secret, login, &key));
         name[PG_SQL_NAME_BRANCH] = '\0';
-        assert_int_equal (pg_sql_name_parse (name, rm, secret, login, &key), PG_SQL_NAME_INVALID);
+        assert_false (pg_sql_name_parse (name, rm, secret, login, &key));
     }
 }
 

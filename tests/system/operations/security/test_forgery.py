@@ -417,7 +417,7 @@ def test_the_name_of_a_session_does_not_tell_its_token(site, shop):
 
 
 def without_signature(site, name):
-    """Returns the name that the library of 0.5 would have given to the session."""
+    """Returns the name with the rest of the database's key in the place of the signature."""
     rm = site.rm_key("pg") % 2**64
     return "txc:" + "".join(DIGITS[rm >> 6 * position & 63] for position in reversed(range(11))) + name[15:]
 
