@@ -8,15 +8,29 @@
 #include "base/check.h"
 #include "txctl/ctl.h"
 
+__attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)
+{
+    fputs ("txctl: ", stderr);
+    vfprintf (stderr, format, args);
+    fputs ("\n", stderr);
+}
+
 bool ctl_refuse (const char *format, ...)
 {
     va_list args;
     va_start (args, format);
-    fputs ("txctl: ", stderr);
-    vfprintf (stderr, format, args);
-    fputs ("\n", stderr);
+    s_say (format, args);
     va_end (args);
     return false;
+}
+
+ctl_status_t ctl_fail (ctl_status_t status, const char *format, ...)
+{
+    va_list args;
+    va_start (args, format);
+    s_say (format, args);
+    va_end (args);
+    return status;
 }
 
 ctl_status_t ctl_told (int rc, const errinfo_t *error)

@@ -31,6 +31,9 @@ typedef enum ctl_status {
 typedef struct ctl_options {
     region_t *region; /* owns the daemons' answers until the command has ended */
 
+    char **words; /* all that follow the first word of the command's name, and NULL */
+    int n_words;
+
     char *endpoints;         /* of the coordinators, or of the agent */
     const char *coordinator; /* the argument of -C; NULL: the option was not given */
     const char *agent;       /* the endpoint of --agent, or NULL */
@@ -58,6 +61,9 @@ typedef struct ctl_options {
 /* Prints an error on stderr, and returns false. */
 bool ctl_refuse (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
+/* Prints an error on stderr, and returns the status. */
+ctl_status_t ctl_fail (ctl_status_t status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
 /* Asks the daemon as admin_ask does, and takes ownership of the request.  Sets *status.  If that is not
  * CTL_OK, the result is NULL, and stderr has the reason. */
 void *ctl_ask (const ctl_options_t *options, json_t *request, fields_t fields, ctl_status_t *status);
@@ -74,8 +80,8 @@ txc_client_t *ctl_client (const ctl_options_t *options);
 /* Does the same as ctl_told, for a code of the library. */
 ctl_status_t ctl_library_told (int rc);
 
-/* Writes user@host, which identifies the operator in the record of a decision. */
-void ctl_operator (char *text, size_t size);
+/* Returns user@host, which identifies the operator in the record of a decision. */
+const char *ctl_operator (void);
 
 /* True if the operator agrees at a terminal, or has given --yes. */
 bool ctl_confirm (const ctl_options_t *options, const char *question);
@@ -127,24 +133,24 @@ void ctl_print_agents (const cluster_branches_t *found);
  * there is such a branch. */
 bool ctl_tell_branches (const ctl_options_t *options, const char *gtrid);
 
-/* ctl_show.c: the commands that show transactions.  Each gets the words after the command's name. */
-ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words);
+/* ctl_show.c: the commands that show transactions.   */
+ctl_status_t ctl_list (const ctl_options_t *options);
+ctl_status_t ctl_show (const ctl_options_t *options);
+ctl_status_t ctl_in_doubt (const ctl_options_t *options);
+ctl_status_t ctl_branches (const ctl_options_t *options);
 
 /* ctl_resolve.c */
-ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_resolve (const ctl_options_t *options);
 
 /* ctl_consent.c */
-ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_damage (const ctl_options_t *options);
+ctl_status_t ctl_acknowledge (const ctl_options_t *options);
+ctl_status_t ctl_accept_database (const ctl_options_t *options);
+ctl_status_t ctl_agent (const ctl_options_t *options);
+ctl_status_t ctl_accept_log (const ctl_options_t *options);
 
 /* ctl_setup.c */
-ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_setup (const ctl_options_t *options);
 
 /* Sets up the database of these options, and asks for the administrator's password if the server wants
  * one. */
@@ -154,14 +160,14 @@ ctl_status_t ctl_setup_database (setup_options_t *setup);
 void ctl_setup_note_jobs (void);
 
 /* ctl_init.c */
-ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_init (const ctl_options_t *options);
 
 /* ctl_apply.c */
-ctl_status_t ctl_plan (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_apply (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_plan (const ctl_options_t *options);
+ctl_status_t ctl_apply (const ctl_options_t *options);
 
 /* ctl_verify.c */
-ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_verify (const ctl_options_t *options);
 
 typedef struct ctl_verification {
     const char *problems; /* a line for each, or "" if all daemons are ready and have the keyring */
@@ -180,13 +186,13 @@ uint32_t ctl_verify_wait_ms (const ctl_options_t *options);
 bool ctl_verify_digest (const char *text, uint64_t *digest);
 
 /* ctl_replace.c */
-ctl_status_t ctl_replace (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_replace (const ctl_options_t *options);
 
 /* ctl_waits.c */
-ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_waits (const ctl_options_t *options);
 
 /* ctl_lock.c */
-ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_lock (const ctl_options_t *options);
 
 /* Prints each lock among these acquisitions that waits for a transaction, and what the transaction waits
  * for. */
@@ -196,25 +202,25 @@ void ctl_print_obstructed (answer_acquisition_list_t acquisitions);
 ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command);
 
 /* ctl_entry.c */
-ctl_status_t ctl_entry (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_entry (const ctl_options_t *options);
+ctl_status_t ctl_watch (const ctl_options_t *options);
 
 /* ctl_doctor.c */
-ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_doctor (const ctl_options_t *options);
 
 /* ctl_lost.c */
-ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_lost (const ctl_options_t *options);
 
 /* ctl_backup.c */
-ctl_status_t ctl_restore_point (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_dump (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_restore_point (const ctl_options_t *options);
+ctl_status_t ctl_dump (const ctl_options_t *options);
 
 /* ctl_status.c */
-ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_status_show (const ctl_options_t *options);
 
 /* ctl_probe.c */
-ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_ready (const ctl_options_t *options);
+ctl_status_t ctl_alive (const ctl_options_t *options);
 
 /* ctl_health.c: adds the verdict, "findings" and "problems" (a sentence for each finding) to a status. */
 /* Returns the findings for a person to read: what several databases have in common is said once.  That is
@@ -233,16 +239,16 @@ ctl_status_t ctl_health_status (health_finding_list_t findings);
 ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *error);
 
 /* ctl_group.c: the replicas of the coordinator. */
-ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words);
-ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_leader (const ctl_options_t *options);
+ctl_status_t ctl_member (const ctl_options_t *options);
 
 /* ctl_dump.c */
-ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_log (const ctl_options_t *options);
 
 /* ctl_history.c */
-ctl_status_t ctl_history (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_history (const ctl_options_t *options);
 
 /* ctl_key.c */
-ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_key (const ctl_options_t *options);
 
 #endif

@@ -143,11 +143,10 @@ static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
     return CTL_OK;
 }
 
-ctl_status_t ctl_plan (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_plan (const ctl_options_t *options)
 {
-    (void) n;
     store_t store;
-    ctl_status_t status = store_open (&store, words[0]) ? s_plan (&store, options) : CTL_USAGE;
+    ctl_status_t status = store_open (&store, options->words[0]) ? s_plan (&store, options) : CTL_USAGE;
     store_close (&store);
     return status;
 }
@@ -219,11 +218,10 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
     return needs_attention ? CTL_FOUND : CTL_OK;
 }
 
-ctl_status_t ctl_apply (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_apply (const ctl_options_t *options)
 {
-    (void) n;
     store_t store;
-    ctl_status_t status = store_open (&store, words[0]) ? s_apply (&store, options) : CTL_USAGE;
+    ctl_status_t status = store_open (&store, options->words[0]) ? s_apply (&store, options) : CTL_USAGE;
     store_close (&store);
     return status;
 }

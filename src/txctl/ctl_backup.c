@@ -164,8 +164,7 @@ static ctl_status_t s_describe (s_backup_t *self, const char *name)
                    "databases", self->databases, "not_included", s_not_included (leader, self->databases));
     if (self->point)
         return CTL_OK;
-    ctl_refuse ("the name must be valid UTF-8");
-    return CTL_USAGE;
+    return ctl_fail (CTL_USAGE, "the name must be valid UTF-8");
 }
 
 /* False if the leader does not answer, or the database has markers and is not swept beyond the point. */
@@ -245,15 +244,14 @@ static void s_warn_of_keyless_tables (const s_backup_t *self)
     }
 }
 
-ctl_status_t ctl_restore_point (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_restore_point (const ctl_options_t *options)
 {
-    (void) n;
     s_backup_t self = {.options = options, .snapshot.pause_ms = PAUSE_MS};
     ctl_status_t status = s_begin (&self, "txctl restore-point");
     if (status == CTL_OK)
         status = s_report_error (&self, txc_tx_snapshot (self.tx, options->rm, &self.snapshot));
     if (status == CTL_OK)
-        status = s_describe (&self, words[0]);
+        status = s_describe (&self, options->words[0]);
     if (status == CTL_OK && !s_has_positions (&self))
         status = CTL_REFUSED;
     if (status == CTL_OK) {
@@ -370,16 +368,15 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
 
     const char *database = s_position_column (self, view.rm, "database");
     bool is_mysql = strcmp (s_position_column (self, view.rm, "kind"), "mysql") == 0;
-    if (is_mysql != s_is_mysql (self->before, view.rm)) {
-        ctl_refuse ("%s: the kind of its server was not known when the dump began: dump again", view.rm);
-        return CTL_REFUSED;
-    }
+    if (is_mysql != s_is_mysql (self->before, view.rm))
+        return ctl_fail (CTL_REFUSED,
+                         "%s: the kind of its server was not known when the dump began: dump again", view.rm);
     if (has_lock && strcmp (database, view.database) == 0)
         return CTL_OK;
-    ctl_refuse (
+    return ctl_fail (
+        CTL_REFUSED,
         "%s: the URL must lead to the database %s on the server that the agent uses, not to a replica",
         view.rm, database);
-    return CTL_REFUSED;
 }
 
 /* No other database and no other server can import this snapshot, so the URL needs no check. */
@@ -506,12 +503,13 @@ static void s_print_files (const s_backup_t *self, const char *directory)
     printf ("the dump in %s is complete: it shows these databases at %s\n", directory, self->time);
 }
 
-ctl_status_t ctl_dump (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_dump (const ctl_options_t *options)
 {
-    const char *directory = words[0];
+    const char *directory = options->words[0];
     s_backup_t self = {.options = options, .snapshot = {.pause_ms = PAUSE_MS, .during = 1}};
     signal (SIGCHLD, SIG_DFL); /* if the caller ignores it, the programs' exit statuses would be lost */
-    bool is_valid = s_plan (&self, directory, n - 1, words + 1) && files_begin (directory, "dump", "");
+    bool is_valid = s_plan (&self, directory, options->n_words - 1, options->words + 1) &&
+                    files_begin (directory, "dump", "");
     ctl_status_t status = is_valid ? s_dump (&self, directory) : CTL_USAGE;
     if (status == CTL_OK && options->json)
         ctl_print_json (self.point);

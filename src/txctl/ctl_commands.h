@@ -28,13 +28,12 @@ typedef struct ctl_command {
     ctl_topic_t topic; /* the table is sorted by it */
     bool is_local;     /* the command asks no daemon, and so needs no endpoint and no key */
 
-    /* words are all that follow the first word of the name.  NULL for the command help, which reads this
-     * table. */
-    ctl_status_t (*run) (const ctl_options_t *options, int n, char **words);
-    const char *progress; /* the text that a terminal shows during a slow command, or NULL */
-    const char *summary;  /* one line for the list of commands */
-    const char *details;  /* lines for the command's own help, or NULL */
-    const char *example;  /* a command line for the help, without "txctl " */
+    ctl_status_t (*run) (
+        const ctl_options_t *options); /* NULL for the command help, which reads this table */
+    const char *progress;              /* the text that a terminal shows during a slow command, or NULL */
+    const char *summary;               /* one line for the list of commands */
+    const char *details;               /* lines for the command's own help, or NULL */
+    const char *example;               /* a command line for the help, without "txctl " */
 } ctl_command_t;
 
 /* The type of an option's member of ctl_options_t. */
@@ -77,7 +76,7 @@ ctl_status_t ctl_unknown_command (int n, char *const *words);
 ctl_status_t ctl_command_usage (const ctl_command_t *command);
 
 /* The command "help". */
-ctl_status_t ctl_help (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_help (int n, char **words);
 
 /* Prints the completions of the last of these arguments of txctl, one on each line. */
 void ctl_complete (int n, char **arguments);

@@ -13,8 +13,9 @@
 #include "os/system.h"
 #include "txctl/ctl.h"
 
-void ctl_operator (char *text, size_t size)
+const char *ctl_operator (void)
 {
+    static char text[160];
     const char *user = getenv ("SUDO_USER");
     if (!user || !*user)
         user = getenv ("USER");
@@ -22,9 +23,10 @@ void ctl_operator (char *text, size_t size)
     if (gethostname (host, sizeof host - 1) != 0)
         strcpy (host, "?");
     if (user && *user)
-        snprintf (text, size, "%.64s@%s", user, host);
+        snprintf (text, sizeof text, "%.64s@%s", user, host);
     else
-        snprintf (text, size, "uid %lu@%s", (unsigned long) getuid(), host);
+        snprintf (text, sizeof text, "uid %lu@%s", (unsigned long) getuid(), host);
+    return text;
 }
 
 bool ctl_confirm (const ctl_options_t *options, const char *question)
@@ -64,22 +66,20 @@ ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
     return status;
 }
 
-ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_agent (const ctl_options_t *options)
 {
-    (void) n;
     if (!ctl_confirm (
             options,
             "The coordinator will no longer wait for this agent, nor for databases that only this agent\n"
             "has served. If the log was restored from an older copy, and only such a database shows a\n"
             "commit, the other databases roll the transaction back."))
         return CTL_USAGE;
-    json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", words[1]);
+    json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", options->words[1]);
     return ctl_do (options, request);
 }
 
-ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_accept_log (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     if (!ctl_confirm (
             options,
             "A database shows commits that the coordinator's log lacks, for example after the log was\n"
@@ -87,9 +87,7 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
             "log, all sessions are closed, and txctl in-doubt says how to end their prepared branches."))
         return CTL_USAGE;
 
-    char who[160];
-    ctl_operator (who, sizeof who);
-    json_t *request = json_pack ("{s:s, s:s}", "command", "accept-log", "operator", who);
+    json_t *request = json_pack ("{s:s, s:s}", "command", "accept-log", "operator", ctl_operator());
     return ctl_do (options, request);
 }
 
@@ -115,23 +113,21 @@ static ctl_status_t s_do_in_turn (const ctl_options_t *options, json_t *request)
     }
 }
 
-ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_accept_database (const ctl_options_t *options)
 {
-    (void) n;
-    char question[512], who[160];
+    char question[512];
     snprintf (question, sizeof question,
               "From now on, all work for %.31s goes to the database that agent %.31s has reached. What was "
               "committed\n"
               "only in the present one will be missing there, and branches that are prepared in the present "
               "one stay\n"
               "prepared.",
-              words[0], words[1]);
+              options->words[0], options->words[1]);
     if (!ctl_confirm (options, question))
         return CTL_USAGE;
 
-    ctl_operator (who, sizeof who);
-    json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", words[0],
-                                 "agent", words[1], "operator", who);
+    json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm",
+                                 options->words[0], "agent", options->words[1], "operator", ctl_operator());
     ctl_status_t status = s_do_in_turn (options, request);
     json_decref (request);
     return status;
@@ -159,9 +155,8 @@ static void s_print_damage (status_damage_list_t list)
     ctl_print_command (stdout, "txctl acknowledge %" PRIu64, highest);
 }
 
-ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_damage (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     ctl_status_t status;
     const status_directory_t *directory =
         ctl_ask (options, admin_request ("agents"), status_directory_fields(), &status);
@@ -179,22 +174,18 @@ ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words)
     return damage.n > 0 ? CTL_FOUND : CTL_OK;
 }
 
-ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_acknowledge (const ctl_options_t *options)
 {
-    (void) n;
-    char *end, who[160];
-    long long number = strtoll (words[0], &end, 10);
-    if (*end || number <= 0) {
-        ctl_refuse ("%s is not a number of txctl damage", words[0]);
-        return CTL_USAGE;
-    }
+    char *end;
+    long long number = strtoll (options->words[0], &end, 10);
+    if (*end || number <= 0)
+        return ctl_fail (CTL_USAGE, "%s is not a number of txctl damage", options->words[0]);
 
     if (!ctl_confirm (options,
                       "The damage up to this number will no longer be shown. Nothing is repaired by that."))
         return CTL_USAGE;
 
-    ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:I, s:s}", "command", "acknowledge", "number", (json_int_t) number,
-                                 "operator", who);
+                                 "operator", ctl_operator());
     return ctl_do (options, request);
 }

@@ -79,9 +79,8 @@ static void s_print (const doctor_report_t *report, bool verbose)
     region_clear (&region);
 }
 
-ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_doctor (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     errinfo_t error;
     const doctor_options_t doctor = {.cluster = ctl_cluster (options),
                                      .program = "txctl",

@@ -71,13 +71,12 @@ static void s_note (void *arg, const char *text)
     fprintf (stderr, "txctl: %s\n", text);
 }
 
-ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_log (const ctl_options_t *options)
 {
-    (void) n;
     static const log_dump_visitor_t visitor = {.entry = s_entry, .note = s_note};
     s_dump_t dump = {.options = options};
     errinfo_t error;
-    int rc = log_dump (words[1], &visitor, &dump, &error);
+    int rc = log_dump (options->words[1], &visitor, &dump, &error);
     if (rc != TXC_OK) {
         fprintf (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));
         return rc == TXC_ECORRUPT ? CTL_REFUSED : CTL_USAGE;

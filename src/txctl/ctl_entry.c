@@ -66,10 +66,8 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
         return CTL_USAGE;
     }
 
-    if (size > TXC_ENTRY_MAX) {
-        fprintf (stderr, "txctl: an entry can have at most %d bytes\n", TXC_ENTRY_MAX);
-        return CTL_USAGE;
-    }
+    if (size > TXC_ENTRY_MAX)
+        return ctl_fail (CTL_USAGE, "an entry can have at most %d bytes", TXC_ENTRY_MAX);
 
     int rc =
         txc_entry_put (client, words[0], words[1] ? words[1] : input, size, options->expected, 0, &version);
@@ -133,18 +131,17 @@ static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *co
     return status;
 }
 
-ctl_status_t ctl_entry (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_entry (const ctl_options_t *options)
 {
-    (void) n;
 
     s_command_fn *command = s_list;
-    if (strcmp (words[0], "get") == 0)
+    if (strcmp (options->words[0], "get") == 0)
         command = s_get;
-    else if (strcmp (words[0], "put") == 0)
+    else if (strcmp (options->words[0], "put") == 0)
         command = s_put;
-    else if (strcmp (words[0], "delete") == 0)
+    else if (strcmp (options->words[0], "delete") == 0)
         command = s_delete;
-    return s_in_session (options, command, words + 1);
+    return s_in_session (options, command, options->words + 1);
 }
 
 /* --- watch -------------------------------------------------------------------------- */
@@ -182,8 +179,7 @@ static ctl_status_t s_watch (const ctl_options_t *options, txc_client_t *client,
     return CTL_USAGE;
 }
 
-ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_watch (const ctl_options_t *options)
 {
-    (void) n;
-    return s_in_session (options, s_watch, words + 1);
+    return s_in_session (options, s_watch, options->words + 1);
 }

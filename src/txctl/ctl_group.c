@@ -44,10 +44,10 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
     return ctl_do (options, request);
 }
 
-ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_leader (const ctl_options_t *options)
 {
-    int replica = n == 2 ? s_number (words[1]) : 0;
-    if (n == 2 && !replica)
+    int replica = options->n_words == 2 ? s_number (options->words[1]) : 0;
+    if (options->n_words == 2 && !replica)
         return CTL_USAGE;
     return s_change (options, "leader-transfer", replica, NULL);
 }
@@ -98,12 +98,12 @@ static ctl_status_t s_list (const ctl_options_t *options)
     return CTL_OK;
 }
 
-ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_member (const ctl_options_t *options)
 {
-    if (strcmp (words[0], "list") == 0)
+    if (strcmp (options->words[0], "list") == 0)
         return s_list (options);
 
-    int replica = s_number (words[1]);
+    int replica = s_number (options->words[1]);
     if (!replica)
         return CTL_USAGE;
 
@@ -111,9 +111,9 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
     snprintf (question, sizeof question,
               "This removes replica %d from the group. Its number and its log can never be used again.",
               replica);
-    if (strcmp (words[0], "remove") == 0 && !ctl_confirm (options, question))
+    if (strcmp (options->words[0], "remove") == 0 && !ctl_confirm (options, question))
         return CTL_USAGE;
 
-    snprintf (command, sizeof command, "member-%s", words[0]);
-    return s_change (options, command, replica, n == 3 ? words[2] : NULL);
+    snprintf (command, sizeof command, "member-%s", options->words[0]);
+    return s_change (options, command, replica, options->n_words == 3 ? options->words[2] : NULL);
 }

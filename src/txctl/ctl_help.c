@@ -113,9 +113,8 @@ static void s_print_command (const ctl_command_t *command)
     printf ("  txctl %s\n", command->example);
 }
 
-ctl_status_t ctl_help (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_help (int n, char **words)
 {
-    (void) options;
     const ctl_command_t *command = ctl_command_find (n, words);
     if (n == 0)
         s_print_overview();

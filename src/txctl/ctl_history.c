@@ -70,13 +70,13 @@ static void s_print (const ctl_options_t *options, const json_t *line)
     putchar ('\n');
 }
 
-ctl_status_t ctl_history (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_history (const ctl_options_t *options)
 {
     tool_history_t *history = tool_history_new();
     errinfo_t error;
     int rc = TXC_OK;
-    for (int i = 0; i < n && rc == TXC_OK; i++)
-        rc = tool_history_add (history, words[i], s_note, words[i], &error);
+    for (int i = 0; i < options->n_words && rc == TXC_OK; i++)
+        rc = tool_history_add (history, options->words[i], s_note, options->words[i], &error);
 
     const json_t *line;
     for (size_t i = 0; rc == TXC_OK && (line = tool_history_nth (history, i)) != NULL; i++)

@@ -249,18 +249,16 @@ static bool s_write (const char *directory, const char *text)
     return is_valid;
 }
 
-ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_init (const ctl_options_t *options)
 {
-    if (strstr (words[0], "://")) {
-        ctl_refuse ("name the directory before the databases");
-        return CTL_USAGE;
-    }
+    if (strstr (options->words[0], "://"))
+        return ctl_fail (CTL_USAGE, "name the directory before the databases");
 
     draft_t self = {.options = options, .databases = ""};
     text_t text;
-    bool is_valid = s_print_description (&self, text_open (&text), n - 1, words + 1);
+    bool is_valid = s_print_description (&self, text_open (&text), options->n_words - 1, options->words + 1);
     const char *description = text_keep (&text, &self.region);
-    is_valid = is_valid && s_write (words[0], description);
+    is_valid = is_valid && s_write (options->words[0], description);
 
     region_clear (&self.region);
     if (!is_valid)
@@ -269,7 +267,7 @@ ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
     printf (
         "%s/" DESCRIPTION_FILE
         " describes the cluster. Keep this directory safe: it has all secrets, and every change needs it.\n",
-        words[0]);
+        options->words[0]);
     ctl_setup_note_jobs();
-    return ctl_apply (options, 1, words);
+    return ctl_apply (options);
 }

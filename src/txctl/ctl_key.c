@@ -37,32 +37,27 @@ static ctl_status_t s_create (const char *path, const char *whose, const char *l
     errinfo_t error;
 
     const char *wrong = keyring_check (line);
-    if (wrong) {
-        fprintf (stderr, "txctl: %s\n", wrong);
-        return CTL_USAGE;
-    }
-    if (key_create (path, whose, &pair, &error)) {
-        fprintf (stderr, "txctl: %s\n", error.text);
-        return CTL_USAGE;
-    }
+    if (wrong)
+        return ctl_fail (CTL_USAGE, "%s", wrong);
+    if (key_create (path, whose, &pair, &error))
+        return ctl_fail (CTL_USAGE, "%s", error.text);
 
     printf ("%s%s\n", pair.public_key, line + KEY_TEXT);
-    fprintf (stderr, "txctl: %s has the secret key; add the line above to the keyring of every machine\n",
-             path);
-    return CTL_OK;
+    return ctl_fail (CTL_OK, "%s has the secret key; add the line above to the keyring of every machine",
+                     path);
 }
 
 /* key new ROLE NAME [FILE] */
-ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_key (const ctl_options_t *options)
 {
     char file[AGENT_NAME_MAX + 8], whose[64];
-    snprintf (file, sizeof file, "%.31s.key", words[2]);
-    snprintf (whose, sizeof whose, "%.20s %.31s", words[1], words[2]);
-    char *line = s_line (options, words[1], words[2]);
-    ctl_status_t status = s_create (n > 3 ? words[3] : file, whose, line);
+    snprintf (file, sizeof file, "%.31s.key", options->words[2]);
+    snprintf (whose, sizeof whose, "%.20s %.31s", options->words[1], options->words[2]);
+    char *line = s_line (options, options->words[1], options->words[2]);
+    ctl_status_t status = s_create (options->n_words > 3 ? options->words[3] : file, whose, line);
     free (line);
 
-    role_t role = role_of_name (words[1]);
+    role_t role = role_of_name (options->words[1]);
     if (status == CTL_OK && !options->at && (role == ROLE_REPLICA || role == ROLE_AGENT))
         fputs ("txctl: the line has no at=, so nobody can connect to this daemon over TCP: add at=ENDPOINT "
                "to it\n",

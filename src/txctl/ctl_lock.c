@@ -89,15 +89,14 @@ static ctl_status_t s_list (const ctl_options_t *options)
 
 static ctl_status_t s_break (const ctl_options_t *options, const char *name)
 {
-    char who[160];
     errinfo_t error;
     if (!ctl_confirm (options,
                       "The lock will pass on, although committed transactions of its former holder have not "
                       "ended in all databases. The next holder can read old rows there, and act on them."))
         return CTL_USAGE;
 
-    ctl_operator (who, sizeof who);
-    json_t *request = json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", who);
+    json_t *request =
+        json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", ctl_operator());
     const answer_change_t *change = admin_ask (options->endpoints, request, answer_change_fields(),
                                                options->timeout_ms, options->region, &error);
     if (change) {
@@ -111,12 +110,11 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
     return status;
 }
 
-ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_lock (const ctl_options_t *options)
 {
-    (void) n;
-    if (strcmp (words[0], "list") == 0)
+    if (strcmp (options->words[0], "list") == 0)
         return s_list (options);
-    if (strcmp (words[0], "break") == 0)
-        return s_break (options, words[1]);
-    return ctl_lock_run (options, words[1], words + 2);
+    if (strcmp (options->words[0], "break") == 0)
+        return s_break (options, options->words[1]);
+    return ctl_lock_run (options, options->words[1], options->words + 2);
 }

@@ -197,8 +197,7 @@ static bool s_supervise (s_origin_t *origin, s_job_t *job, txc_lock_t *lock)
 
 static ctl_status_t s_lost (const char *name, const char *consequence)
 {
-    fprintf (stderr, "txctl: the lock %s may have been lost: %s\n", name, consequence);
-    return CTL_LOCK_LOST;
+    return ctl_fail (CTL_LOCK_LOST, "the lock %s may have been lost: %s", name, consequence);
 }
 
 static ctl_status_t s_run (const ctl_options_t *options, s_origin_t *origin, txc_lock_t *lock,
@@ -249,10 +248,8 @@ static ctl_status_t s_await (s_request_t *request, s_origin_t *origin)
 {
     pthread_t thread;
     int ended_by = 0, rc = pthread_create (&thread, NULL, s_acquire, request);
-    if (rc != 0) {
-        fprintf (stderr, "txctl: cannot start a thread: %s\n", strerror (rc));
-        return CTL_CANNOT_RUN;
-    }
+    if (rc != 0)
+        return ctl_fail (CTL_CANNOT_RUN, "cannot start a thread: %s", strerror (rc));
 
     while (!request->done) {
         int number = s_await_order (origin);
@@ -353,10 +350,8 @@ static void s_kill_orphans (const s_origin_t *origin)
 ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command)
 {
     s_origin_t origin = {.pid = getpid(), .group = getpgrp()};
-    if (s_parent_of (origin.pid) != getppid() || prctl (PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        fputs ("txctl: lock run cannot follow the processes of its command: mount /proc\n", stderr);
-        return CTL_CANNOT_RUN;
-    }
+    if (s_parent_of (origin.pid) != getppid() || prctl (PR_SET_CHILD_SUBREAPER, 1) != 0)
+        return ctl_fail (CTL_CANNOT_RUN, "lock run cannot follow the processes of its command: mount /proc");
 
     s_block_signals (&origin);
     pid_t keeper = fork();

@@ -30,10 +30,8 @@ static ctl_status_t s_find_agent (report_t *self)
         return status;
 
     const status_rm_t *rm = cluster_find_rm (self->directory, self->rm);
-    if (!rm || !*rm->endpoint) {
-        ctl_refuse ("no agent serves the resource manager %s: see txctl status", self->rm);
-        return CTL_REFUSED;
-    }
+    if (!rm || !*rm->endpoint)
+        return ctl_fail (CTL_REFUSED, "no agent serves the resource manager %s: see txctl status", self->rm);
     self->endpoint = rm->endpoint;
     return CTL_OK;
 }
@@ -339,12 +337,11 @@ static ctl_status_t s_tell (const report_t *self, const char *key, json_t *value
     else if (losses->markers)
         s_print (self);
 
-    if (!losses->markers) {
-        ctl_refuse (
+    if (!losses->markers)
+        return ctl_fail (
+            CTL_REFUSED,
             "%s has no commit markers, so txcoord cannot tell which commits it lacks: compare the databases",
             self->rm);
-        return CTL_REFUSED;
-    }
     return s_count_entries (losses) > 0 || s_why_incomplete (self) ? CTL_FOUND : CTL_OK;
 }
 
@@ -389,10 +386,9 @@ static ctl_status_t s_repair (report_t *self)
     if (status != CTL_OK)
         return status;
 
-    char who[160];
     errinfo_t error;
-    ctl_operator (who, sizeof who);
-    json_t *request = json_pack ("{s:s, s:s, s:s}", "command", "repaired", "rm", self->rm, "operator", who);
+    json_t *request =
+        json_pack ("{s:s, s:s, s:s}", "command", "repaired", "rm", self->rm, "operator", ctl_operator());
     const answer_repaired_t *repaired = admin_ask (self->endpoint, request, answer_repaired_fields(),
                                                    options->timeout_ms, options->region, &error);
     if (!repaired)
@@ -408,15 +404,13 @@ static ctl_status_t s_repair (report_t *self)
     return status == CTL_OK ? s_tell (self, "deleted", json_integer ((json_int_t) deleted)) : status;
 }
 
-ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_lost (const ctl_options_t *options)
 {
-    bool repairs = n == 2;
-    if (repairs && strcmp (words[1], "repaired") != 0) {
-        fputs ("txctl: usage: lost RM [repaired]\n", stderr);
-        return CTL_USAGE;
-    }
+    bool repairs = options->n_words == 2;
+    if (repairs && strcmp (options->words[1], "repaired") != 0)
+        return ctl_fail (CTL_USAGE, "usage: lost RM [repaired]");
 
-    report_t self = {.options = options, .rm = words[0], .endpoint = options->endpoints};
+    report_t self = {.options = options, .rm = options->words[0], .endpoint = options->endpoints};
     ctl_status_t status = options->agent ? CTL_OK : s_find_agent (&self);
     if (status != CTL_OK)
         return status;

@@ -27,9 +27,8 @@ static const json_t *s_ask_one (const ctl_options_t *options, ctl_status_t *stat
     return answer;
 }
 
-ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_ready (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     ctl_status_t status;
     const json_t *answer = s_ask_one (options, &status);
     if (!answer)
@@ -47,9 +46,8 @@ ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words)
     return daemon->not_ready ? CTL_FOUND : CTL_OK;
 }
 
-ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_alive (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     ctl_status_t status;
     if (s_ask_one (options, &status) && !options->json)
         puts ("alive");

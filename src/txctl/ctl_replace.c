@@ -138,10 +138,9 @@ static ctl_status_t s_replace (replacement_t *self)
         return CTL_USAGE;
 
     bool is_pod = store->layout.is_kubernetes;
-    if (is_pod && lost->joins && lost->phase == PRINCIPAL_NEW) {
-        ctl_refuse ("%s has a new number already: txctl apply prints the remaining steps", self->host);
-        return CTL_USAGE;
-    }
+    if (is_pod && lost->joins && lost->phase == PRINCIPAL_NEW)
+        return ctl_fail (CTL_USAGE, "%s has a new number already: txctl apply prints the remaining steps",
+                         self->host);
 
     self->endpoint = principal_endpoint (lost, region);
     if (!plan_renumber (&store->layout, lost->name, is_pod, region))
@@ -155,11 +154,10 @@ static ctl_status_t s_replace (replacement_t *self)
     return status;
 }
 
-ctl_status_t ctl_replace (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_replace (const ctl_options_t *options)
 {
-    (void) n;
-    replacement_t self = {.options = *options, .host = words[1]};
-    ctl_status_t status = store_open (&self.store, words[0]) ? s_replace (&self) : CTL_USAGE;
+    replacement_t self = {.options = *options, .host = options->words[1]};
+    ctl_status_t status = store_open (&self.store, options->words[0]) ? s_replace (&self) : CTL_USAGE;
     store_close (&self.store);
     return status;
 }

@@ -107,9 +107,9 @@ static ctl_status_t s_refuse (const resolving_t *self)
         fprintf (stderr, "txctl: only a %s keeps the branches together, because %s. To end it so:\n",
                  gtx_decision_names[report->ending], report->why);
         ctl_print_command (stderr, "txctl resolve %s", self->gtrid);
-        fprintf (stderr, "txctl: with --force, a %s is done nevertheless, and the databases will differ\n",
-                 gtx_decision_names[self->verdict]);
-        return CTL_REFUSED;
+        return ctl_fail (CTL_REFUSED,
+                         "with --force, a %s is done nevertheless, and the databases will differ",
+                         gtx_decision_names[self->verdict]);
     }
 
     fprintf (stderr,
@@ -127,10 +127,8 @@ static ctl_status_t s_refuse (const resolving_t *self)
 
 static json_t *s_request (const resolving_t *self, gtx_decision_t verdict)
 {
-    char who[160];
-    ctl_operator (who, sizeof who);
     return json_pack ("{s:s, s:s, s:s, s:s}", "command", "resolve", "gtrid", self->gtrid, "verdict",
-                      gtx_decision_names[verdict], "operator", who);
+                      gtx_decision_names[verdict], "operator", ctl_operator());
 }
 
 static json_t *s_token (const cluster_found_t *branch)
@@ -477,13 +475,11 @@ static const char *s_read_words (resolving_t *self, int n, char **words)
     return NULL;
 }
 
-ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_resolve (const ctl_options_t *options)
 {
     resolving_t self = {.options = options};
-    const char *misuse = s_read_words (&self, n, words);
-    if (misuse) {
-        ctl_refuse ("%s", misuse);
-        return CTL_USAGE;
-    }
+    const char *misuse = s_read_words (&self, options->n_words, options->words);
+    if (misuse)
+        return ctl_fail (CTL_USAGE, "%s", misuse);
     return s_resolve (&self);
 }

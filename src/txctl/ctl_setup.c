@@ -50,11 +50,10 @@ static bool s_choose_script (const char *name, txc_rm_setup_t *request)
     return true;
 }
 
-ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_setup (const ctl_options_t *options)
 {
-    (void) n;
     setup_options_t setup = options->setup;
-    setup.database.url = words[0];
+    setup.database.url = options->words[0];
     setup.database.force = options->force;
     if (options->script && !s_choose_script (options->script, &setup.database))
         return CTL_USAGE;

@@ -84,9 +84,8 @@ static void s_print_list (const answer_running_t *running, const cluster_open_t 
     }
 }
 
-ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_list (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     ctl_status_t status;
     const answer_running_t *running =
         ctl_ask (options, admin_request ("list"), answer_running_fields(), &status);
@@ -131,9 +130,8 @@ static void s_print_in_doubt (const answer_in_doubt_t *leader, const cluster_bra
                 leader->awaited_rms);
 }
 
-ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_in_doubt (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     ctl_status_t status;
     answer_in_doubt_t *leader =
         ctl_ask (options, admin_request ("in-doubt"), answer_in_doubt_fields(), &status);
@@ -222,22 +220,22 @@ static bool s_show_if_open (cluster_t *cluster, const char *gtrid)
     return false;
 }
 
-ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_show (const ctl_options_t *options)
 {
-    (void) n;
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    const answer_show_t *answer = cluster_ask (&cluster, "show", words[0], answer_show_fields(), &error);
+    const answer_show_t *answer =
+        cluster_ask (&cluster, "show", options->words[0], answer_show_fields(), &error);
     if (!answer) {
-        if (!options->json && s_show_if_open (&cluster, words[0])) {
-            ctl_tell_branches (options, words[0]);
+        if (!options->json && s_show_if_open (&cluster, options->words[0])) {
+            ctl_tell_branches (options, options->words[0]);
             return CTL_OK;
         }
 
         /* The transaction may be known only to agents. */
         ctl_status_t status = ctl_told (error.code, &error);
         bool may_have_branches = status == CTL_REFUSED && error.code != TXC_EPROTO;
-        return may_have_branches && ctl_tell_branches (options, words[0]) ? CTL_OK : status;
+        return may_have_branches && ctl_tell_branches (options, options->words[0]) ? CTL_OK : status;
     }
 
     if (options->json)
@@ -303,9 +301,8 @@ static ctl_status_t s_branches_of_one_agent (const ctl_options_t *options)
     return CTL_OK;
 }
 
-ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_branches (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     if (options->agent)
         return s_branches_of_one_agent (options);
 

@@ -214,9 +214,8 @@ static void s_ask_others (survey_t *survey, const cluster_t *cluster)
     s_compare_keyrings (survey);
 }
 
-ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_status_show (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
     survey_t *survey = survey_new (&cluster, &error);

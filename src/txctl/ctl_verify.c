@@ -248,10 +248,10 @@ static const char *s_wait_with_file (const ctl_options_t *options, const char *f
     }
 }
 
-ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_verify (const ctl_options_t *options)
 {
     uint64_t digest = 0;
-    if (n > 0 && !ctl_verify_digest (words[0], &digest))
+    if (options->n_words > 0 && !ctl_verify_digest (options->words[0], &digest))
         return CTL_USAGE;
 
     region_t region = {0};

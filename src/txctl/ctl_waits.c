@@ -77,9 +77,8 @@ static void s_print_cache_wait (const answer_cache_wait_t *wait)
     printf ("    %-14s%s, session %s\n", "the cache of:", wait->client, wait->session);
 }
 
-ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_waits (const ctl_options_t *options)
 {
-    (void) n, (void) words;
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
     const cluster_waits_t *report = cluster_list_waits (&cluster, &error);

@@ -79,18 +79,15 @@ static bool s_take_value (const ctl_option_t *option, const char *text, void *me
         *(bool *) member = true;
         return true;
     case CTL_TEXT:
-        if (*(const char **) member && strcmp (option->name, "accept") == 0) {
-            fputs ("txctl: give --accept once, with commas between the names\n", stderr);
-            return false;
-        }
+        if (*(const char **) member && strcmp (option->name, "accept") == 0)
+            return ctl_refuse ("give --accept once, with commas between the names");
         *(const char **) member = text;
         return true;
     case CTL_DURATION:
         if (value_duration (text, member))
             return true;
-        fprintf (stderr, "txctl: --%s needs a number with a unit (500ms, 10s, 5m; at most 24h), not \"%s\"\n",
-                 option->name, text);
-        return false;
+        return ctl_refuse ("--%s needs a number with a unit (500ms, 10s, 5m; at most 24h), not \"%s\"",
+                           option->name, text);
     case CTL_NUMBER:
         *(uint64_t *) member = strtoull (text, &end, 10);
         if (*text >= '0' && *text <= '9' && !*end && *(uint64_t *) member <= INT64_MAX)
@@ -139,8 +136,7 @@ static bool s_parse (s_command_line_t *self, int argc, char **argv)
         self->options.timeout_ms = self->options.request_ms;
     if (self->options.timeout_ms > 0 && self->options.timeout_ms <= TIMEOUT_MAX_MS)
         return true;
-    fputs ("txctl: --timeout must be from 1ms to 10m\n", stderr);
-    return false;
+    return ctl_refuse ("--timeout must be from 1ms to 10m");
 }
 
 /* An option that had no effect could be dangerous: "resolve --dry-run" must not resolve. */
@@ -152,11 +148,9 @@ static bool s_check_options (const s_command_line_t *self, const ctl_command_t *
             is_known[s_first_row (option->name)] = true;
 
     for (int row = 0; ctl_option_rows[row].name; row++)
-        if (self->is_given[row] && !is_known[row]) {
-            fprintf (stderr, "txctl: \"%s\" has no option --%s; see \"txctl help %s\"\n", command->name,
-                     ctl_option_rows[row].name, command->name);
-            return false;
-        }
+        if (self->is_given[row] && !is_known[row])
+            return ctl_refuse ("\"%s\" has no option --%s; see \"txctl help %s\"", command->name,
+                               ctl_option_rows[row].name, command->name);
     return true;
 }
 
@@ -192,7 +186,7 @@ static ctl_status_t s_run (s_command_line_t *self)
         return CTL_OK;
     }
     if (options->help)
-        return ctl_help (options, self->n, self->words);
+        return ctl_help (self->n, self->words);
 
     const ctl_command_t *command = ctl_command_find (self->n, self->words);
     if (!command)
@@ -203,20 +197,20 @@ static ctl_status_t s_run (s_command_line_t *self)
         return CTL_USAGE;
 
     if (!command->run)
-        return ctl_help (options, self->n - 1, self->words + 1);
+        return ctl_help (self->n - 1, self->words + 1);
 
     errinfo_t error;
     if (!command->is_local && tool_endpoint_keys (&error) == TXC_OK)
         options->endpoints =
             tool_endpoint_choose (options->agent ? options->agent : options->coordinator, &error);
-    if (!command->is_local && !options->endpoints) {
-        fprintf (stderr, "txctl: %s\n", error.text);
-        return CTL_USAGE;
-    }
+    if (!command->is_local && !options->endpoints)
+        return ctl_fail (CTL_USAGE, "%s", error.text);
 
     ctl_advice_init (options->coordinator, s_needs_coordinator);
     tool_progress_start (command->progress);
-    ctl_status_t status = command->run (options, self->n - 1, self->words + 1);
+    options->words = self->words + 1;
+    options->n_words = self->n - 1;
+    ctl_status_t status = command->run (options);
     tool_progress_stop();
     free (options->endpoints);
     return status;
