@@ -49,7 +49,8 @@ static void s_note_gap (s_dump_t *self, const bad_place_t *bad, const char *befo
         what = "incomplete record at the end, never durable";
     snprintf (text, sizeof text, "%s/%s, offset %" PRIu64 ": %s: %s%s", self->disk->directory, segment->name,
               bad->offset, what, bad->reason, before);
-    self->visitor->note (self->arg, text);
+    if (self->visitor->note)
+        self->visitor->note (self->arg, text);
 
     if (recycled || is_incomplete_end || self->damaged)
         return;

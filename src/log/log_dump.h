@@ -28,7 +28,7 @@ typedef struct log_dump_entry {
 typedef struct log_dump_visitor {
     /* If the function does not return 0, the dump ends and returns this value. */
     int (*entry) (void *arg, const log_dump_entry_t *entry);
-    /* Reports an incomplete end, damage, and the like, in one line without a line break. */
+    /* Reports an incomplete end, damage, and the like, in one line without a line break.  May be NULL. */
     void (*note) (void *arg, const char *text);
 } log_dump_visitor_t;
 

@@ -8,11 +8,6 @@
 #include "txctl/ctl.h"
 #include "txctl/log_history.h"
 
-static void s_note (void *arg, const char *text)
-{
-    fprintf (stderr, "txctl: %s: %s\n", (const char *) arg, text);
-}
-
 /* The lines come from log_json.c, which leaves out each member that is empty or 0. */
 static const char *s_text (const json_t *line, const char *key)
 {
@@ -72,18 +67,17 @@ static void s_print (const ctl_options_t *options, const json_t *line)
 
 ctl_status_t ctl_history (const ctl_options_t *options)
 {
-    tool_history_t *history = tool_history_new();
     errinfo_t error;
-    int rc = TXC_OK;
-    for (int i = 0; i < options->n_words && rc == TXC_OK; i++)
-        rc = tool_history_add (history, options->words[i], s_note, options->words[i], &error);
+    json_t *lines = tool_history_read (options->n_words, options->words, &error);
+    if (!lines) {
+        bool is_refused =
+            error.code == TXC_ECORRUPT || error.code == TXC_EFOREIGN || error.code == TXC_ENOTREADY;
+        return ctl_fail (is_refused ? CTL_REFUSED : CTL_USAGE, "%s [%s]", error.text,
+                         txc_code_name (error.code));
+    }
 
-    const json_t *line;
-    for (size_t i = 0; rc == TXC_OK && (line = tool_history_nth (history, i)) != NULL; i++)
-        s_print (options, line);
-    tool_history_destroy (&history);
-    if (rc == TXC_OK)
-        return CTL_OK;
-    fprintf (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));
-    return rc == TXC_ECORRUPT || rc == TXC_EFOREIGN || rc == TXC_ENOTREADY ? CTL_REFUSED : CTL_USAGE;
+    for (size_t i = 0; i < json_array_size (lines); i++)
+        s_print (options, json_array_get (lines, i));
+    json_decref (lines);
+    return CTL_OK;
 }

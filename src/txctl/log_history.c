@@ -21,11 +21,11 @@ typedef struct s_decision {
     json_t *line;
 } s_decision_t;
 
-struct tool_history {
+typedef struct tool_history {
     s_decision_t *decisions;
     size_t count, capacity;
     uint64_t cluster; /* 0: not known yet */
-};
+} tool_history_t;
 
 /* --- a log's checkpoints ------------------------------------------------------------------- */
 
@@ -42,8 +42,7 @@ typedef struct s_checkpoint {
  * it. */
 typedef struct s_read {
     tool_history_t *history;
-    void (*note) (void *arg, const char *text);
-    void *note_arg;
+    const char *directory;
 
     /* The first pass finds these. */
     s_checkpoint_t *checkpoints;
@@ -145,11 +144,10 @@ static int s_collect (void *arg, const log_dump_entry_t *entry)
 static int s_begin_at (s_read_t *read, size_t base)
 {
     const s_checkpoint_t *checkpoint = &read->checkpoints[base];
-    char text[128];
-    snprintf (text, sizeof text, "the log has only a checkpoint for the slots %" PRIu64 " to %" PRIu64,
-              read->from, checkpoint->slot);
     if (read->from <= checkpoint->slot)
-        read->note (read->note_arg, text);
+        fprintf (stderr,
+                 "txctl: %s: the log has only a checkpoint for the slots %" PRIu64 " to %" PRIu64 "\n",
+                 read->directory, read->from, checkpoint->slot);
 
     replica_destroy (&read->replica);
     read->replica = s_replica_new (read);
@@ -217,12 +215,6 @@ static int s_replay (void *arg, const log_dump_entry_t *entry)
     return replica_replay (read->replica, &value);
 }
 
-static void s_ignore (void *arg, const char *text)
-{
-    (void) arg;
-    (void) text;
-}
-
 /* Finds the next checkpoint that does not follow from the entries before it.  Such a checkpoint came from
  * another replica, or from --force-new-group. */
 static bool s_jump (s_read_t *read)
@@ -237,9 +229,9 @@ static bool s_jump (s_read_t *read)
     return false;
 }
 
-static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error)
+static int s_replay_all (s_read_t *read, errinfo_t *error)
 {
-    static const log_dump_visitor_t visitor = {.entry = s_replay, .note = s_ignore};
+    static const log_dump_visitor_t visitor = {.entry = s_replay};
     int rc = TXC_OK;
     size_t base = 0;
 
@@ -262,7 +254,7 @@ static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error
 
     while (rc == TXC_OK) {
         read->again = false;
-        rc = log_dump (directory, &visitor, read, error);
+        rc = log_dump (read->directory, &visitor, read, error);
         if (!read->again && (rc || !s_jump (read)))
             break;
         rc = s_begin_at (read, read->base);
@@ -271,24 +263,6 @@ static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error
 }
 
 /* --- the decisions -------------------------------------------------------------------------- */
-
-tool_history_t *tool_history_new (void)
-{
-    return mem_calloc (1, sizeof (tool_history_t));
-}
-
-void tool_history_destroy (tool_history_t **self_p)
-{
-    tool_history_t *self = *self_p;
-    *self_p = NULL;
-    if (!self)
-        return;
-
-    for (size_t i = 0; i < self->count; i++)
-        json_decref (self->decisions[i].line);
-    free (self->decisions);
-    free (self);
-}
 
 static int s_compare (const void *a, const void *b)
 {
@@ -333,16 +307,15 @@ static int s_check_cluster (tool_history_t *self, const replica_t *replica, cons
     return TXC_OK;
 }
 
-static int s_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
-                  void *arg, errinfo_t *error)
+static int s_try_to_add (tool_history_t *self, const char *directory, errinfo_t *error)
 {
-    log_dump_visitor_t visitor = {.entry = s_collect, .note = s_ignore};
-    s_read_t read = {.history = self, .note = note, .note_arg = arg, .from = 1};
+    log_dump_visitor_t visitor = {.entry = s_collect};
+    s_read_t read = {.history = self, .directory = directory, .from = 1};
     error_set (error, TXC_OK, "%s", "");
 
     int rc = log_dump (directory, &visitor, &read, error);
     if (rc == TXC_OK && (read.first || read.count))
-        rc = s_replay_all (&read, directory, error);
+        rc = s_replay_all (&read, error);
     if (rc == TXC_OK && read.replica)
         rc = s_check_cluster (self, read.replica, directory, error);
 
@@ -361,15 +334,14 @@ static int s_add (tool_history_t *self, const char *directory, void (*note) (voi
     return rc ? rc : arranged;
 }
 
-int tool_history_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
-                      void *arg, errinfo_t *error)
+static int s_add (tool_history_t *self, const char *directory, errinfo_t *error)
 {
     int rc = TXC_ENOTREADY;
 
     /* Try again if the replica has recycled a segment during the read.  s_arrange removes the decisions that
      * were read twice. */
     for (int tries = 0; rc == TXC_ENOTREADY && tries < TRIES; tries++)
-        rc = s_add (self, directory, note, arg, error);
+        rc = s_try_to_add (self, directory, error);
 
     if (rc && !error->text[0])
         error_set (error, rc, "%.200s: not the log of a replica, or not readable: %s", directory,
@@ -377,7 +349,18 @@ int tool_history_add (tool_history_t *self, const char *directory, void (*note) 
     return rc;
 }
 
-const json_t *tool_history_nth (tool_history_t *self, size_t n)
+json_t *tool_history_read (int n, char *const *directories, errinfo_t *error)
 {
-    return n < self->count ? self->decisions[n].line : NULL;
+    tool_history_t self = {0};
+    int rc = TXC_OK;
+    for (int i = 0; i < n && rc == TXC_OK; i++)
+        rc = s_add (&self, directories[i], error);
+
+    json_t *lines = rc == TXC_OK ? json_array() : NULL;
+    for (size_t i = 0; lines && i < self.count; i++)
+        json_array_append (lines, self.decisions[i].line);
+    s_forget (&self, 0);
+    free (self.decisions);
+    error->code = rc;
+    return lines;
 }
