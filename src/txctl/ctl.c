@@ -50,6 +50,11 @@ void *ctl_ask (const ctl_options_t *options, json_t *request, fields_t fields, c
     return answer;
 }
 
+const status_directory_t *ctl_ask_directory (const ctl_options_t *options, ctl_status_t *status)
+{
+    return ctl_ask (options, admin_request ("agents"), status_directory_fields(), status);
+}
+
 txc_client_t *ctl_client (const ctl_options_t *options)
 {
     return txc_client_new (options->endpoints,

@@ -68,6 +68,9 @@ ctl_status_t ctl_fail (ctl_status_t status, const char *format, ...) __attribute
  * CTL_OK, the result is NULL, and stderr has the reason. */
 void *ctl_ask (const ctl_options_t *options, json_t *request, fields_t fields, ctl_status_t *status);
 
+/* Does the same for the leader's list of agents and databases. */
+const status_directory_t *ctl_ask_directory (const ctl_options_t *options, ctl_status_t *status);
+
 /* Returns the cluster that these options name. */
 cluster_t ctl_cluster (const ctl_options_t *options);
 
@@ -104,10 +107,11 @@ void ctl_print_struct (fields_t fields, const void *from);
 /* Prints the fields of two structs as one JSON object. */
 void ctl_print_structs (fields_t fields, const void *from, fields_t more_fields, const void *more);
 
-/* Prints the daemon's description of a change. */
-void ctl_print_change (const ctl_options_t *options, const answer_change_t *change);
+/* Sends a command that changes something, and prints the daemon's description of the change.  Takes ownership
+ * of the request.  Returns TXC_OK, or the code of *error. */
+int ctl_change (const ctl_options_t *options, json_t *request, errinfo_t *error);
 
-/* Sends a command that changes something, and prints the result.  Takes ownership of the request. */
+/* Does the same, and also prints an error. */
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request);
 
 /* ctl_table.c: makes a table with these headings.  The last argument is NULL. */

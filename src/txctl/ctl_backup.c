@@ -51,11 +51,6 @@ typedef struct s_backup {
 
 /* --- the point ---------------------------------------------------------------------------------------- */
 
-static const status_directory_t *s_ask_leader (const s_backup_t *self, ctl_status_t *status)
-{
-    return ctl_ask (self->options, admin_request ("agents"), status_directory_fields(), status);
-}
-
 /* Returns the slot up to which the database is swept, or 0 if that is not known. */
 static uint64_t s_swept_slot (const status_directory_t *leader, const char *name)
 {
@@ -82,7 +77,7 @@ static const char *s_position_column (const s_backup_t *self, const char *rm, co
 static ctl_status_t s_begin (s_backup_t *self, const char *command)
 {
     ctl_status_t status;
-    self->before = s_ask_leader (self, &status);
+    self->before = ctl_ask_directory (self->options, &status);
     if (!self->before)
         return status;
 
@@ -146,7 +141,7 @@ static json_t *s_not_included (const status_directory_t *leader, const json_t *d
 static ctl_status_t s_describe (s_backup_t *self, const char *name)
 {
     ctl_status_t status;
-    const status_directory_t *leader = s_ask_leader (self, &status);
+    const status_directory_t *leader = ctl_ask_directory (self->options, &status);
     if (!leader)
         return status;
 
@@ -172,7 +167,7 @@ static bool s_await_sweep (const s_backup_t *self, const char *rm, uint64_t unti
 {
     for (;; poll (NULL, 0, PROGRESS_MS)) {
         ctl_status_t status;
-        const status_directory_t *leader = s_ask_leader (self, &status);
+        const status_directory_t *leader = ctl_ask_directory (self->options, &status);
         if (!leader)
             return false;
 

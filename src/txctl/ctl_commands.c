@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "admin/endpoint.h"
+#include "base/accept.h"
 
 #define LOCAL    true
 #define REMOTE   false
@@ -287,11 +288,5 @@ const ctl_command_t *ctl_command_find (int n, char *const *words)
 
 bool ctl_command_has (const ctl_command_t *command, const ctl_option_t *option)
 {
-    for (const char *list = option->commands; list && *list;) {
-        size_t size = strcspn (list, ",");
-        if (size == strlen (command->name) && strncmp (list, command->name, size) == 0)
-            return true;
-        list += size + (list[size] == ',');
-    }
-    return option->commands == NULL; /* an option without a list belongs to all commands */
+    return !option->commands || accept_has (option->commands, command->name);
 }

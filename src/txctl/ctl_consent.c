@@ -49,21 +49,24 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
     return agrees;
 }
 
-void ctl_print_change (const ctl_options_t *options, const answer_change_t *change)
+int ctl_change (const ctl_options_t *options, json_t *request, errinfo_t *error)
 {
+    const answer_change_t *change = admin_ask (options->endpoints, request, answer_change_fields(),
+                                               options->timeout_ms, options->region, error);
+    if (!change)
+        return error->code;
+
     if (options->json)
         ctl_print_struct (answer_change_fields(), change);
     else
         puts (change->text);
+    return TXC_OK;
 }
 
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
 {
-    ctl_status_t status;
-    const answer_change_t *change = ctl_ask (options, request, answer_change_fields(), &status);
-    if (change)
-        ctl_print_change (options, change);
-    return status;
+    errinfo_t error;
+    return ctl_told (ctl_change (options, request, &error), &error);
 }
 
 ctl_status_t ctl_agent (const ctl_options_t *options)
@@ -99,16 +102,9 @@ static ctl_status_t s_do_in_turn (const ctl_options_t *options, json_t *request)
     uint64_t until_ms = clock_ms() + (options->request_ms ? options->request_ms : WAIT_MS);
     for (;;) {
         errinfo_t error;
-        const answer_change_t *change =
-            admin_ask (options->endpoints, json_incref (request), answer_change_fields(), options->timeout_ms,
-                       options->region, &error);
-        if (change) {
-            ctl_print_change (options, change);
-            return CTL_OK;
-        }
-
-        if (error.code != TXC_ELOCKED || clock_ms() >= until_ms)
-            return ctl_told (error.code, &error);
+        int rc = ctl_change (options, json_incref (request), &error);
+        if (rc != TXC_ELOCKED || clock_ms() >= until_ms)
+            return ctl_told (rc, &error);
         poll (NULL, 0, PAUSE_MS);
     }
 }
@@ -158,8 +154,7 @@ static void s_print_damage (status_damage_list_t list)
 ctl_status_t ctl_damage (const ctl_options_t *options)
 {
     ctl_status_t status;
-    const status_directory_t *directory =
-        ctl_ask (options, admin_request ("agents"), status_directory_fields(), &status);
+    const status_directory_t *directory = ctl_ask_directory (options, &status);
     if (!directory)
         return status;
 

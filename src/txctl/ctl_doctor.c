@@ -64,10 +64,9 @@ static void s_print_failovers (const doctor_report_t *report, region_t *region)
         printf ("%s: %s\n", merged.items[i].subject, merged.items[i].text);
 }
 
-static void s_print (const doctor_report_t *report, bool verbose)
+static void s_print (const doctor_report_t *report, bool verbose, region_t *region)
 {
-    region_t region = {0};
-    health_finding_list_t checks = verbose ? report->checks : ctl_merge_findings (report->checks, &region);
+    health_finding_list_t checks = verbose ? report->checks : ctl_merge_findings (report->checks, region);
     for (size_t i = 0; i < checks.n; i++)
         if (verbose || checks.items[i].result != RESULT_OK)
             s_print_check (&checks.items[i]);
@@ -75,8 +74,7 @@ static void s_print (const doctor_report_t *report, bool verbose)
     printf ("\n%zu checks; failed: %zu, warnings: %zu, accepted: %zu\n\n", report->checks.n,
             s_count (checks, RESULT_FAILED), s_count (checks, RESULT_WARNING),
             s_count (checks, RESULT_ACCEPTED));
-    s_print_failovers (report, &region);
-    region_clear (&region);
+    s_print_failovers (report, region);
 }
 
 ctl_status_t ctl_doctor (const ctl_options_t *options)
@@ -93,6 +91,6 @@ ctl_status_t ctl_doctor (const ctl_options_t *options)
     if (options->json)
         ctl_print_struct (doctor_report_fields(), report);
     else
-        s_print (report, options->verbose);
+        s_print (report, options->verbose, options->region);
     return ctl_health_status (report->checks);
 }

@@ -16,23 +16,20 @@ enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 };
 
 /* --- problems ---------------------------------------------------------------------- */
 
-/* Returns the finding as one line. */
-static const char *s_problem (const health_finding_t *finding, region_t *region)
-{
-    const char *subject = finding->subject, *text = finding->text, *remedy = finding->remedy;
-    size_t size = strlen (subject);
-    bool names_subject = strncmp (text, subject, size) == 0 && text[size] == ' ';
-    if (strcmp (subject, "cluster") == 0 || names_subject)
-        return region_printf (region, "%s; %s", text, remedy);
-    return region_printf (region, "%s: %s; %s", subject, text, remedy);
-}
-
 /* Returns the finding's text without its subject, if it begins with that. */
 static const char *s_predicate (const health_finding_t *finding)
 {
     size_t size = strlen (finding->subject);
     bool names_subject = strncmp (finding->text, finding->subject, size) == 0 && finding->text[size] == ' ';
     return names_subject ? finding->text + size : finding->text;
+}
+
+/* Returns the finding as one line. */
+static const char *s_problem (const health_finding_t *finding, region_t *region)
+{
+    if (strcmp (finding->subject, "cluster") == 0 || s_predicate (finding) != finding->text)
+        return region_printf (region, "%s; %s", finding->text, finding->remedy);
+    return region_printf (region, "%s: %s; %s", finding->subject, finding->text, finding->remedy);
 }
 
 /* True if two findings say the same of different databases.  The subjects of daemons have two words. */

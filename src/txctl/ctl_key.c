@@ -10,23 +10,18 @@
 #include "net/keyring.h"
 #include "txctl/ctl.h"
 
-/* Returns the line for the keyring, with zeros in place of the public key.  The caller frees it. */
-static char *s_line (const ctl_options_t *options, const char *role, const char *name)
+/* Returns the line for the keyring, with zeros in place of the public key.   */
+static const char *s_line (const ctl_options_t *options, const char *role, const char *name)
 {
     const char *const attributes[][2] = {{"rm", options->rm},
                                          {"at", options->at},
                                          {"names", options->names},
                                          {"read", options->read},
                                          {"quota", options->quota}};
-    char *line;
-    size_t size;
-    FILE *out = open_memstream (&line, &size);
-    ASSERT (out != NULL);
-    fprintf (out, "%0*d %s %s", KEY_TEXT, 0, role, name);
+    const char *line = region_printf (options->region, "%0*d %s %s", KEY_TEXT, 0, role, name);
     for (size_t i = 0; i < sizeof attributes / sizeof *attributes; i++)
         if (attributes[i][1])
-            fprintf (out, " %s=%s", attributes[i][0], attributes[i][1]);
-    fclose (out);
+            line = region_printf (options->region, "%s %s=%s", line, attributes[i][0], attributes[i][1]);
     return line;
 }
 
@@ -53,9 +48,8 @@ ctl_status_t ctl_key (const ctl_options_t *options)
     char file[AGENT_NAME_MAX + 8], whose[64];
     snprintf (file, sizeof file, "%.31s.key", options->words[2]);
     snprintf (whose, sizeof whose, "%.20s %.31s", options->words[1], options->words[2]);
-    char *line = s_line (options, options->words[1], options->words[2]);
+    const char *line = s_line (options, options->words[1], options->words[2]);
     ctl_status_t status = s_create (options->n_words > 3 ? options->words[3] : file, whose, line);
-    free (line);
 
     role_t role = role_of_name (options->words[1]);
     if (status == CTL_OK && !options->at && (role == ROLE_REPLICA || role == ROLE_AGENT))

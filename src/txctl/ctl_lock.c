@@ -97,14 +97,10 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
 
     json_t *request =
         json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", ctl_operator());
-    const answer_change_t *change = admin_ask (options->endpoints, request, answer_change_fields(),
-                                               options->timeout_ms, options->region, &error);
-    if (change) {
-        ctl_print_change (options, change);
+    ctl_status_t status = ctl_told (ctl_change (options, request, &error), &error);
+    if (status == CTL_OK)
         return CTL_OK;
-    }
 
-    ctl_status_t status = ctl_told (error.code, &error);
     if (error.code == TXC_ECONN || error.code == TXC_ENOTLEADER || error.code == TXC_ENOTREADY)
         fputs ("txctl: the lock may have been broken, or may yet be: see txctl lock list\n", stderr);
     return status;

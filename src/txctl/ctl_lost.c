@@ -25,7 +25,7 @@ typedef struct report {
 static ctl_status_t s_find_agent (report_t *self)
 {
     ctl_status_t status;
-    self->directory = ctl_ask (self->options, admin_request ("agents"), status_directory_fields(), &status);
+    self->directory = ctl_ask_directory (self->options, &status);
     if (!self->directory)
         return status;
 

@@ -254,10 +254,9 @@ ctl_status_t ctl_verify (const ctl_options_t *options)
     if (options->n_words > 0 && !ctl_verify_digest (options->words[0], &digest))
         return CTL_USAGE;
 
-    region_t region = {0};
     const char *file = getenv ("TXCOORD_KEYRING");
     const char *problems =
-        s_wait_with_file (options, file && *file ? file : SYSCONF_DIR "/keyring", digest, &region);
+        s_wait_with_file (options, file && *file ? file : SYSCONF_DIR "/keyring", digest, options->region);
     bool is_verified = !*problems;
     if (options->json) {
         json_t *answer = json_pack ("{s:b, s:s}", "verified", is_verified, "problems", problems);
@@ -267,6 +266,5 @@ ctl_status_t ctl_verify (const ctl_options_t *options)
         printf ("%s\n%s",
                 is_verified ? "verified: all daemons have these files, and are ready" : "not verified:",
                 problems);
-    region_clear (&region);
     return is_verified ? CTL_OK : CTL_FOUND;
 }
