@@ -72,11 +72,8 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
     bool is_late = rc >= 0 && sql_interrupt_is_pending();
     if (is_late)
         fputs ("\nnot canceled: the commit was already requested\n", shell->errors);
-    if (rc < 0) {
-        txc_error_info_t error = txc_tx_error (shell->tx);
-        sql_shell_tell (shell, &error);
-        return SQL_FAILED;
-    }
+    if (rc < 0)
+        return sql_shell_tell (shell, txc_tx_error (shell->tx));
 
     if (rc != TXC_OK || !shell->quiet || is_late)
         fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
@@ -89,15 +86,13 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
     /* An unknown outcome has a reason if its text is more than the name of the code. */
     bool has_reason = error.code < 0 || (rc == TXC_UNKNOWN && strcmp (error.text, txc_strerror (rc)) != 0);
     if (rc != TXC_OK && has_reason)
-        sql_shell_tell (shell, &error);
+        sql_shell_tell (shell, error);
     return s_outcome_status (rc);
 }
 
 static sql_status_t s_commit (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
-    if (!shell->tx)
-        return s_wrong (shell, "no transaction is open; \\begin begins one");
 
     sql_status_t status = sql_command_commit (shell);
     if (status == SQL_FAILED)
@@ -109,18 +104,14 @@ static sql_status_t s_commit (sql_shell_t *shell, const s_words_t *words)
 static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
-    if (!shell->tx)
-        return s_wrong (shell, "no transaction is open; \\begin begins one");
 
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
-    if (rc != TXC_OK) {
-        txc_error_info_t error = txc_tx_error (shell->tx);
-        sql_shell_tell (shell, &error);
-    } else if (!shell->quiet) {
+    if (rc != TXC_OK)
+        sql_shell_tell (shell, txc_tx_error (shell->tx));
+    else if (!shell->quiet)
         fprintf (shell->out, "%s rolled back\n", txc_tx_gtrid (shell->tx));
-    }
     sql_shell_drop (shell);
     return rc == TXC_OK ? SQL_OK : SQL_FAILED;
 }
@@ -153,9 +144,7 @@ static sql_status_t s_open (sql_shell_t *shell, const txc_tx_options_t *options)
     if (shell->tx)
         return SQL_OK;
 
-    txc_error_info_t error = txc_last_error();
-    sql_shell_tell (shell, &error);
-    return SQL_FAILED;
+    return sql_shell_tell (shell, txc_last_error());
 }
 
 static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
@@ -184,11 +173,9 @@ static sql_status_t s_take_snapshot (sql_shell_t *shell, const char *rms)
     if (rc == TXC_OK && !is_canceled)
         return SQL_OK;
 
-    txc_error_info_t error = txc_tx_error (shell->tx);
-    if (is_canceled)
-        fputs ("\ncanceled: no snapshot was taken\n", shell->errors);
-    else
-        sql_shell_tell (shell, &error);
+    if (!is_canceled)
+        return sql_shell_tell (shell, txc_tx_error (shell->tx));
+    fputs ("\ncanceled: no snapshot was taken\n", shell->errors);
     return SQL_FAILED;
 }
 
@@ -237,9 +224,6 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
     }
     bool valid = lock && number && *number && !number[strspn (number, "0123456789")];
 
-    if (!shell->tx)
-        return s_wrong (shell, "no transaction is open; \\begin begins one");
-
     /* Call txc_tx_guard even with invalid arguments, so that the transaction fails instead of committing
      * without the guard. */
     if (txc_tx_guard (shell->tx, valid ? lock : NULL, valid ? strtoull (number, NULL, 10) : 0) == TXC_OK)
@@ -249,9 +233,7 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
     if (!valid)
         return s_wrong (shell, "usage: \\guard LOCK SEQUENCER, or only \\guard under txctl lock run");
 
-    txc_error_info_t error = txc_tx_error (shell->tx);
-    sql_shell_tell (shell, &error);
-    return SQL_FAILED;
+    return sql_shell_tell (shell, txc_tx_error (shell->tx));
 }
 
 /* --- savepoints ------------------------------------------------------------------------------ */
@@ -260,8 +242,6 @@ typedef int (s_savepoint_fn) (txc_tx_t *tx, const char *rm, const char *name);
 
 static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, s_savepoint_fn *function)
 {
-    if (!shell->tx)
-        return s_wrong (shell, "no transaction is open; \\begin begins one");
     if (words->n != 3)
         return s_wrong (shell, "the command needs a resource manager and the name of a savepoint");
 
@@ -269,9 +249,7 @@ static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, 
     if (function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) == TXC_OK)
         return SQL_OK;
 
-    txc_error_info_t error = txc_tx_error (shell->tx);
-    sql_shell_tell (shell, &error);
-    return SQL_FAILED;
+    return sql_shell_tell (shell, txc_tx_error (shell->tx));
 }
 
 static sql_status_t s_savepoint (sql_shell_t *shell, const s_words_t *words)
@@ -395,20 +373,21 @@ static sql_status_t s_help (sql_shell_t *shell, const s_words_t *words);
 static const struct {
     const char *name, *arguments, *help;
     sql_status_t (*run) (sql_shell_t *shell, const s_words_t *words);
+    bool needs_transaction;
 } s_commands[] = {
-    {"\\begin", "[TIMEOUT] [ISOLATION] [MODE]", "begin a transaction", s_begin},
-    {"\\snapshot", "[TIMEOUT] [RM...]", "begin to read the databases at one moment", s_snapshot},
-    {"\\commit", "", "commit the transaction", s_commit},
-    {"\\rollback", "", "roll the transaction back", s_rollback},
-    {"\\guard", "[LOCK SEQUENCER]", "commit only if this lock is still held", s_guard},
-    {"\\savepoint", "RM NAME", "set a savepoint at one resource manager", s_savepoint},
-    {"\\rollback_to", "RM NAME", "undo everything after a savepoint", s_rollback_to},
-    {"\\release", "RM NAME", "remove a savepoint", s_release},
-    {"\\outcome", "GTRID", "print the outcome of a transaction", s_outcome},
-    {"\\rms", "", "list the resource managers", s_rms},
-    {"\\status", "", "show this session and its coordinator", s_status},
-    {"\\help", "", "print this list", s_help},
-    {"\\quit", "", "end txsql; an open transaction is rolled back", s_quit},
+    {"\\begin", "[TIMEOUT] [ISOLATION] [MODE]", "begin a transaction", s_begin, false},
+    {"\\snapshot", "[TIMEOUT] [RM...]", "begin to read the databases at one moment", s_snapshot, false},
+    {"\\commit", "", "commit the transaction", s_commit, true},
+    {"\\rollback", "", "roll the transaction back", s_rollback, true},
+    {"\\guard", "[LOCK SEQUENCER]", "commit only if this lock is still held", s_guard, true},
+    {"\\savepoint", "RM NAME", "set a savepoint at one resource manager", s_savepoint, true},
+    {"\\rollback_to", "RM NAME", "undo everything after a savepoint", s_rollback_to, true},
+    {"\\release", "RM NAME", "remove a savepoint", s_release, true},
+    {"\\outcome", "GTRID", "print the outcome of a transaction", s_outcome, false},
+    {"\\rms", "", "list the resource managers", s_rms, false},
+    {"\\status", "", "show this session and its coordinator", s_status, false},
+    {"\\help", "", "print this list", s_help, false},
+    {"\\quit", "", "end txsql; an open transaction is rolled back", s_quit, false},
 };
 
 enum { COMMANDS = sizeof s_commands / sizeof *s_commands };
@@ -461,6 +440,8 @@ sql_status_t sql_command_run (sql_shell_t *shell, const char *text)
         s_unknown (shell, words.n ? words.words[0] : "");
     else if (too_many || (words.n > 1 && !*s_commands[i].arguments))
         s_wrong (shell, "too many arguments; see \\help");
+    else if (s_commands[i].needs_transaction && !shell->tx)
+        s_wrong (shell, "no transaction is open; \\begin begins one");
     else
         status = s_commands[i].run (shell, &words);
     free (copy);

@@ -145,8 +145,7 @@ static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sq
         return SQL_OK;
     }
 
-    txc_error_info_t error = txc_tx_error (self->tx);
-    sql_shell_tell (self, &error);
+    sql_shell_tell (self, txc_tx_error (self->tx));
     self->doomed = txc_tx_is_rollback_only (self->tx);
     return SQL_FAILED;
 }
@@ -155,11 +154,8 @@ static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sq
 static sql_status_t s_execute_alone (sql_shell_t *self, const char *rm, const char *sql)
 {
     self->tx = txc_tx_begin (self->client, NULL);
-    if (!self->tx) {
-        txc_error_info_t error = txc_last_error();
-        sql_shell_tell (self, &error);
-        return SQL_FAILED;
-    }
+    if (!self->tx)
+        return sql_shell_tell (self, txc_last_error());
 
     sql_status_t status = s_execute (self, rm, sql, true);
     if (status == SQL_OK && sql_interrupt_is_pending()) /* the interrupt came while the rows were printed */

@@ -12,22 +12,23 @@ sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
     return status;
 }
 
-void sql_shell_tell (sql_shell_t *self, const txc_error_info_t *error)
+sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
 {
     fprintf (self->errors, "%serror:%s ", tool_colour (self->errors, TOOL_RED),
              tool_colour (self->errors, TOOL_PLAIN));
-    if (*error->rm)
-        fprintf (self->errors, "@%s: ", error->rm);
-    fputs (error->text, self->errors);
-    if (*error->sqlstate || error->native)
+    if (*error.rm)
+        fprintf (self->errors, "@%s: ", error.rm);
+    fputs (error.text, self->errors);
+    if (*error.sqlstate || error.native)
         fprintf (self->errors, " (");
-    if (*error->sqlstate)
-        fprintf (self->errors, "SQLSTATE %s%s", error->sqlstate, error->native ? ", " : "");
-    if (error->native)
-        fprintf (self->errors, "error %d", error->native);
-    if (*error->sqlstate || error->native)
+    if (*error.sqlstate)
+        fprintf (self->errors, "SQLSTATE %s%s", error.sqlstate, error.native ? ", " : "");
+    if (error.native)
+        fprintf (self->errors, "error %d", error.native);
+    if (*error.sqlstate || error.native)
         fprintf (self->errors, ")");
-    fprintf (self->errors, " [%s]\n", txc_code_name (error->code));
+    fprintf (self->errors, " [%s]\n", txc_code_name (error.code));
+    return SQL_FAILED;
 }
 
 void sql_shell_drop (sql_shell_t *self)

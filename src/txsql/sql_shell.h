@@ -45,7 +45,7 @@ void sql_shell_drop (sql_shell_t *self);
 /* Rolls the open transaction back, and tells the user so.  A snapshot ends silently. */
 void sql_shell_end (sql_shell_t *self);
 
-/* Tells an error of the library. */
-void sql_shell_tell (sql_shell_t *self, const txc_error_info_t *error);
+/* Tells an error of the library, and returns SQL_FAILED. */
+sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error);
 
 #endif

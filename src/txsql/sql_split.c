@@ -59,12 +59,6 @@ static const char *s_skip_quoted (const char *text, char quote)
     return end ? end + 1 : NULL;
 }
 
-static const char *s_skip_line (const char *text)
-{
-    const char *end = strchr (text, '\n');
-    return end ? end + 1 : NULL;
-}
-
 static const char *s_skip_comment (const char *text)
 {
     int depth = 1;
@@ -117,7 +111,7 @@ static const char *s_find_end (sql_split_t *self, size_t start)
         if (c == '\'' || c == '"' || c == '`')
             text = s_skip_quoted (text + 1, c);
         else if (c == '-' && text[1] == '-')
-            text = s_skip_line (text + 2);
+            text = s_skip_quoted (text + 2, '\n');
         else if (c == '/' && text[1] == '*')
             text = s_skip_comment (text + 2);
         else if (c == '$' && !s_is_word (before))
@@ -146,7 +140,7 @@ static size_t s_start (const char *text)
         if (*at == ';')
             behind = at + 1;
         else if (at[0] == '-' && at[1] == '-')
-            behind = s_skip_line (at + 2);
+            behind = s_skip_quoted (at + 2, '\n');
         else if (at[0] == '/' && at[1] == '*')
             behind = s_skip_comment (at + 2);
         if (!behind || behind == at)
@@ -161,8 +155,7 @@ static char *s_take (sql_split_t *self, size_t start, size_t end, size_t next)
     while (end > start && isspace ((unsigned char) self->text[end - 1]))
         end--;
     char *taken = mem_alloc (end - start + 1);
-    memcpy (taken, self->text + start, end - start);
-    taken[end - start] = '\0';
+    copy_text (taken, end - start + 1, self->text + start);
     memmove (self->text, self->text + next, self->size - next + 1);
     self->size -= next;
     self->searched = 0;
