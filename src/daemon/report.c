@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/txc_codes.h"
 #include "os/system.h"
+#include "status/any_text.h"
 
 /* JSON can double a message's size.  A pipe does not mix writes of up to 4,096 bytes. */
 enum { MESSAGE_SIZE = 1750, LINE_SIZE = 4096 };
@@ -122,26 +123,11 @@ static size_t s_as_text (const entry_t *entry, char *line, size_t size)
     return (size_t) used;
 }
 
-/* JSON must be valid UTF-8.  A message from a peer, or one that was cut, may not be. */
-static json_t *s_json_message (const entry_t *entry)
-{
-    json_t *valid = json_string (entry->message);
-    if (valid)
-        return valid;
-
-    char ascii[MESSAGE_SIZE];
-    memcpy (ascii, entry->message, strlen (entry->message) + 1);
-    for (char *at = ascii; *at; at++)
-        if ((unsigned char) *at > 0x7f)
-            *at = '?';
-    return json_string (ascii);
-}
-
 static size_t s_as_json (const entry_t *entry, char *line, size_t size)
 {
     enum { TRACE_AT = 3, TRACE_SIZE = 32, SPAN_AT = 36, SPAN_SIZE = 16 }; /* in a traceparent */
     json_t *object = json_pack ("{ss ss ss so}", "time", entry->time, "level", s_level_name (entry->level),
-                                "daemon", s_name, "message", s_json_message (entry));
+                                "daemon", s_name, "message", any_text (entry->message));
     if (entry->gtrid[0])
         json_object_set_new (object, "gtrid", json_string (entry->gtrid));
 

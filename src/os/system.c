@@ -98,19 +98,21 @@ void standard_files_reserve (void)
             return;
 }
 
+void signals_block (sigset_t *set)
+{
+    sigemptyset (set);
+    sigaddset (set, SIGTERM);
+    sigaddset (set, SIGINT);
+    sigaddset (set, SIGHUP);
+    pthread_sigmask (SIG_BLOCK, set, NULL);
+}
+
 int signals_open (void)
 {
-    if (signal (SIGPIPE, SIG_IGN) == SIG_ERR)
-        return -1;
-
     sigset_t set;
-    sigemptyset (&set);
-    sigaddset (&set, SIGTERM);
-    sigaddset (&set, SIGINT);
-    sigaddset (&set, SIGHUP);
-
-    errno = pthread_sigmask (SIG_BLOCK, &set, NULL);
-    return errno ? -1 : signalfd (-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+    signal (SIGPIPE, SIG_IGN);
+    signals_block (&set);
+    return signalfd (-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
 int signals_next (int fd)

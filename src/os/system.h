@@ -6,6 +6,7 @@
 #define OS_SYSTEM_H
 
 #include <stdint.h>
+#include <signal.h>
 
 uint64_t clock_ms (void);      /* monotonic, and goes on while the machine is suspended */
 uint64_t clock_us (void);      /* monotonic */
@@ -28,9 +29,12 @@ void standard_files_reserve (void);
 /* Returns a random number from the kernel, which is never 0. */
 uint64_t random64 (void);
 
-/* Ignores SIGPIPE, and blocks SIGTERM, SIGINT and SIGHUP.  Returns a descriptor that becomes readable when
- * one of these three arrives, or -1 with errno.  Call it before any other thread exists, so that all threads
- * inherit the mask. */
+/* Blocks SIGTERM, SIGINT and SIGHUP, and writes these three to *set.  Call it before any other thread exists,
+ * so that all threads inherit the mask. */
+void signals_block (sigset_t *set);
+
+/* Ignores SIGPIPE, and calls signals_block.  Returns a descriptor that becomes readable when one of the three
+ * signals arrives, or -1 with errno. */
 int signals_open (void);
 
 /* Returns the next signal that has arrived, or 0. */

@@ -6,8 +6,8 @@
 #define STATUS_ANY_TEXT_H
 
 #include <jansson.h>
+#include <stdlib.h>
 
-#include "base/bounds.h"
 #include "base/mem.h"
 
 /* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character. */
@@ -16,12 +16,14 @@ static inline json_t *any_text (const char *text)
     json_t *string = json_string (text);
     if (string)
         return string;
-    char copy[2 * TEXT_MAX];
-    copy_text (copy, sizeof copy, text);
+
+    char *copy = mem_strdup (text ? text : "");
     for (char *c = copy; *c; c++)
         if ((unsigned char) *c >= 0x80)
             *c = '?';
-    return json_string (copy);
+    string = json_string (copy);
+    free (copy);
+    return string;
 }
 
 #endif

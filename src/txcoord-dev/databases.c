@@ -510,18 +510,6 @@ static void s_ask_consent (void)
         dev_fail (DEV_FAILED, "nothing was changed");
 }
 
-/* A signal must not end a temporary instance before it can clean up.  children_watch finds the signal
- * later. */
-static void s_postpone_signals (void)
-{
-    sigset_t signals;
-    sigemptyset (&signals);
-    sigaddset (&signals, SIGINT);
-    sigaddset (&signals, SIGTERM);
-    sigaddset (&signals, SIGHUP);
-    sigprocmask (SIG_BLOCK, &signals, NULL);
-}
-
 /* The setup runs at each start, because developers often drop a database and create it again. */
 void databases_prepare (instance_t *self)
 {
@@ -533,8 +521,10 @@ void databases_prepare (instance_t *self)
     for (size_t i = 0; i < self->n_databases; i++)
         s_inspect (self, &self->databases[i]);
 
+    /* A signal must not end a temporary instance before it can clean up.  children_watch finds it later. */
+    sigset_t signals;
     if (self->is_temporary)
-        s_postpone_signals();
+        signals_block (&signals);
     else if (s_print_plan (self) && !self->yes)
         s_ask_consent();
 

@@ -42,12 +42,11 @@ const console_file_t *console_file (const char *path)
 /* --- the state ------------------------------------------------------------------------------ */
 
 /* Returns the answer as text, and frees the answer and the region that its parts came from. */
-static char *s_finish (json_t *answer, region_t *region, size_t *size)
+static char *s_finish (json_t *answer, region_t *region)
 {
     char *text = json_dumps (answer, JSON_COMPACT);
     json_decref (answer);
     region_clear (region);
-    *size = strlen (text);
     return text;
 }
 
@@ -143,7 +142,7 @@ static int s_add_cluster (const cluster_t *cluster, survey_t *survey, json_t *an
     return rc;
 }
 
-char *console_state (const char *endpoints, size_t *size)
+char *console_state (const char *endpoints)
 {
     /* The pages expect all lists, also after a failure. */
     json_t *answer = json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:{}}",
@@ -161,10 +160,10 @@ char *console_state (const char *endpoints, size_t *size)
     const char *key_problem = survey_key_problem (survey, &cluster, has_failed ? &error : NULL);
     if (key_problem)
         json_object_set_new (answer, "key_problem", any_text (key_problem));
-    return s_finish (answer, &region, size);
+    return s_finish (answer, &region);
 }
 
-char *console_doctor (const char *endpoints, size_t *size)
+char *console_doctor (const char *endpoints)
 {
     region_t region = {0};
     const doctor_options_t options = {
@@ -175,15 +174,14 @@ char *console_doctor (const char *endpoints, size_t *size)
 
     errinfo_t error;
     const doctor_report_t *report = doctor_run (&options, &error);
-    return s_finish (report ? fields_write (doctor_report_fields(), report) : s_error (&error), &region,
-                     size);
+    return s_finish (report ? fields_write (doctor_report_fields(), report) : s_error (&error), &region);
 }
 
-char *console_transaction (const char *endpoints, const char *gtrid, size_t *size)
+char *console_transaction (const char *endpoints, const char *gtrid)
 {
     errinfo_t error;
     region_t region = {0};
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     const answer_show_t *answer = cluster_ask (&cluster, "show", gtrid, answer_show_fields(), &error);
-    return s_finish (answer ? fields_write (answer_show_fields(), answer) : s_error (&error), &region, size);
+    return s_finish (answer ? fields_write (answer_show_fields(), answer) : s_error (&error), &region);
 }

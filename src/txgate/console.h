@@ -17,15 +17,15 @@ typedef struct console_file {
 /* Returns the file with this path, or NULL. */
 const console_file_t *console_file (const char *path);
 
-/* Returns the state that all pages show, in JSON, and its size; the caller frees it.  "error" says why no
+/* Returns the state that all pages show, in JSON; the caller frees it.  "error" says why no
  * leader could be asked, and "key_problem" why the key of txgate is the cause. */
-char *console_state (const char *endpoints, size_t *size);
+char *console_state (const char *endpoints);
 
-/* Returns the report of txctl doctor in JSON, or {"error": TEXT}, and sets *size.  The caller frees the text.
+/* Returns the report of txctl doctor in JSON, or {"error": TEXT}.  The caller frees the text.
  */
-char *console_doctor (const char *endpoints, size_t *size);
+char *console_doctor (const char *endpoints);
 
-/* Returns the answer of txctl show in JSON, and sets *size.  The caller frees the text. */
-char *console_transaction (const char *endpoints, const char *gtrid, size_t *size);
+/* Returns the answer of txctl show in JSON.  The caller frees the text. */
+char *console_transaction (const char *endpoints, const char *gtrid);
 
 #endif

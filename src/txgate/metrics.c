@@ -525,13 +525,14 @@ static void s_print_branches (FILE *out, const cluster_t *cluster, const survey_
 
 /* --- the answers --------------------------------------------------------------------------- */
 
-char *metrics_text (const char *endpoints, size_t *size)
+char *metrics_text (const char *endpoints)
 {
     region_t region = {0};
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     errinfo_t error;
-    char *text = NULL;
-    FILE *out = open_memstream (&text, size);
+    char *text;
+    size_t size;
+    FILE *out = open_memstream (&text, &size);
     ASSERT (out != NULL);
 
     survey_t *survey = survey_new (&cluster, &error);
@@ -564,7 +565,7 @@ char *metrics_text (const char *endpoints, size_t *size)
     return text;
 }
 
-char *metrics_readiness (const char *endpoints, size_t *size)
+char *metrics_readiness (const char *endpoints)
 {
     region_t region = {0};
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
@@ -580,6 +581,5 @@ char *metrics_readiness (const char *endpoints, size_t *size)
         snprintf (text, sizeof text, "no leader serves the group\n");
 
     region_clear (&region);
-    *size = strlen (text);
     return mem_strdup (text);
 }

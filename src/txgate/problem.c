@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "txgate/api.h"
+#include "status/any_text.h"
 
 bool api_is_text (const char *text)
 {
@@ -18,18 +19,13 @@ bool api_is_text (const char *text)
  * which up to three bytes are then dropped.  Or it uses another encoding, and then only its ASCII is kept. */
 static json_t *s_text (const char *text)
 {
-    char ascii[512];
     for (size_t cut = 0; cut < 4 && cut <= strlen (text); cut++) {
         json_t *json = json_stringn (text, strlen (text) - cut);
         if (json)
             return json;
     }
 
-    snprintf (ascii, sizeof ascii, "%s", text);
-    for (char *at = ascii; *at; at++)
-        if (*at & 0x80)
-            *at = '?';
-    return json_string (ascii);
+    return any_text (text);
 }
 
 answer_t api_error (unsigned status, const txc_error_info_t *error, retry_t retry)

@@ -147,27 +147,28 @@ static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned sta
 
 /* Answers with this text, which libmicrohttpd frees afterwards. */
 static enum MHD_Result s_give (struct MHD_Connection *connection, unsigned status, const char *type,
-                               char *text, size_t size)
+                               char *text)
 {
+    size_t size = text ? strlen (text) : 0;
     return s_answer (connection, status, type,
                      MHD_create_response_from_buffer (size, text, MHD_RESPMEM_MUST_FREE));
 }
 
 static enum MHD_Result s_say (struct MHD_Connection *connection, unsigned status, const char *text)
 {
-    return s_give (connection, status, s_plain, mem_strdup (text), strlen (text));
+    return s_give (connection, status, s_plain, mem_strdup (text));
 }
 
 static enum MHD_Result s_give_json (struct MHD_Connection *connection, answer_t answer)
 {
     if (!answer.body)
-        return s_give (connection, answer.status, NULL, NULL, 0);
+        return s_give (connection, answer.status, NULL, NULL);
     bool has_fractions = values_have_fraction (answer.body); /* only in the result of a service */
     char *text = has_fractions ? exact_json (answer.body) : json_dumps (answer.body, JSON_COMPACT);
     ASSERT (text != NULL);
     json_decref (answer.body);
     return s_give (connection, answer.status, answer.status >= 400 ? "application/problem+json" : s_json,
-                   text, strlen (text));
+                   text);
 }
 
 /* --- who may ask ----------------------------------------------------------------------- */
@@ -294,13 +295,12 @@ static answer_t s_malformed (struct MHD_Connection *connection, const char *faul
 
 /* An answer of the cluster.  Requests that come while it is being asked share the next one. */
 typedef struct shared {
-    char *(*ask) (const char *endpoints, size_t *size);
+    char *(*ask) (const char *endpoints);
     uint32_t keep_ms; /* later requests get the same answer for so long */
     pthread_mutex_t asking;
     uint64_t until_ms;
     _Atomic uint64_t begun; /* how often it was asked */
     char *latest;
-    size_t size;
 } shared_t;
 
 static shared_t s_metrics = {.ask = metrics_text, .asking = PTHREAD_MUTEX_INITIALIZER};
@@ -311,20 +311,18 @@ static shared_t s_doctor = {.ask = console_doctor, .keep_ms = 15000, .asking = P
 
 /* Returns a copy of the answer, which the caller frees.  Asks the cluster, unless another thread has begun to
  * do so after this call, or the latest answer may still be used. */
-static char *s_share (shared_t *self, size_t *size)
+static char *s_share (shared_t *self)
 {
     uint64_t before = self->begun;
     pthread_mutex_lock (&self->asking);
     if (self->begun == before && clock_ms() >= self->until_ms) {
         self->begun++;
         free (self->latest);
-        self->latest = self->ask (s_config->endpoints, &self->size);
+        self->latest = self->ask (s_config->endpoints);
         self->until_ms = clock_ms() + self->keep_ms;
     }
 
-    char *text = mem_alloc (self->size + 1);
-    memcpy (text, self->latest, self->size + 1);
-    *size = self->size;
+    char *text = mem_strdup (self->latest);
     pthread_mutex_unlock (&self->asking);
     return text;
 }
@@ -333,27 +331,25 @@ static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection)
 {
     if (s_is_draining)
         return s_say (connection, MHD_HTTP_SERVICE_UNAVAILABLE, "txgate is stopping\n");
-    size_t size;
-    char *text = s_share (&s_readiness, &size);
-    if (size > 0)
-        return s_give (connection, MHD_HTTP_SERVICE_UNAVAILABLE, s_plain, text, size);
+    char *text = s_share (&s_readiness);
+    if (*text)
+        return s_give (connection, MHD_HTTP_SERVICE_UNAVAILABLE, s_plain, text);
 
     free (text);
-    text = mem_strdup ("ok\n");
-    return s_give (connection, MHD_HTTP_OK, s_plain, text, strlen (text));
+    return s_say (connection, MHD_HTTP_OK, "ok\n");
 }
 
 static enum MHD_Result s_serve_metrics (struct MHD_Connection *connection)
 {
-    size_t size, cluster_size;
-    char *text, *cluster = s_share (&s_metrics, &cluster_size);
+    size_t size;
+    char *text, *cluster = s_share (&s_metrics);
     FILE *out = open_memstream (&text, &size);
     ASSERT (out != NULL);
-    fwrite (cluster, 1, cluster_size, out);
+    fputs (cluster, out);
     free (cluster);
     api_print_metrics (out);
     fclose (out);
-    return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
+    return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
 }
 
 static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url,
@@ -363,7 +359,6 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
     static const char kind[] = "a request for the console";
     static report_limit_t limit;
     const console_file_t *file = console_file (url);
-    size_t size;
 
     if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST))) {
         s_report_refusal (&limit, connection, kind, s_other_host);
@@ -382,20 +377,16 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
                                                           (void *) (uintptr_t) file->begin,
                                                           MHD_RESPMEM_PERSISTENT));
 
-    if (strcmp (url, "/api/cluster") == 0) {
-        char *text = s_share (&s_state, &size);
-        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
-    }
-    if (strcmp (url, "/api/doctor") == 0) {
-        char *text = s_share (&s_doctor, &size);
-        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
-    }
+    if (strcmp (url, "/api/cluster") == 0)
+        return s_give (connection, MHD_HTTP_OK, s_json, s_share (&s_state));
+    if (strcmp (url, "/api/doctor") == 0)
+        return s_give (connection, MHD_HTTP_OK, s_json, s_share (&s_doctor));
     if (strncmp (url, one, strlen (one)) == 0) {
         static pthread_mutex_t asking = PTHREAD_MUTEX_INITIALIZER; /* each query needs descriptors */
         pthread_mutex_lock (&asking);
-        char *text = console_transaction (s_config->endpoints, url + strlen (one), &size);
+        char *text = console_transaction (s_config->endpoints, url + strlen (one));
         pthread_mutex_unlock (&asking);
-        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
+        return s_give (connection, MHD_HTTP_OK, s_json, text);
     }
 
     return s_say (connection, MHD_HTTP_NOT_FOUND,

@@ -327,11 +327,7 @@ static int s_run (options_t *self)
 {
     sigset_t signals;
     signal (SIGPIPE, SIG_IGN);
-    sigemptyset (&signals);
-    sigaddset (&signals, SIGTERM);
-    sigaddset (&signals, SIGINT);
-    sigaddset (&signals, SIGHUP);
-    pthread_sigmask (SIG_BLOCK, &signals, NULL); /* before there is a second thread */
+    signals_block (&signals);
 
     self->server.max_connections = self->api.max_connections = s_max_connections();
     api_start (&self->api);
