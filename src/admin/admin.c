@@ -13,6 +13,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "net/replica_links.h"
+#include "base/heap.h"
+#include "os/system.h"
 
 enum {
     LOOK_MS = 20,     /* how often to check the handshakes of connections with keys */
@@ -45,18 +47,6 @@ typedef struct asking {
     uint32_t n_targets;
     target_t targets[AGENTS_MAX];
 } asking_t;
-
-static uint64_t s_now_ms (void)
-{
-    struct timespec now;
-    clock_gettime (CLOCK_MONOTONIC, &now);
-    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
-}
-
-static uint64_t s_sooner (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 json_t *admin_request (const char *command)
 {
@@ -112,7 +102,7 @@ static void s_take_answer (asking_t *self, target_t *target, const blob_t *body)
 /* Takes ownership of the request.  s_end must follow, also after a failure. */
 static int s_begin (asking_t *self, json_t *request, uint32_t timeout_ms, errinfo_t *error)
 {
-    self->until_ms = s_now_ms() + timeout_ms;
+    self->until_ms = clock_ms() + timeout_ms;
     self->is_repeatable = json_object_get (request, "request_id") != NULL;
 
     char *text = json_dumps (request, JSON_COMPACT);
@@ -200,11 +190,11 @@ static void s_on_message (void *arg, const msg_t *message)
 /* Sends and receives for a moment, but not beyond until_ms.  Returns false if that time has passed. */
 static bool s_exchange (asking_t *self, uint64_t until_ms)
 {
-    uint64_t now_ms = s_now_ms();
+    uint64_t now_ms = clock_ms();
     if (now_ms >= until_ms)
         return false;
 
-    net_poll (self->net, NULL, NULL, 0, (int) s_sooner (until_ms - now_ms, LOOK_MS));
+    net_poll (self->net, NULL, NULL, 0, (int) earlier_ms (until_ms - now_ms, LOOK_MS));
     net_receive (self->net, s_on_message, self, FRAMES_AT_ONCE);
     net_flush (self->net); /* This also reads the results of handshakes. */
 
@@ -252,7 +242,7 @@ static target_t *s_choose_next (asking_t *self, target_t *target)
     target->refused = true;
 
     /* If that daemon has refused, too, an election is probably running. */
-    uint64_t until_ms = s_sooner (self->until_ms, s_now_ms() + PAUSE_MS);
+    uint64_t until_ms = earlier_ms (self->until_ms, clock_ms() + PAUSE_MS);
     while (next->refused && s_exchange (self, until_ms))
         continue;
     return next;
@@ -313,14 +303,14 @@ static void s_explain_network_error (const asking_t *self, errinfo_t *error)
 static target_t *s_follow (asking_t *self, uint32_t timeout_ms, errinfo_t *error)
 {
     target_t *target = &self->targets[0], *deferring = NULL;
-    while (s_now_ms() < self->until_ms) {
+    while (clock_ms() < self->until_ms) {
         if (s_ask (self, target, error) != TXC_OK)
             return NULL;
 
         uint64_t share_ms = timeout_ms / self->n_targets + 1;
         if (self->is_repeatable)
-            share_ms = s_sooner (share_ms, REPEAT_MS);
-        target_t *answering = s_wait (self, s_sooner (self->until_ms, s_now_ms() + share_ms));
+            share_ms = earlier_ms (share_ms, REPEAT_MS);
+        target_t *answering = s_wait (self, earlier_ms (self->until_ms, clock_ms() + share_ms));
 
         if (!answering)
             target = s_next_in_list (self, target);

@@ -84,11 +84,10 @@ const status_rm_t *cluster_find_rm (const status_directory_t *directory, const c
     return NULL;
 }
 
-/* True if the leader has chosen this agent to serve a resource manager. */
-static bool s_agent_serves (const status_directory_t *directory, const char *agent)
+bool cluster_agent_serves (status_rm_list_t rms, const char *agent)
 {
-    for (size_t i = 0; i < directory->rms.n; i++)
-        if (strcmp (directory->rms.items[i].agent, agent) == 0)
+    for (size_t i = 0; i < rms.n; i++)
+        if (strcmp (rms.items[i].agent, agent) == 0)
             return true;
     return false;
 }
@@ -198,7 +197,7 @@ static void s_add_unserved (search_t *self, const status_known_agent_t *agent,
 static void s_add_answer (search_t *self, const status_known_agent_t *agent, const answer_branches_t *answer)
 {
     if (!answer) {
-        if (s_agent_serves (self->directory, agent->agent))
+        if (cluster_agent_serves (self->directory->rms, agent->agent))
             status_known_agent_list_add (&self->found->silent, *agent, self->region);
         return;
     }

@@ -190,4 +190,7 @@ FIELDS_DECLARE (cluster_ending, CLUSTER_ENDING);
 /* Asks the leader and all databases about one transaction. */
 cluster_ending_t *cluster_find_ending (const cluster_t *self, const char *gtrid, errinfo_t *error);
 
+/* True if the leader has chosen this agent to serve one of these resource managers. */
+bool cluster_agent_serves (status_rm_list_t rms, const char *agent);
+
 #endif

@@ -716,14 +716,6 @@ void health_judge_agent (health_findings_t *findings, const survey_daemon_t *age
         health_add (findings, &s_unregistered, agent->subject, "it is not registered with a leader");
 }
 
-static bool s_serves (const status_replica_t *status, const char *agent)
-{
-    for (size_t i = 0; i < status->rms.n; i++)
-        if (strcmp (status->rms.items[i].agent, agent) == 0)
-            return true;
-    return false;
-}
-
 /* The state of a database names its agent's silence, so only agents without a database are named here. */
 static void s_judge_agents (health_findings_t *findings, const status_replica_t *status)
 {
@@ -733,7 +725,7 @@ static void s_judge_agents (health_findings_t *findings, const status_replica_t 
         snprintf (subject, sizeof subject, "agent %s", agent->agent);
         if (!*agent->endpoint)
             health_add (findings, &s_unheard, subject, "it has not been heard since the coordinator started");
-        else if (agent->silent_ms > 0 && !s_serves (status, agent->agent))
+        else if (agent->silent_ms > 0 && !cluster_agent_serves (status->rms, agent->agent))
             health_add (findings, &s_standby_silent, subject, "it serves no database, and is unreachable");
     }
 

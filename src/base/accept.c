@@ -3,15 +3,11 @@
 
 #include <string.h>
 
+#include "base/mem.h"
+
 bool accept_has (const char *list, const char *name)
 {
-    while (list && *list) {
-        size_t size = strcspn (list, ",");
-        if (size == strlen (name) && strncmp (list, name, size) == 0)
-            return true;
-        list += size + (list[size] == ',');
-    }
-    return false;
+    return words_have (list, ",", name);
 }
 
 bool accept_covers (const char *list, const char *check)

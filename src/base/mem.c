@@ -52,3 +52,13 @@ void copy_text (char *target, size_t size, const char *text)
         memcpy (target, text, length);
     target[length] = '\0';
 }
+
+bool words_have (const char *list, const char *separators, const char *word)
+{
+    for (size_t size; list && *list; list += size + strspn (list + size, separators)) {
+        size = strcspn (list, separators);
+        if (size == strlen (word) && strncmp (list, word, size) == 0)
+            return true;
+    }
+    return false;
+}

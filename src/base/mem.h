@@ -8,6 +8,7 @@
 #define BASE_MEM_H
 
 #include <stddef.h>
+#include <stdbool.h>
 
 void *mem_alloc (size_t size);
 void *mem_calloc (size_t count, size_t size); /* zeroed */
@@ -16,5 +17,8 @@ char *mem_strdup (const char *text);
 
 /* Copies at most size - 1 bytes of text and ends them with NUL; NULL is "". */
 void copy_text (char *target, size_t size, const char *text);
+
+/* True if the list has this word between any of the separators.  The list may be NULL. */
+bool words_have (const char *list, const char *separators, const char *word);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/id.h"
 #include "base/unit.h"
+#include "base/mem.h"
 
 bool value_duration (const char *text, uint32_t *ms)
 {
@@ -33,21 +34,6 @@ static const char *s_check_number (const config_key_t *key, const char *text, un
     else
         snprintf (why, VALUE_WHY_SIZE, "must be %s", unit_describe (kind));
     return why;
-}
-
-static bool s_is_choice (const char *choices, const char *text)
-{
-    size_t size = strcspn (text, "|");
-    if (text[size])
-        return false;
-
-    for (const char *word = choices; word; word = strchr (word, '|')) {
-        if (*word == '|')
-            word++;
-        if (strncmp (word, text, size) == 0 && (word[size] == '|' || word[size] == 0))
-            return true;
-    }
-    return false;
 }
 
 const char *value_check (const config_key_t *key, const char *text, int64_t *number, char why[VALUE_WHY_SIZE])
@@ -80,7 +66,7 @@ const char *value_check (const config_key_t *key, const char *text, int64_t *num
             return "must be tcp://HOST:PORT or ipc:///PATH, at most 127 bytes";
         return NULL;
     case KEY_CHOICE:
-        if (s_is_choice (key->help, text))
+        if (words_have (key->help, "|", text))
             return NULL;
         snprintf (why, VALUE_WHY_SIZE, "must be one of %s", key->help);
         return why;

@@ -29,22 +29,11 @@ static _Atomic int s_level = REPORT_INFO;
 /* Returns a transaction's label. */
 static _Thread_local const char *(*s_label) (const gtrid_t *gtrid);
 
-static const struct {
-    const char *text;
-    report_level_t level;
-} s_levels[] = {{"error", REPORT_ERROR},
-                {"warning", REPORT_WARNING},
-                {"notice", REPORT_NOTICE},
-                {"info", REPORT_INFO},
-                {"debug", REPORT_DEBUG}};
-
-static const char *s_level_name (report_level_t level)
-{
-    for (size_t i = 0; i < sizeof s_levels / sizeof *s_levels; i++)
-        if (s_levels[i].level == level)
-            return s_levels[i].text;
-    return "?";
-}
+static const char *const s_levels[] = {[REPORT_ERROR] = "error",
+                                       [REPORT_WARNING] = "warning",
+                                       [REPORT_NOTICE] = "notice",
+                                       [REPORT_INFO] = "info",
+                                       [REPORT_DEBUG] = "debug"};
 
 void report_init (const char *name)
 {
@@ -78,12 +67,9 @@ bool report_is_on (report_level_t level)
 
 bool report_level_parse (const char *text, report_level_t *level)
 {
-    for (size_t i = 0; i < sizeof s_levels / sizeof *s_levels; i++) {
-        if (strcmp (s_levels[i].text, text) == 0) {
-            *level = s_levels[i].level;
+    for (*level = REPORT_ERROR; *level <= REPORT_DEBUG; ++*level)
+        if (strcmp (s_levels[*level], text) == 0)
             return true;
-        }
-    }
     return false;
 }
 
@@ -113,7 +99,7 @@ static size_t s_as_text (const entry_t *entry, char *line, size_t size)
 {
     int used = 0;
     if (!s_to_journal)
-        used = snprintf (line, size, "%s %s %s: ", entry->time, s_name, s_level_name (entry->level));
+        used = snprintf (line, size, "%s %s %s: ", entry->time, s_name, s_levels[entry->level]);
 
     used += snprintf (line + used, size - (size_t) used, "%s", entry->message);
     if (entry->gtrid[0])
@@ -126,7 +112,7 @@ static size_t s_as_text (const entry_t *entry, char *line, size_t size)
 static size_t s_as_json (const entry_t *entry, char *line, size_t size)
 {
     enum { TRACE_AT = 3, TRACE_SIZE = 32, SPAN_AT = 36, SPAN_SIZE = 16 }; /* in a traceparent */
-    json_t *object = json_pack ("{ss ss ss so}", "time", entry->time, "level", s_level_name (entry->level),
+    json_t *object = json_pack ("{ss ss ss so}", "time", entry->time, "level", s_levels[entry->level],
                                 "daemon", s_name, "message", any_text (entry->message));
     if (entry->gtrid[0])
         json_object_set_new (object, "gtrid", json_string (entry->gtrid));

@@ -12,12 +12,12 @@
 #include "base/mem.h"
 #include "cli/output.h"
 #include "txcoord-dev/dev.h"
+#include "base/buffer.h"
 
 #define S_PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
 
-/* The list keeps the texts reachable, so that a leak checker reports only real leaks. */
-static char **s_texts;
-static size_t s_n_texts;
+/* The buffer keeps the texts reachable, so that a leak checker reports only real leaks. */
+static buffer_t s_texts;
 
 static dev_cleanup_fn *s_cleanup;
 
@@ -58,8 +58,8 @@ void dev_fail (int status, const char *format, ...)
 
 char *text_keep (char *text)
 {
-    s_texts = mem_realloc (s_texts, (s_n_texts + 1) * sizeof *s_texts);
-    return s_texts[s_n_texts++] = text;
+    buffer_add (&s_texts, &text, sizeof text);
+    return text;
 }
 
 char *text_of (const char *format, ...)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "admin/endpoint.h"
-#include "base/accept.h"
+#include "base/mem.h"
 
 #define LOCAL    true
 #define REMOTE   false
@@ -288,5 +288,5 @@ const ctl_command_t *ctl_command_find (int n, char *const *words)
 
 bool ctl_command_has (const ctl_command_t *command, const ctl_option_t *option)
 {
-    return !option->commands || accept_has (option->commands, command->name);
+    return !option->commands || words_have (option->commands, ",", command->name);
 }

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "base/mem.h"
+
 #define SEPARATORS ", "
 
 const char *const principal_kind_names[] = {"replica",  "agent",   "host", "application",
@@ -127,12 +129,7 @@ const char *names_next (const char **list, region_t *region)
 
 bool names_have (const char *list, const char *name)
 {
-    for (size_t size; *list; list += size + strspn (list + size, SEPARATORS)) {
-        size = strcspn (list, SEPARATORS);
-        if (size == strlen (name) && strncmp (list, name, size) == 0)
-            return true;
-    }
-    return false;
+    return words_have (list, SEPARATORS, name);
 }
 
 const char *names_add (const char *list, const char *name, region_t *region)
