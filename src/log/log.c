@@ -25,21 +25,6 @@ enum {
 
 /* --- the producer's thread --- */
 
-/* Tells the log's thread that there is something to write, and releases the queue's lock.  The signal comes
- * last, because the thread would otherwise wake up only to wait for this lock. */
-static void s_announce (log_t *self, bool urgent)
-{
-    /* A sleeping thread must be woken for the first urgent entry, and for the first lazy one to start its
-     * timer. */
-    bool wake = !self->urgent && (urgent || !self->lazy);
-    if (urgent)
-        self->urgent = true;
-    self->lazy = true;
-    log_unlock (&self->queue_lock);
-    if (wake)
-        pthread_cond_signal (&self->wake);
-}
-
 /* Moves `pending` to the queue, whose lock is held. */
 static void s_hand_over (log_t *self)
 {
@@ -55,7 +40,18 @@ void log_flush (log_t *self)
     bool urgent = self->pending.forced;
     log_lock (&self->queue_lock);
     s_hand_over (self);
-    s_announce (self, urgent);
+
+    /* A sleeping thread must be woken for the first urgent entry, and for the first lazy one to start its
+     * timer. */
+    bool wake = !self->urgent && (urgent || !self->lazy);
+    if (urgent)
+        self->urgent = true;
+    self->lazy = true;
+    log_unlock (&self->queue_lock);
+
+    /* The signal comes last, because the thread would otherwise wake up only to wait for the lock. */
+    if (wake)
+        pthread_cond_signal (&self->wake);
 }
 
 /* Reserves space for an entry.  The header and the padding of a full group are less than 1/32 of it.  Those
@@ -96,32 +92,6 @@ int log_append (log_t *self, uint32_t kind, const void *bytes, size_t size, bool
     if (lsn)
         *lsn = item.lsn;
     return TXC_OK;
-}
-
-int log_write (log_t *self, uint32_t kind, const void *bytes, size_t size, uint64_t *lsn)
-{
-    MAGIC_CHECK (self, LOG_MAGIC);
-    int rc = log_append (self, kind, bytes, size, false, lsn);
-    return rc == TXC_OK ? log_write_out (self) : rc;
-}
-
-int log_write_out (log_t *self)
-{
-    MAGIC_CHECK (self, LOG_MAGIC);
-    log_lock (&self->store_lock);
-    bool urgent = log_drain (self) || self->pending.forced;
-    log_store_batch (self, &self->pending);
-    int rc = store_write (self->store);
-    log_publish (self);
-
-    /* The thread must make a new segment ready before the present one is full. */
-    if (store_wants_next_segment (self->store))
-        urgent = true;
-    log_unlock (&self->store_lock);
-
-    log_lock (&self->queue_lock);
-    s_announce (self, urgent);
-    return rc;
 }
 
 int log_checkpoint (log_t *self, uint32_t kind, parts_t *parts, uint64_t keep)

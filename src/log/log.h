@@ -12,10 +12,10 @@
  * readable when entries have become durable, when the log gets low on space or
  * has space again, and when it has failed.
  *
- * Order of calls: open, replay once, then append, write, checkpoint, close.
+ * Order of calls: open, replay once, then append, checkpoint, close.
  *
  * A failed write or fdatasync is final.  The kernel may have dropped the data,
- * so nothing is tried again.  From then on, append and write return the error,
+ * so nothing is tried again.  From then on, append returns the error,
  * nothing more becomes durable, and the daemon must end.
  */
 #ifndef LOG_LOG_H
@@ -48,7 +48,6 @@ typedef struct log_options {
 typedef struct log_stats {
     uint64_t entries, bytes; /* that were appended, without headers and padding */
     uint64_t groups;         /* that were written */
-    uint64_t group_bytes;    /* with headers and padding */
     uint64_t forced;         /* number of fdatasync calls for groups */
     uint64_t forced_us;      /* the time that these calls have taken */
     uint64_t checkpoints;    /* that became durable */
@@ -91,14 +90,6 @@ int log_append (log_t *self, uint32_t kind, const void *bytes, size_t size, bool
 
 /* Gives the appended entries to the thread.  Call it once in each round of the daemon's loop. */
 void log_flush (log_t *self);
-
-/* Appends an entry, and writes everything that was appended to the file.  After this call, the entry survives
- * a crash of the process, but not yet of the machine.  It becomes durable like an entry that is not forced.
- * Does not wait for a running forced write.  Returns the same codes as log_append. */
-int log_write (log_t *self, uint32_t kind, const void *bytes, size_t size, uint64_t *lsn);
-
-/* Writes everything that was appended to the file, as log_write does. */
-int log_write_out (log_t *self);
 
 /* Begins a checkpoint: the state that results from all entries before LSN keep, so that these can be deleted.
  * Entries from keep on are replayed after it.  keep can be at most log_next.  The log takes the parts from

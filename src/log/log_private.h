@@ -3,20 +3,16 @@
  * log_private.h - internal interface of the log, shared by its source files.
  *
  *   log.c          the producer's side; opening and closing
- *   log_thread.c   the log's thread, and how both use the store
+ *   log_thread.c   the log's thread
  *
  *   producer    append: into `pending`                   no lock
  *               flush:  move `pending` to `queue`        queue_lock
- *               write:  all of it into the store         store_lock (and queue_lock inside)
  *   log thread  `queue` into the store, write the group  store_lock (and queue_lock inside)
  *               fdatasync                                no lock
  *               note what is durable, recycle, prepare   store_lock
  *
- * An entry gets its LSN in append.  Entries enter the store in this order,
- * because both threads empty the queue under store_lock.  The producer may wait
- * while the log's thread builds and writes a group, but never for a forced
- * write.  There is one exception: while the log grows, a new segment is filled
- * with zeros under the lock, slice by slice.
+ * An entry gets its LSN in append.  Entries enter the store in this order, because only the log's thread
+ * empties the queue.  The producer takes store_lock only for the replay, and to read the text of a failure.
  *
  * The producer reserves space before an entry gets its LSN.  So the log's
  * thread never finds the log full.  After the thread has taken a batch, it
@@ -88,12 +84,6 @@ static inline void log_unlock (pthread_mutex_t *mutex)
 /* --- with store_lock held */
 /* Publishes the state of the log for the producer, and wakes it if something has changed. */
 void log_publish (log_t *self);
-
-/* Puts a batch into the store, and empties it.  If the log has failed, the batch is dropped. */
-void log_store_batch (log_t *self, batch_t *batch);
-
-/* Puts the producer's entries into the store.  True if some of them must be forced at once. */
-bool log_drain (log_t *self);
 
 /* The main function of the log's thread.  arg is the log. */
 void *log_run (void *arg);

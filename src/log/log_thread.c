@@ -79,7 +79,8 @@ void log_publish (log_t *self)
         s_notify (self);
 }
 
-void log_store_batch (log_t *self, batch_t *batch)
+/* Puts a batch into the store, and empties it.  If the log has failed, the batch is dropped. */
+static void s_store_batch (log_t *self, batch_t *batch)
 {
     batch_item_t item;
     const uint8_t *bytes;
@@ -100,7 +101,8 @@ void log_store_batch (log_t *self, batch_t *batch)
     batch_clear (batch);
 }
 
-bool log_drain (log_t *self)
+/* Puts the producer's entries into the store. */
+static void s_drain (log_t *self)
 {
     log_lock (&self->queue_lock);
     batch_swap (&self->queue, &self->draining);
@@ -108,14 +110,12 @@ bool log_drain (log_t *self)
     self->request.waiting = false;
     log_unlock (&self->queue_lock);
 
-    bool forced = self->draining.forced;
-    log_store_batch (self, &self->draining);
+    s_store_batch (self, &self->draining);
     if (request.waiting) {
         self->checkpoint = request.parts;
         int rc = store_checkpoint (self->store, request.kind, &self->checkpoint, request.keep);
         ASSERT (rc == TXC_OK || store_error (self->store, NULL) != TXC_OK);
     }
-    return forced;
 }
 
 /* Appends the next slice of a checkpoint, if this leaves enough space for the producer's reservations. */
@@ -142,7 +142,7 @@ static bool s_round (log_t *self, bool retry)
 {
     store_ticket_t ticket;
     log_lock (&self->store_lock);
-    log_drain (self);
+    s_drain (self);
     bool more = s_step_checkpoint (self);
     int rc = store_sync_begin (self->store, &ticket);
     log_unlock (&self->store_lock);

@@ -82,9 +82,6 @@ uint64_t store_spare (const store_t *self);
  * time. */
 int store_prepare (store_t *self, bool retry);
 
-/* True if the next segment is not ready, and it is not known yet whether there is space for it. */
-bool store_wants_next_segment (const store_t *self);
-
 /* True if the next segment is not ready, and there is no space for it. */
 bool store_is_low (const store_t *self);
 

@@ -55,7 +55,6 @@ int store_seal (store_t *self)
     self->used = 0;
     self->written += padded;
     self->stats.groups++;
-    self->stats.group_bytes += padded;
     s_note_checkpoint_sealed (self);
     return TXC_OK;
 }

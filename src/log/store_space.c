@@ -190,12 +190,6 @@ void store_cut (store_t *self, size_t live)
     self->live = live;
 }
 
-bool store_wants_next_segment (const store_t *self)
-{
-    MAGIC_CHECK (self, STORE_MAGIC);
-    return !self->low && !store_has_next_segment (self);
-}
-
 bool store_is_low (const store_t *self)
 {
     MAGIC_CHECK (self, STORE_MAGIC);

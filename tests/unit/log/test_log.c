@@ -22,6 +22,7 @@
 #include <cmocka.h>
 
 #include "log/batch.h"
+#include "log/format.h"
 #include "log/log.h"
 #include "log/log_dump.h"
 #include "log/log_impl.h"
@@ -137,9 +138,9 @@ static void test_append_force_replay (void **state)
     log_flush (log);
     assert_true (s_wait_durable (log, 2));
     uint64_t lsn;
-    assert_int_equal (log_write (log, 3, "three", 5, &lsn), TXC_OK);
+    assert_int_equal (log_append (log, 3, "three", 5, false, &lsn), TXC_OK);
     assert_int_equal (lsn, 3);
-    assert_int_equal (log_write (log, 4, NULL, 0, NULL), TXC_OK);
+    assert_int_equal (log_append (log, 4, NULL, 0, false, NULL), TXC_OK);
     assert_int_equal (log_next (log), 5);
     assert_int_equal (log_close (&log), TXC_OK);
     assert_null (log);
@@ -149,7 +150,7 @@ static void test_append_force_replay (void **state)
     s_folder_destroy (folder);
 }
 
-/* An entry that is not forced becomes durable by itself, and so does one that was only written. */
+/* An entry that is not forced becomes durable by itself. */
 static void test_lazy (void **state)
 {
     (void) state;
@@ -158,13 +159,11 @@ static void test_lazy (void **state)
     uint64_t lsn = s_append (log, 1, "lazy", false);
     log_flush (log);
     assert_true (s_wait_durable (log, lsn));
-    assert_int_equal (log_write (log, 1, "x", 1, &lsn), TXC_OK);
-    assert_true (s_wait_durable (log, lsn));
     log_close (&log);
     s_folder_destroy (folder);
 }
 
-/* Many entries from append and write, mixed: all are there, in order, and groups were shared. */
+/* Many entries, forced and not: all are there, in order, and groups were shared. */
 static void test_mixed_order (void **state)
 {
     (void) state;
@@ -175,12 +174,13 @@ static void test_mixed_order (void **state)
     for (int i = 1; i <= 4000; i++) {
         char text[32];
         snprintf (text, sizeof text, "entry %d", i);
-        if (i % 10 == 0)
-            assert_int_equal (log_write (log, 1, text, strlen (text), &lsn), TXC_OK);
-        else
-            lsn = s_append (log, 1, text, i % 3 == 0);
+        lsn = s_append (log, 1, text, i % 3 == 0);
         if (i % 7 == 0)
             log_flush (log);
+
+        /* The log refuses a producer that is too far ahead of its thread. */
+        if (i % 210 == 0)
+            assert_true (s_wait_durable (log, lsn));
         assert_int_equal (lsn, i);
     }
     log_flush (log);
@@ -188,7 +188,7 @@ static void test_mixed_order (void **state)
     log_stats_t stats;
     log_stats (log, &stats);
     assert_int_equal (stats.entries, 4000);
-    assert_true (stats.groups < 4000 && stats.forced < stats.groups);
+    assert_true (stats.groups < 4000 && stats.forced <= stats.groups);
     log_close (&log);
     log = s_open (folder, &options);
     assert_int_equal (s_replay (log).count, 4000);
@@ -229,7 +229,7 @@ static void test_checkpoint_bounds_size (void **state)
     assert_int_equal (lsn, next);
     log_stats_t stats;
     log_stats (log, &stats);
-    assert_true (stats.segments <= 3 && stats.group_bytes > 10 * s_small.segment_size);
+    assert_true (stats.segments <= 3 && stats.groups * BLOCK > 10 * s_small.segment_size);
     log_close (&log);
     log = s_open (folder, &s_small);
     s_seen_t seen = s_replay (log);
@@ -498,7 +498,6 @@ static void s_fail (bool in_sync)
     assert_non_null (strstr (error.text, in_sync ? "force" : "write"));
     /* never retried as if it had worked */
     assert_int_equal (log_append (log, 1, "x", 1, true, &lsn), TXC_EIO);
-    assert_int_equal (log_write (log, 1, "x", 1, &lsn), TXC_EIO);
     assert_int_equal (s_checkpoint (log, 1, NULL, 0, 1), TXC_EIO);
     assert_int_equal (log_durable (log), 5);
     assert_int_equal (log_close (&log), TXC_EIO);
