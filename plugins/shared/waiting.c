@@ -5,6 +5,8 @@
 
 #include <errno.h>
 #include <time.h>
+#include <fcntl.h>
+#include <unistd.h>
 
 static const txc_rm_loop_t *s_loop;
 
@@ -44,4 +46,14 @@ void waiting_block (void (*call) (void *arg), void *arg)
         s_loop->block (call, arg);
     else
         call (arg);
+}
+
+void waiting_release (int fd)
+{
+    int nowhere = fd < 0 ? -1 : open ("/dev/null", O_RDONLY | O_CLOEXEC);
+    if (nowhere < 0)
+        return;
+
+    dup3 (nowhere, fd, O_CLOEXEC);
+    close (nowhere);
 }

@@ -26,4 +26,9 @@ bool waiting_for (int fd, short events, int timeout_ms);
 void waiting_yield (void);
 void waiting_block (void (*call) (void *arg), void *arg);
 
+/* Releases the plugin's second descriptor of a socket that the client library has closed, so that the server
+ * notices. cut_off may be using the descriptor, so it is not closed, but redirected to /dev/null.  fd may be
+ * -1. */
+void waiting_release (int fd);
+
 #endif

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 
 #include "mysql/connection/connection.h"
+#include "shared/waiting.h"
 
 enum {
     S_STATEMENT_SIZE = MY_JOINED_SIZE,
@@ -178,21 +179,6 @@ static int s_context_size (const char *context)
     return size < CONTEXT_MAX ? (int) size : CONTEXT_MAX;
 }
 
-/* Releases the socket of a lost connection.  cut_off may be using the descriptor `wire`, so that is not
- * closed, but redirected to /dev/null. */
-static void s_let_go (txc_rm_conn_t *conn)
-{
-    bool is_closed_by_library = my_info (conn->my).socket < 0;
-    if (conn->wire < 0 || !is_closed_by_library)
-        return;
-    int nowhere = open ("/dev/null", O_RDONLY | O_CLOEXEC);
-    if (nowhere < 0)
-        return;
-
-    dup3 (nowhere, conn->wire, O_CLOEXEC);
-    close (nowhere);
-}
-
 /* These servers name a constraint only in the error's text.  In the text of a duplicate, the user's value
  * comes first, and can contain quotes. */
 static void s_find_constraint (const txc_rm_conn_t *conn, const char *text, txc_rm_error_t *error)
@@ -257,7 +243,8 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
         return (int) number;
 
     conn->lost = true;
-    s_let_go (conn);
+    if (my_info (conn->my).socket < 0)
+        waiting_release (conn->wire);
     return MY_LOST;
 }
 

@@ -72,13 +72,13 @@ txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
     char sql[PG_GID_SIZE + 32];
     snprintf (sql, sizeof sql, "ROLLBACK PREPARED '%s'", conn->gid);
 
-    PQclear (pg_run (conn, "SET synchronous_commit = local", 0, NULL));
-    PGresult *undone = conn->lost ? NULL : pg_run (conn, sql, 0, NULL);
+    PQclear (pg_run (conn, "SET synchronous_commit = local"));
+    PGresult *undone = conn->lost ? NULL : pg_run (conn, sql);
     bool ok = undone && pg_ok (undone);
     PQclear (undone);
 
     if (!conn->lost)
-        PQclear (pg_run (conn, "RESET synchronous_commit", 0, NULL));
+        PQclear (pg_run (conn, "RESET synchronous_commit"));
 
     /* If the branch is still prepared, the agent's next scan finds it. */
     return ok ? TXC_RM_OK : pg_fail_lost (conn, error);

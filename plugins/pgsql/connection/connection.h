@@ -298,7 +298,7 @@ bool pg_read_sync (txc_rm_conn_t *conn);
 PGresult *pg_read_alone (txc_rm_conn_t *conn);
 
 /* Runs one command with a Sync of its own.  The caller ignores its rows.  NULL: the connection is lost. */
-PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+PGresult *pg_run (txc_rm_conn_t *conn, const char *sql);
 
 /* The same for a query.  The connection counts as lost if the server does not answer within ten seconds. */
 PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
@@ -353,9 +353,6 @@ bool pg_is_alive (const txc_rm_conn_t *conn);
 
 /* Returns OK if the connection works and has no branch, and otherwise LOST or RETRY. */
 txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
-
-/* Releases the plugin's second descriptor of a socket that libpq has closed, so that the server notices. */
-void pg_let_go (txc_rm_conn_t *conn);
 
 /* --- sql_filter.c --------------------------------------------------- */
 

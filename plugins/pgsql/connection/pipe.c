@@ -21,6 +21,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "shared/waiting.h"
 
 enum { S_PARSE, S_COMMAND, S_SYNC };
 enum { S_ANSWER_MS = 10000 };
@@ -312,9 +313,9 @@ PGresult *pg_read_alone (txc_rm_conn_t *conn)
     return result;
 }
 
-PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+PGresult *pg_run (txc_rm_conn_t *conn, const char *sql)
 {
-    pg_send_sql (conn, sql, n, params);
+    pg_send_sql (conn, sql, 0, NULL);
     pg_send_sync (conn);
     return pg_read_alone (conn);
 }
@@ -512,7 +513,8 @@ txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, cons
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     conn->lost = true;
-    pg_let_go (conn);
+    if (PQsocket (conn->pg) < 0)
+        waiting_release (conn->wire);
     pg_forget_host (conn);
 
     const char *text = conn->misshapen ? SHAPE_WRONG_TEXT : PQerrorMessage (conn->pg);
@@ -522,20 +524,6 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 }
 
 /* --- lost connections --------------------------------------------------- */
-
-/* pg_cut_off may be using the descriptor, so it is not closed, but redirected to /dev/null. */
-void pg_let_go (txc_rm_conn_t *conn)
-{
-    if (conn->wire < 0 || PQsocket (conn->pg) >= 0)
-        return;
-
-    int nowhere = open ("/dev/null", O_RDONLY | O_CLOEXEC);
-    if (nowhere < 0)
-        return;
-
-    dup3 (nowhere, conn->wire, O_CLOEXEC);
-    close (nowhere);
-}
 
 bool pg_is_alive (const txc_rm_conn_t *conn)
 {

@@ -87,7 +87,7 @@ txc_rm_status_t pg_validate_gid (txc_rm_conn_t *conn, const char *gid, bool wrot
 {
     char sql[PG_GID_SIZE + sizeof PG_SQL_VALIDATE "false"];
     snprintf (sql, sizeof sql, PG_SQL_VALIDATE, gid, wrote ? "true" : "false");
-    PGresult *result = pg_run (conn, sql, 0, NULL);
+    PGresult *result = pg_run (conn, sql);
 
     txc_rm_status_t status = TXC_RM_OK;
     if (result == NULL)

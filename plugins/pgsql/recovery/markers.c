@@ -81,7 +81,7 @@ static txc_rm_status_t s_begin (txc_rm_conn_t *conn, txc_rm_status_t failure, tx
 
 txc_rm_status_t pg_end_own (txc_rm_conn_t *conn, bool commit, txc_rm_status_t status, txc_rm_error_t *error)
 {
-    PGresult *result = pg_run (conn, commit ? "COMMIT" : "ROLLBACK", 0, NULL);
+    PGresult *result = pg_run (conn, commit ? "COMMIT" : "ROLLBACK");
     if (result == NULL)
         status = pg_fail_lost (conn, error);
     else if (!pg_ok (result))
