@@ -27,18 +27,13 @@ static const char *const s_keys[] = {
     NULL,
 };
 
-static txc_rm_status_t s_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, int native,
-                               const char *format, ...) __attribute__ ((format (printf, 5, 6)));
-
-static txc_rm_status_t s_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, int native,
-                               const char *format, ...)
+__attribute__ ((format (printf, 5, 6))) static txc_rm_status_t
+s_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, int native, const char *format, ...)
 {
     if (!error)
         return status;
 
-    memset (error, 0, sizeof *error);
-    error->code = code;
-    error->native = native;
+    *error = (txc_rm_error_t){.code = code, .native = native};
     va_list args;
     va_start (args, format);
     vsnprintf (error->text, sizeof error->text, format, args);

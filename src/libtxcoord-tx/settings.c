@@ -44,14 +44,12 @@ static const config_key_t s_keys[] = {
 /* The keys that each kind of resource manager allows, and those that it requires. */
 static const struct {
     const char *kind;
-    const char *keys[9], *required[3];
+    const char *keys, *required[3];
 } s_kinds[] = {
-    {"pgsql", {"conninfo"}, {"conninfo"}},
-    {"mysql",
-     {"host", "port", "socket", "user", "password_file", "database", "default_file", "default_group"},
-     {NULL}},
-    {XO_KIND_XA, {"switch", "symbol", "open_info", "close_info"}, {"switch", "symbol"}},
-    {NULL, {"info"}, {NULL}}, /* any other */
+    {"pgsql", "conninfo", {"conninfo"}},
+    {"mysql", "host port socket user password_file database default_file default_group", {NULL}},
+    {XO_KIND_XA, "switch symbol open_info close_info", {"switch", "symbol"}},
+    {NULL, "info", {NULL}}, /* any other */
 };
 
 /* Converts one of the words of ISOLATIONS. */
@@ -67,13 +65,6 @@ static txc_isolation_t s_isolation (const char *word)
 }
 
 /* --- resource managers ---------------------------------------------------------------- */
-
-static bool s_has (const char *const *list, const char *key)
-{
-    while (*list && strcmp (*list, key) != 0)
-        list++;
-    return *list != NULL;
-}
 
 static const char *s_path (const char *rm, const char *key, char path[128])
 {
@@ -98,7 +89,7 @@ static int s_check (const config_t *config, const char *rm, const char *kind, er
 
     snprintf (section, sizeof section, "rm/%.31s", rm);
     for (size_t i = 0; (key = config_child (config, section, i)) != NULL; i++)
-        if (strcmp (key, "kind") != 0 && !s_has (s_kinds[k].keys, key))
+        if (strcmp (key, "kind") != 0 && !words_have (s_kinds[k].keys, " ", key))
             return error_set (error, TXC_ECONFIG,
                               "rm/%.31s/%.31s (line %u): unknown key for the kind '%.31s'", rm, key,
                               config_line (config, s_path (rm, key, path)), kind);
@@ -201,8 +192,7 @@ int xo_config_load (xo_config_t *self, errinfo_t *error)
 void xo_config_fini (xo_config_t *self)
 {
     free (self->coordinator);
-    if (self->file)
-        config_destroy (&self->file);
+    config_destroy (&self->file);
     memset (self, 0, sizeof *self);
 }
 

@@ -328,14 +328,6 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
     }
 }
 
-static run_t s_run_setup (const instance_t *self, database_t *database, bool dry_run)
-{
-    run_t run = s_try_setup (self, database, SET_UP, dry_run);
-    if (run.failure)
-        dev_fail (DEV_FAILED, "%s", run.failure);
-    return run;
-}
-
 /* --- what the directory remembers ----------------------------------------------------------- */
 
 static const char *s_file (const char *name, const char *extension)
@@ -414,10 +406,10 @@ static void s_reach_all (instance_t *self)
         database->accounts[TXC_RM_RECOVERY] = "txdev_placeholder_recovery";
         database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
         const char *failure = s_try_setup (self, database, SET_UP, true).failure;
-        if (failure)
+        if (failure) {
             dev_say ("%s", failure);
-        if (failure)
             has_failed = true;
+        }
     }
     if (has_failed)
         dev_exit (DEV_FAILED);
@@ -443,7 +435,9 @@ static void s_inspect (instance_t *self, database_t *database)
                       database->name, database->name, database->name);
 
     directory_load_logins (self, database);
-    run_t run = s_run_setup (self, database, true);
+    run_t run = s_try_setup (self, database, SET_UP, true);
+    if (run.failure)
+        dev_fail (DEV_FAILED, "%s", run.failure);
     for (const database_t *other = self->databases; other < database; other++)
         if (strcmp (database_describe (other), database_describe (database)) == 0)
             dev_fail (DEV_USAGE, "%s and %s are the same database: give each database only once", other->name,
