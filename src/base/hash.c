@@ -93,17 +93,16 @@ hash_node_t *hash_next (const hash_node_t *node)
 
 hash_node_t *hash_begin (const hash_t *self, hash_cursor_t *cursor)
 {
-    cursor->bucket = 0;
-    cursor->next = s_chain (self, 0);
+    *cursor = (hash_cursor_t){0};
     return hash_step (self, cursor);
 }
 
 hash_node_t *hash_step (const hash_t *self, hash_cursor_t *cursor)
 {
     while (!cursor->next) {
-        if (cursor->bucket == self->mask)
+        if (cursor->bucket > self->mask)
             return NULL;
-        cursor->next = s_chain (self, ++cursor->bucket);
+        cursor->next = s_chain (self, cursor->bucket++);
     }
 
     hash_node_t *node = cursor->next;

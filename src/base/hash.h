@@ -45,10 +45,22 @@ hash_node_t *hash_next (const hash_node_t *node);
 /* A cursor visits all nodes, in the order of the table.  Between two steps, the caller may remove and free
  * the node that was returned last, but may add none. */
 typedef struct hash_cursor {
-    size_t bucket;
+    size_t bucket; /* the next one to visit */
     hash_node_t *next;
 } hash_cursor_t;
 hash_node_t *hash_begin (const hash_t *self, hash_cursor_t *cursor);
 hash_node_t *hash_step (const hash_t *self, hash_cursor_t *cursor);
+
+/* Runs a statement for each object of the table, by the rules of a cursor.  The objects have this type, and
+ * their member `node` is in the table.  The outer loop runs once, and only declares the cursor. */
+#define HASH_EACH(table, type, object)                                                                       \
+    for (hash_cursor_t object##_cursor = {0}, *object##_once = &object##_cursor; object##_once;              \
+         object##_once = NULL)                                                                               \
+        for (type * object; (object = hash_object (hash_step (table, object##_once), offsetof (type, node)));)
+
+static inline void *hash_object (hash_node_t *node, size_t offset)
+{
+    return node ? (char *) node - offset : NULL;
+}
 
 #endif

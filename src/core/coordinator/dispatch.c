@@ -162,10 +162,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
 /* Cleans up after a Loss record, which has closed the sessions of earlier leaderships. */
 static void s_loss_applied (leadership_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
         if (!session->closed)
             continue;
         kv_server_forget (self->kv_server, session->number);

@@ -268,9 +268,7 @@ static bool s_has_running_votes (void *arg)
     if (!self->leadership)
         return false;
 
-    hash_cursor_t cursor;
-    const gtx_table_t *table = self->leadership->table;
-    for (const gtx_t *gtx = gtx_table_begin (table, &cursor); gtx; gtx = gtx_table_step (table, &cursor))
+    HASH_EACH (gtx_table_all (self->leadership->table), const gtx_t, gtx)
         if (gtx->gtrid.mode == MODE_3PC && (gtx->state == GTX_PREPARING || gtx->state == GTX_PRECOMMITTING))
             return true;
     return false;

@@ -129,9 +129,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
     if (!leadership)
         return;
     status->questions = read_index_count (leadership->read_index);
-    hash_cursor_t cursor;
-    for (const gtx_t *gtx = gtx_table_begin (leadership->table, &cursor); gtx;
-         gtx = gtx_table_step (leadership->table, &cursor))
+    HASH_EACH (gtx_table_all (leadership->table), const gtx_t, gtx)
         if (gtx->state != GTX_TOLD)
             status->transactions++;
 }
@@ -221,9 +219,7 @@ void replica_each_running (const replica_t *self, uint64_t age_ms, replica_visit
         return;
 
     gtx_view_t view;
-    hash_cursor_t cursor;
-    for (const gtx_t *gtx = gtx_table_begin (leadership->table, &cursor); gtx;
-         gtx = gtx_table_step (leadership->table, &cursor)) {
+    HASH_EACH (gtx_table_all (leadership->table), const gtx_t, gtx) {
         if (gtx->state == GTX_TOLD || s_context (self)->now_ms - gtx->began_ms < age_ms)
             continue;
         explain_transaction (s_leadership (self), gtx, &view);

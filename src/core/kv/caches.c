@@ -89,10 +89,8 @@ static void s_remove (kv_server_t *self, copy_t *copy)
 
 void kv_caches_init (kv_server_t *self)
 {
-    hash_cursor_t cursor;
     const hash_t *users = &self->kv->users;
-    for (hash_node_t *at = hash_begin (users, &cursor); at; at = hash_step (users, &cursor)) {
-        const kv_user_t *user = CONTAINER (at, kv_user_t, node);
+    HASH_EACH (users, const kv_user_t, user) {
         if (!user->caches || user->lapsed)
             continue;
         kv_peer_get (self, user->session)->unheard = true;

@@ -61,21 +61,20 @@ static void s_save_lock (const kv_lock_t *lock, buffer_t *to)
 
 void kv_save (const kv_t *self, buffer_t *to)
 {
-    hash_cursor_t cursor;
     if (self->position > 1)
         s_row (to, (row_t){ROW_POSITION, {self->position, self->forgotten}});
     for (uint32_t i = 0; i < self->n_ages; i++)
         s_row (to, (row_t){ROW_AGE, {self->ages[i]}});
 
-    for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
-        s_save_user (CONTAINER (at, kv_user_t, node), to);
+    HASH_EACH (&self->users, kv_user_t, user)
+        s_save_user (user, to);
     LIST_EACH ((list_t *) &self->changes, link) {
         const kv_entry_t *entry = CONTAINER (link, kv_entry_t, change_link);
         s_row (to, (row_t){ROW_ENTRY, {entry->user ? entry->user->session : 0, entry->principal}});
         kv_entry_add_item (entry, to);
     }
-    for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor))
-        s_save_lock (CONTAINER (at, kv_lock_t, node), to);
+    HASH_EACH (&self->locks, kv_lock_t, lock)
+        s_save_lock (lock, to);
 }
 
 /* --- loading ----------------------------------------------------------------------- */

@@ -40,9 +40,7 @@ void kv_destroy (kv_t **self_p)
 
     kv_locks_fini (self);
     kv_entries_fini (self);
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor)) {
-        kv_user_t *user = CONTAINER (at, kv_user_t, node);
+    HASH_EACH (&self->users, kv_user_t, user) {
         user->forgotten = true;
         kv_user_tidy (self, user);
     }
@@ -312,9 +310,8 @@ void kv_lost (kv_t *self, uint64_t position, uint64_t sessions)
 {
     uint64_t *numbers = mem_calloc (self->users.count + 1, sizeof *numbers);
     size_t n = 0;
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
-        numbers[n++] = CONTAINER (at, kv_user_t, node)->session;
+    HASH_EACH (&self->users, kv_user_t, user)
+        numbers[n++] = user->session;
 
     qsort (numbers, n, sizeof *numbers, s_compare);
     for (size_t i = 0; i < n && numbers[i] < sessions; i++)

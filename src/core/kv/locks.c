@@ -221,9 +221,7 @@ bool kv_break (kv_t *self, uint64_t position, const char *name)
 
 void kv_each_acquisition (const kv_t *self, acquisition_visit_fn *visit, void *arg)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor)) {
-        kv_lock_t *lock = CONTAINER (at, kv_lock_t, node);
+    HASH_EACH (&self->locks, kv_lock_t, lock) {
         LIST_EACH (&lock->queue, link) {
             acquisition_t *one = CONTAINER (link, acquisition_t, link);
             acquisition_view_t view = {.lock = lock->name,
@@ -243,11 +241,9 @@ void kv_each_acquisition (const kv_t *self, acquisition_visit_fn *visit, void *a
 
 void kv_locks_fini (kv_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->fences, &cursor); at; at = hash_step (&self->fences, &cursor))
-        free (CONTAINER (at, kv_fence_t, node));
-    for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor)) {
-        kv_lock_t *lock = CONTAINER (at, kv_lock_t, node);
+    HASH_EACH (&self->fences, kv_fence_t, fence)
+        free (fence);
+    HASH_EACH (&self->locks, kv_lock_t, lock) {
         LIST_EACH (&lock->queue, link) {
             acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
             kv_use (self, acquisition->principal, -1);

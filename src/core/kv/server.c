@@ -469,9 +469,8 @@ void kv_server_destroy (kv_server_t **self_p)
         s_change_remove (self, CONTAINER (link, change_t, link));
     LIST_EACH (&self->proposed, link)
         s_change_remove (self, CONTAINER (link, change_t, link));
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->peers, &cursor); at; at = hash_step (&self->peers, &cursor))
-        s_peer_remove (self, CONTAINER (at, kv_peer_t, node));
+    HASH_EACH (&self->peers, kv_peer_t, peer)
+        s_peer_remove (self, peer);
 
     ASSERT (self->interests.count == 0 && self->n_copies == 0 && self->watches.count == 0);
     hash_fini (&self->peers);

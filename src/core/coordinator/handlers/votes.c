@@ -185,9 +185,7 @@ static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
 
 void votes_wake (leadership_t *self, const char *rm)
 {
-    hash_cursor_t cursor;
-    for (gtx_t *gtx = gtx_table_begin (self->table, &cursor); gtx;
-         gtx = gtx_table_step (self->table, &cursor))
+    HASH_EACH (gtx_table_all (self->table), gtx_t, gtx)
         s_wake (self, gtx, rm);
 }
 

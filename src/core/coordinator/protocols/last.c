@@ -94,10 +94,7 @@ void last_intent_applied (leadership_t *self, const rec_t *record, bool valid)
 
 void last_resume_all (leadership_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->intents, &cursor); node;
-         node = hash_step (&self->state->intents, &cursor)) {
-        const intent_t *intent = CONTAINER (node, intent_t, node);
+    HASH_EACH (&self->state->intents, const intent_t, intent) {
         gtx_t *gtx = gtx_new (&intent->gtrid, intent->n_branches, intent->branches, self->context->now_ms);
         gtx->multi_branch = true;
         gtx->last = gtx_find (gtx, intent->rm, intent->token);

@@ -152,10 +152,7 @@ void orders_ask_unseen (leadership_t *self, const char *rm)
     if (!agent || !agent->route || self->state->heuristics == 0)
         return;
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->outcomes, &cursor); node;
-         node = hash_step (&self->state->outcomes, &cursor)) {
-        const outcome_t *outcome = CONTAINER (node, outcome_t, node);
+    HASH_EACH (&self->state->outcomes, const outcome_t, outcome) {
         for (uint32_t i = 0; outcome->unseen && i < outcome->n_branches; i++) {
             const branch_ref_t *branch = &outcome->branches[i];
             if (!outcome_is_unseen (outcome, i) || strcmp (branch->rm, rm) != 0)

@@ -310,13 +310,9 @@ static void s_resume (leadership_t *self, const outcome_t *outcome)
 
 void phase2_resume_all (leadership_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->outcomes, &cursor); node;
-         node = hash_step (&self->state->outcomes, &cursor)) {
-        const outcome_t *outcome = CONTAINER (node, outcome_t, node);
+    HASH_EACH (&self->state->outcomes, const outcome_t, outcome)
         if (outcome->commit && !outcome->ended)
             s_resume (self, outcome);
-    }
 }
 
 void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)

@@ -68,12 +68,8 @@ static void s_session_remove (state_t *self, state_session_t *session)
 
 void state_fini (state_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->sessions, state_session_t, session)
         s_session_remove (self, session);
-    }
     ASSERT (self->n_open == 0 && self->n_closed == 0 && list_is_empty (&self->closed));
     ASSERT (self->outcomes.count == 0 && self->intents.count == 0); /* all of them were some session's */
 
@@ -368,13 +364,9 @@ static void s_lose (state_t *self, uint64_t first_number)
         self->newest = self->lost;
     kv_lost (self->kv, position, self->lost);
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->sessions, state_session_t, session)
         if (!session->closed && session->number < self->lost)
             s_apply_close (self, session, self->applied_slot, position);
-    }
 }
 
 static bool s_apply_loss (state_t *self, const rec_t *record)

@@ -197,10 +197,8 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
     buffer_extend (buffer, sizeof header);
 
     rec_t *record = mem_alloc (sizeof *record);
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor))
-        s_save_session (&to, CONTAINER (node, state_session_t, node), record);
+    HASH_EACH (&self->sessions, state_session_t, session)
+        s_save_session (&to, session, record);
     for (const list_t *link = self->closed.next; link != &self->closed; link = link->next)
         s_save_closed (&to, CONTAINER (link, const state_session_t, link), record);
     for (uint32_t i = 0; i < self->n_rms; i++)
@@ -213,12 +211,11 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
         state_damage_record (&self->damage[i], record);
         s_save (&to, self->damage[i].number, record);
     }
-    for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
-         node = hash_step (&self->participants, &cursor))
+    HASH_EACH (&self->participants, state_participant_t, participant)
         /* A participant needs up to three records: the Elected and the PreDecided of its last attempt, and a
          * later Elected. */
         for (int i = 0; i < 3; i++)
-            if (state_participant_record (CONTAINER (node, state_participant_t, node), i, record))
+            if (state_participant_record (participant, i, record))
                 s_save (&to, 0, record);
     free (record);
 

@@ -84,23 +84,18 @@ void state_participant_remove (state_t *self, const gtrid_t *gtrid)
 
 void state_participants_remove (state_t *self, uint64_t session)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
-         node = hash_step (&self->participants, &cursor)) {
-        state_participant_t *participant = CONTAINER (node, state_participant_t, node);
+    HASH_EACH (&self->participants, state_participant_t, participant) {
         if (participant->gtrid.session != session)
             continue;
-        hash_remove (&self->participants, node);
+        hash_remove (&self->participants, &participant->node);
         s_free (participant);
     }
 }
 
 void state_participants_fini (state_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
-         node = hash_step (&self->participants, &cursor))
-        s_free (CONTAINER (node, state_participant_t, node));
+    HASH_EACH (&self->participants, state_participant_t, participant)
+        s_free (participant);
     hash_fini (&self->participants);
 }
 

@@ -49,8 +49,7 @@ void gtx_table_destroy (gtx_table_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
-    hash_cursor_t cursor;
-    for (gtx_t *gtx = gtx_table_begin (self, &cursor); gtx; gtx = gtx_table_step (self, &cursor))
+    HASH_EACH (&self->transactions, gtx_t, gtx)
         gtx_table_forget (self, gtx);
 
     ASSERT (self->shares.count == 0 && self->timers.count == 0);
@@ -132,16 +131,9 @@ void gtx_table_remove (gtx_table_t *self, gtx_t *gtx)
     gtx_table_forget (self, gtx);
 }
 
-gtx_t *gtx_table_begin (const gtx_table_t *self, hash_cursor_t *cursor)
+const hash_t *gtx_table_all (const gtx_table_t *self)
 {
-    hash_node_t *node = hash_begin (&self->transactions, cursor);
-    return node ? CONTAINER (node, gtx_t, node) : NULL;
-}
-
-gtx_t *gtx_table_step (const gtx_table_t *self, hash_cursor_t *cursor)
-{
-    hash_node_t *node = hash_step (&self->transactions, cursor);
-    return node ? CONTAINER (node, gtx_t, node) : NULL;
+    return &self->transactions;
 }
 
 gtx_t *gtx_table_first_of (const gtx_table_t *self, uint64_t session)
@@ -167,13 +159,9 @@ bool gtx_table_is_full (const gtx_table_t *self)
 static uint32_t s_count_of (const gtx_table_t *self, uint64_t principal)
 {
     uint32_t count = 0;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->shares, &cursor); node;
-         node = hash_step (&self->shares, &cursor)) {
-        const share_t *share = CONTAINER (node, share_t, node);
+    HASH_EACH (&self->shares, const share_t, share)
         if (share->principal == principal)
             count += share->count;
-    }
     return count;
 }
 

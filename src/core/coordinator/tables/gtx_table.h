@@ -35,10 +35,8 @@ void gtx_table_forget (gtx_table_t *self, gtx_t *gtx);
 /* Frees a transaction that has reached its end. */
 void gtx_table_remove (gtx_table_t *self, gtx_t *gtx);
 
-/* Returns the first of all transactions, or NULL.  The rules of hash_begin apply. */
-gtx_t *gtx_table_begin (const gtx_table_t *self, hash_cursor_t *cursor);
-
-gtx_t *gtx_table_step (const gtx_table_t *self, hash_cursor_t *cursor);
+/* Returns all transactions, for HASH_EACH. */
+const hash_t *gtx_table_all (const gtx_table_t *self);
 
 /* Returns the oldest transaction of this session, or NULL. */
 gtx_t *gtx_table_first_of (const gtx_table_t *self, uint64_t session);

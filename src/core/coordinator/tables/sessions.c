@@ -87,13 +87,10 @@ static void s_free_forgotten (sessions_t *self)
     if (self->leases.count < 2 * self->state->sessions.count)
         return;
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
-         node = hash_step (&self->leases, &cursor)) {
-        lease_t *lease = CONTAINER (node, lease_t, node);
+    HASH_EACH (&self->leases, lease_t, lease) {
         if (state_session (self->state, lease->session))
             continue;
-        hash_remove (&self->leases, node);
+        hash_remove (&self->leases, &lease->node);
         free (lease);
     }
 }
@@ -112,10 +109,7 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
     list_init (&self->openings);
     self->lease_due_ms = NEVER_MS;
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
         lease_t *lease = s_add_lease (self, session);
         if (session->closed)
             continue;
@@ -135,10 +129,8 @@ void sessions_destroy (sessions_t **self_p)
     if (!self)
         return;
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
-         node = hash_step (&self->leases, &cursor))
-        free (CONTAINER (node, lease_t, node));
+    HASH_EACH (&self->leases, lease_t, lease)
+        free (lease);
 
     hash_fini (&self->leases);
     LIST_EACH (&self->openings, link)
@@ -238,13 +230,9 @@ static uint32_t s_count_of (const sessions_t *self, uint64_t peer)
         if (CONTAINER (link, opening_t, link)->peer == peer)
             count++;
 
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session)
         if (!session->closed && s_lease (self, session)->peer == peer)
             count++;
-    }
     return count;
 }
 
@@ -492,10 +480,7 @@ static void s_expire (sessions_t *self, const state_session_t *session)
 void sessions_tick (sessions_t *self)
 {
     uint64_t next = NEVER_MS;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
         const lease_t *lease = s_lease (self, session);
         if (session->closed || lease->state != LEASE_RUNNING)
             continue;
@@ -509,21 +494,14 @@ void sessions_tick (sessions_t *self)
 
 void sessions_close_lapsed (sessions_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session)
         if (!session->closed && kv_session_info (self->state->kv, session->number).lapsed)
             s_close (self, session);
-    }
 }
 
 void sessions_announce_members (sessions_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
         const lease_t *lease = s_lease (self, session);
         if (session->closed || lease->state != LEASE_RUNNING || !lease->route)
             continue;
@@ -537,10 +515,7 @@ void sessions_announce_directory (sessions_t *self)
     uint32_t count;
     const rm_entry_t *entries = directory_entries (self->directory, &count);
     directory_new_version (self->directory);
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
-         node = hash_step (&self->state->sessions, &cursor)) {
-        const state_session_t *session = CONTAINER (node, state_session_t, node);
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
         const lease_t *lease = s_lease (self, session);
         if (!session->closed && lease->route)
             directory_send (self->directory, lease->route, session->number, entries, count);
