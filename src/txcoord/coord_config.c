@@ -101,14 +101,6 @@ static int s_parse_members (const config_t *config, member_t *members, uint32_t 
     return TXC_OK;
 }
 
-static const member_t *s_find (const member_t *members, uint32_t n, uint32_t id)
-{
-    for (uint32_t i = 0; i < n; i++)
-        if (members[i].id == id)
-            return &members[i];
-    return NULL;
-}
-
 /* Returns the endpoint at which others reach this replica: coordinator/advertise, else its entry in the list
  * of members, else an endpoint that it listens on.  Returns "" if there is none. */
 static const char *s_advertised (const config_t *config, const member_t *listed)
@@ -164,7 +156,7 @@ static int s_check_group (const config_t *config, errinfo_t *error)
     if (rc)
         return rc;
 
-    const member_t *me = s_find (members, n, (uint32_t) config_int (config, "coordinator/replica"));
+    const member_t *me = member_find (members, n, (uint32_t) config_int (config, "coordinator/replica"));
     const char *advertise = config_string (config, "coordinator/advertise");
     if (advertise && net_check_endpoint (advertise, false, NULL))
         return error_set (error, TXC_ECONFIG,
@@ -212,7 +204,7 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
     int rc = s_parse_members (config, settings->members, &settings->n_members, NULL);
     ASSERT (rc == TXC_OK);
     copy_text (settings->endpoint, sizeof settings->endpoint,
-               s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
+               s_advertised (config, member_find (settings->members, settings->n_members, settings->id)));
 
     /* Limit the history to a fifth of the log, which must hold two checkpoints and the entries between them.
      * The checkpoint must also stay below CHECKPOINT_MAX, or other replicas could not receive it. */

@@ -11,14 +11,6 @@
 
 /* --- the group ---------------------------------------------------------------------------- */
 
-static const member_t *s_member (const replica_status_t *status, uint32_t id)
-{
-    for (uint32_t i = 0; i < status->n_members; i++)
-        if (status->members[i].id == id)
-            return &status->members[i];
-    return NULL;
-}
-
 static status_member_t s_replica (const coord_t *self, const replica_status_t *status, uint32_t id,
                                   const char *endpoint, uint64_t disk, region_t *region)
 {
@@ -62,7 +54,7 @@ json_t *coord_group_list (const coord_t *self)
 
     for (size_t i = 0; i < self->n_peers; i++) {
         const coord_peer_t *peer = &self->peers[i];
-        bool asks_to_join = peer->disk && !s_member (&status, peer->id);
+        bool asks_to_join = peer->disk && !member_find (status.members, status.n_members, peer->id);
         if (asks_to_join)
             status_member_list_add (&answer.joining,
                                     s_replica (self, &status, peer->id, peer->endpoint, peer->disk, &region),
@@ -148,7 +140,7 @@ static bool s_removes_majority (const coord_t *self, const event_t *event)
     replica_status (self->replica, &status);
     if (event->type != EVENT_MEMBER_REMOVE || status.leader != status.id)
         return false;
-    if (event->replica == status.id || !s_member (&status, event->replica))
+    if (event->replica == status.id || !member_find (status.members, status.n_members, event->replica))
         return false; /* The core refuses these requests. */
 
     uint32_t n_running = 1; /* the leader */

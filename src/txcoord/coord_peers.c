@@ -90,20 +90,12 @@ static bool s_are_connections_current (const coord_t *self, const replica_status
            memcmp (self->members, status->members, status->n_members * sizeof *status->members) == 0;
 }
 
-static bool s_lists (const member_t *members, uint32_t n_members, uint32_t id)
-{
-    for (uint32_t i = 0; i < n_members; i++)
-        if (members[i].id == id)
-            return true;
-    return false;
-}
-
 /* Only a former member was removed.  A joining replica is missing from the list, too, until it is added. */
 static void s_report_removal (const coord_t *self, const replica_status_t *status)
 {
-    bool was_member = s_lists (self->members, self->n_members, status->id) ||
-                      s_lists (self->group.members, self->group.n_members, status->id);
-    if (was_member && status->n_members > 0 && !s_lists (status->members, status->n_members, status->id))
+    bool was_member = member_find (self->members, self->n_members, status->id) ||
+                      member_find (self->group.members, self->group.n_members, status->id);
+    if (was_member && status->n_members > 0 && !member_find (status->members, status->n_members, status->id))
         report_line (REPORT_ERROR, NULL,
                      "replica %u was removed from the group, and never votes again: stop it. To rejoin, this "
                      "machine needs an empty log and a new number (txctl replace)",
@@ -112,7 +104,7 @@ static void s_report_removal (const coord_t *self, const replica_status_t *statu
 
 static void s_report_lost_disk (const replica_status_t *status)
 {
-    if (!status->voter && s_lists (status->members, status->n_members, status->id))
+    if (!status->voter && member_find (status->members, status->n_members, status->id))
         report_line (
             REPORT_ERROR, NULL,
             "replica %u has lost what it had confirmed to the group, and never votes again: its log is "

@@ -23,6 +23,7 @@
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/read_index.h"
 #include "core/coordinator/tables/sessions.h"
+#include "base/heap.h"
 
 #define REPLICA_MAGIC 0x7c03e911u
 
@@ -595,24 +596,19 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     return rc;
 }
 
-static uint64_t s_min (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t replica_next_ms (const replica_t *self)
 {
     uint64_t next = paxos_next_ms (self->context.paxos);
     if (!self->leadership)
         return next;
 
-    next = s_min (next, gtx_table_next_ms (self->leadership->table));
-    next = s_min (next, barriers_next_ms (self->leadership->barriers));
-    next = s_min (next, directory_next_ms (self->leadership->directory));
-    next = s_min (next, sessions_next_ms (self->leadership->sessions));
-    next = s_min (next, kv_server_next_ms (self->leadership->kv_server));
-    next = s_min (next, snapshots_next_ms (self->snapshots));
-    return s_min (next, self->age_due_ms);
+    next = earlier_ms (next, gtx_table_next_ms (self->leadership->table));
+    next = earlier_ms (next, barriers_next_ms (self->leadership->barriers));
+    next = earlier_ms (next, directory_next_ms (self->leadership->directory));
+    next = earlier_ms (next, sessions_next_ms (self->leadership->sessions));
+    next = earlier_ms (next, kv_server_next_ms (self->leadership->kv_server));
+    next = earlier_ms (next, snapshots_next_ms (self->snapshots));
+    return earlier_ms (next, self->age_due_ms);
 }
 
 replica_parts_t replica_parts (const replica_t *self)

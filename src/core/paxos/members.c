@@ -25,14 +25,6 @@
 /* A new replica has caught up if its disk lacks at most this number of slots. */
 enum { CATCH_UP_SLOTS = 4096 };
 
-static const member_t *s_find (const member_t *members, uint32_t n, uint32_t id)
-{
-    for (uint32_t i = 0; i < n; i++)
-        if (members[i].id == id)
-            return &members[i];
-    return NULL;
-}
-
 static bool s_is_mine (const paxos_t *self, const member_t *member)
 {
     return member && member->disk == self->disk;
@@ -40,7 +32,7 @@ static bool s_is_mine (const paxos_t *self, const member_t *member)
 
 bool paxos_is_impostor (const paxos_t *self, const paxos_peer_t *peer)
 {
-    const member_t *member = s_find (self->members, self->n_members, peer->id);
+    const member_t *member = member_find (self->members, self->n_members, peer->id);
     return member && member->disk && member->disk != peer->disk;
 }
 
@@ -63,7 +55,7 @@ void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
     memcpy (self->members, record->members, record->n_members * sizeof *record->members);
     self->members_slot = slot;
 
-    bool voter = s_is_mine (self, s_find (self->members, self->n_members, self->config.id));
+    bool voter = s_is_mine (self, member_find (self->members, self->n_members, self->config.id));
     self->voters = 0;
     self->knows_disks = true;
     for (uint32_t i = 0; i < self->n_members; i++)
@@ -176,7 +168,7 @@ paxos_refusal_t paxos_check_add (paxos_t *self, uint32_t id)
     if (refusal)
         return refusal;
 
-    if (s_find (self->members, self->n_members, id))
+    if (member_find (self->members, self->n_members, id))
         return PAXOS_IS_MEMBER;
     if (id <= self->max_member)
         return PAXOS_NUMBER_WAS_USED;
@@ -211,7 +203,7 @@ paxos_refusal_t paxos_check_remove (paxos_t *self, uint32_t id)
     if (refusal)
         return refusal;
 
-    if (!s_find (self->members, self->n_members, id))
+    if (!member_find (self->members, self->n_members, id))
         return PAXOS_IS_NO_MEMBER;
     if (self->n_members == 1)
         return PAXOS_IS_LAST_MEMBER;
@@ -239,7 +231,7 @@ int paxos_move (paxos_t *self, const member_t *member)
     if (refusal)
         return paxos_refusal_code (refusal);
 
-    const member_t *old = s_find (self->members, self->n_members, member->id);
+    const member_t *old = member_find (self->members, self->n_members, member->id);
     if (!old)
         return TXC_EINVAL;
 
@@ -342,7 +334,7 @@ void paxos_join_tick (paxos_t *self)
 
     self->join_due_ms = NEVER_MS;
     paxos_note_durable_slot (self);
-    const member_t *me = s_find (self->members, self->n_members, self->config.id);
+    const member_t *me = member_find (self->members, self->n_members, self->config.id);
     if (self->voter && me && strcmp (me->endpoint, self->config.endpoint) == 0)
         return;
 
@@ -350,7 +342,7 @@ void paxos_join_tick (paxos_t *self)
     for (uint32_t i = 0; i < self->config.n_members; i++)
         s_ask (self, self->config.members[i].id);
     for (uint32_t i = 0; i < self->n_members; i++)
-        if (!s_find (self->config.members, self->config.n_members, self->members[i].id))
+        if (!member_find (self->config.members, self->config.n_members, self->members[i].id))
             s_ask (self, self->members[i].id);
 }
 
@@ -363,7 +355,7 @@ int paxos_on_join (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     if (self->role != PAXOS_LEADING)
         return update_refuse (self->update, message, TXC_ENOTLEADER, "this replica does not lead");
 
-    const member_t *known = s_find (self->members, self->n_members, from->id);
+    const member_t *known = member_find (self->members, self->n_members, from->id);
     from->durable = message->paxos.join.durable;
     if (known) {
         bool has_right_disk = known->disk == 0 || known->disk == joiner->disk;

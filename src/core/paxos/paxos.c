@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/heap.h"
 
 #define PAXOS_MAGIC 0x7c09a405u
 
@@ -351,23 +352,18 @@ void paxos_tick (paxos_t *self)
     paxos_roll_call_tick (self);
 }
 
-static uint64_t s_min (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t paxos_next_ms (const paxos_t *self)
 {
     if (!self->started)
         return NEVER_MS;
 
-    uint64_t next = s_min (self->election_due_ms, self->heartbeat_due_ms);
+    uint64_t next = earlier_ms (self->election_due_ms, self->heartbeat_due_ms);
     if (self->unsent && self->role >= PAXOS_RECOVERING)
-        next = self->unsent_forced ? self->now_ms : s_min (next, self->unsent_due_ms);
-    next = s_min (next, self->fetch_due_ms);
-    next = s_min (next, self->join_due_ms);
-    next = s_min (next, self->roll_call.due_ms);
-    return s_min (next, self->transfer_due_ms);
+        next = self->unsent_forced ? self->now_ms : earlier_ms (next, self->unsent_due_ms);
+    next = earlier_ms (next, self->fetch_due_ms);
+    next = earlier_ms (next, self->join_due_ms);
+    next = earlier_ms (next, self->roll_call.due_ms);
+    return earlier_ms (next, self->transfer_due_ms);
 }
 
 bool paxos_is_message (unsigned type)

@@ -210,4 +210,13 @@ static inline uint64_t token_bit (uint64_t token)
     return UINT64_C (1) << token / 2 % 64;
 }
 
+/* Returns the member with this id, or NULL. */
+static inline const member_t *member_find (const member_t *members, uint32_t n, uint32_t id)
+{
+    for (uint32_t i = 0; i < n; i++)
+        if (members[i].id == id)
+            return &members[i];
+    return NULL;
+}
+
 #endif

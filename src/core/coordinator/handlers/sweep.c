@@ -86,13 +86,6 @@ static void s_collect (void *arg, const past_t *past)
     buffer_add (arg, past, sizeof *past);
 }
 
-static int s_order (uint64_t a, uint64_t b)
-{
-    if (a != b)
-        return a < b ? -1 : 1;
-    return 0;
-}
-
 static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const past_t *past)
 {
     if (past->due == DUE_HEURISTIC)
@@ -151,10 +144,10 @@ static int s_by_key (const void *left, const void *right)
 {
     const marker_t *a = &((const s_row_t *) left)->marker, *b = &((const s_row_t *) right)->marker;
     if (a->session != b->session)
-        return s_order (a->session, b->session);
+        return history_order (a->session, b->session);
     if (a->n != b->n)
-        return s_order (a->n, b->n);
-    return s_order (a->token, b->token);
+        return history_order (a->n, b->n);
+    return history_order (a->token, b->token);
 }
 
 static void s_note_due (void *arg, const past_t *past)

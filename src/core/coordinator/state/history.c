@@ -148,16 +148,9 @@ static s_block_t *s_open (history_t *self)
     return block;
 }
 
-static int s_order (uint64_t a, uint64_t b)
-{
-    if (a != b)
-        return a < b ? -1 : 1;
-    return 0;
-}
-
 static int s_by_transaction (const past_t *a, const past_t *b)
 {
-    return a->session != b->session ? s_order (a->session, b->session) : s_order (a->n, b->n);
+    return a->session != b->session ? history_order (a->session, b->session) : history_order (a->n, b->n);
 }
 
 const int past_codes[] = {[PAST_COMMITTED] = TXC_OK,
@@ -168,7 +161,7 @@ const int past_codes[] = {[PAST_COMMITTED] = TXC_OK,
 int past_by_slot (const void *left, const void *right)
 {
     const past_t *a = left, *b = right;
-    return a->slot != b->slot ? s_order (a->slot, b->slot) : s_order (a->token, b->token);
+    return a->slot != b->slot ? history_order (a->slot, b->slot) : history_order (a->token, b->token);
 }
 
 static int s_by_transaction_and_slot (const void *left, const void *right)

@@ -125,4 +125,10 @@ bool history_is_unswept (const history_t *self, uint32_t rm, uint64_t session, u
 void history_save (const history_t *self, buffer_t *headers, parts_t *entries);
 bool history_load (history_t *self, const uint8_t *bytes, size_t size);
 
+/* Compares two numbers for qsort. */
+static inline int history_order (uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
 #endif
