@@ -297,53 +297,38 @@ static const char *s_why_not_forgotten (int rc)
     }
 }
 
-static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request)
+static json_t *s_forget_agent (coord_t *self, const json_t *request)
 {
     const char *name = json_string_value (json_object_get (request, "agent"));
     event_t event = {.type = EVENT_AGENT_FORGET, .text = name ? name : ""};
-    if (!coord_answer_may_hold (self)) {
-        coord_answer (self, route, coord_answer_busy());
-        return;
-    }
 
     int rc = coord_step (self, &event);
-    if (rc) {
-        coord_answer (self, route, coord_answer_error (rc, s_why_not_forgotten (rc)));
-        return;
-    }
+    if (rc)
+        return coord_answer_error (rc, s_why_not_forgotten (rc));
 
     report_line (REPORT_WARNING, NULL,
                  "agent %s is forgotten: an operator says that the resource managers which it no longer "
                  "serves are gone",
                  name);
-    coord_answer_hold (
-        self, route,
-        coord_answer_change ("the agent is forgotten; the coordinator no longer waits for the resource "
-                             "managers that it has stopped serving"));
+    return coord_answer_change ("the agent is forgotten; the coordinator no longer waits for the resource "
+                                "managers that it has stopped serving");
 }
 
-static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
+static json_t *s_accept_log (coord_t *self, const json_t *request)
 {
     const char *who = json_string_value (json_object_get (request, "operator"));
-    if (!coord_answer_may_hold (self)) {
-        coord_answer (self, route, coord_answer_busy());
-        return;
-    }
 
     int rc = coord_step (self, &(event_t){.type = EVENT_ACCEPT_LOG});
     if (rc) {
         const char *why = rc == TXC_ENOTA ? "there is nothing to accept: no database has rejected the log"
                                           : txc_strerror (rc);
-        coord_answer (self, route, coord_answer_error (rc, why));
-        return;
+        return coord_answer_error (rc, why);
     }
 
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
                  who ? who : "?");
-    coord_answer_hold (
-        self, route,
-        coord_answer_change ("the log is accepted as an older copy, and older sessions are closed; "
-                             "txctl status says what is left to do"));
+    return coord_answer_change ("the log is accepted as an older copy, and older sessions are closed; "
+                                "txctl status says what is left to do");
 }
 
 static const char *s_why_no_consent (int rc)
@@ -362,30 +347,22 @@ static const char *s_why_no_consent (int rc)
     }
 }
 
-static void s_accept_database (coord_t *self, uint64_t route, const json_t *request)
+static json_t *s_accept_database (coord_t *self, const json_t *request)
 {
     const char *rm = json_string_value (json_object_get (request, "rm"));
     const char *agent = json_string_value (json_object_get (request, "agent"));
     const char *who = json_string_value (json_object_get (request, "operator"));
-    if (!coord_answer_may_hold (self)) {
-        coord_answer (self, route, coord_answer_busy());
-        return;
-    }
 
     int rc = TXC_EINVAL;
     if (rm && agent)
         rc = coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent});
-    if (rc) {
-        coord_answer (self, route, coord_answer_error (rc, s_why_no_consent (rc)));
-        return;
-    }
+    if (rc)
+        return coord_answer_error (rc, s_why_no_consent (rc));
 
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts the database of agent %s as %s",
                  who ? who : "?", agent, rm);
-    coord_answer_hold (self, route,
-                       coord_answer_change (
-                           "agent %s serves %s now; txctl lost %s lists the commits that this database lacks",
-                           agent, rm, rm));
+    return coord_answer_change (
+        "agent %s serves %s now; txctl lost %s lists the commits that this database lacks", agent, rm, rm);
 }
 
 /* --- locks ---------------------------------------------------------------------------------- */
@@ -498,25 +475,17 @@ static const char *s_why_not_broken (int rc)
 /* The answers say that the lock no longer waits, and not that this request has broken it.  The guarded
  * transactions can have ended by themselves, or a former leader can have applied an earlier copy of the
  * request. */
-static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
+static json_t *s_break_lock (coord_t *self, const json_t *request)
 {
     const char *lock = json_string_value (json_object_get (request, "lock"));
     const char *who = json_string_value (json_object_get (request, "operator"));
-    if (!coord_answer_may_hold (self)) {
-        coord_answer (self, route, coord_answer_busy());
-        return;
-    }
 
     int rc = coord_step (self, &(event_t){.type = EVENT_LOCK_BREAK, .text = lock ? lock : ""});
-    if (rc) {
-        coord_answer (self, route, coord_answer_error (rc, s_why_not_broken (rc)));
-        return;
-    }
+    if (rc)
+        return coord_answer_error (rc, s_why_not_broken (rc));
 
     report_line (REPORT_WARNING, NULL, "operator %.60s breaks the lock %s", who ? who : "?", lock);
-    coord_answer_hold (
-        self, route,
-        coord_answer_change ("the lock no longer waits for the transactions of its former holders"));
+    return coord_answer_change ("the lock no longer waits for the transactions of its former holders");
 }
 
 /* --- requests --------------------------------------------------------------------------- */
@@ -566,10 +535,11 @@ static void s_take_gateway_report (coord_t *self, uint64_t route, const json_t *
         coord_answer (self, route, coord_answer_error (TXC_EINVAL, "the report lacks a field"));
 }
 
-/* A command has one of read, change and group_event. */
+/* A command has one of read, step, change and group_event. */
 typedef struct command {
     const char *name;
     json_t *(*read) (const coord_t *self, const json_t *request);
+    json_t *(*step) (coord_t *self, const json_t *request);                /* passes one event to the core */
     void (*change) (coord_t *self, uint64_t route, const json_t *request); /* answers by itself */
     event_type_t group_event;
     bool on_followers; /* every replica answers it, not only the leader */
@@ -589,11 +559,11 @@ static const command_t s_commands[] = {
     {"clients", .read = s_clients},
     {"lock-list", .read = s_list_locks},
     {"resolve", .change = s_resolve},
-    {"agent-forget", .change = s_forget_agent},
-    {"accept-log", .change = s_accept_log},
-    {"accept-database", .change = s_accept_database},
-    {"acknowledge", .change = coord_damage_acknowledge},
-    {"lock-break", .change = s_break_lock},
+    {"agent-forget", .step = s_forget_agent},
+    {"accept-log", .step = s_accept_log},
+    {"accept-database", .step = s_accept_database},
+    {"acknowledge", .step = coord_damage_acknowledge},
+    {"lock-break", .step = s_break_lock},
     {"leader-transfer", .group_event = EVENT_TRANSFER},
     {"member-add", .group_event = EVENT_MEMBER_ADD},
     {"member-remove", .group_event = EVENT_MEMBER_REMOVE},
@@ -616,6 +586,16 @@ static json_t *s_unknown_command (void)
         snprintf (text + strlen (text), sizeof text - strlen (text), " %s%s", command->name,
                   command[1].name ? "," : "");
     return coord_answer_error (TXC_EINVAL, text);
+}
+
+/* A refusal is sent at once, and a success when the change is applied. */
+static void s_step (coord_t *self, uint64_t route, const command_t *command, const json_t *request)
+{
+    json_t *answer = coord_answer_may_hold (self) ? command->step (self, request) : coord_answer_busy();
+    if (json_is_true (json_object_get (answer, "ok")))
+        coord_answer_hold (self, route, answer);
+    else
+        coord_answer (self, route, answer);
 }
 
 static void s_run (coord_t *self, uint64_t route, const char *name, const json_t *request)
@@ -643,6 +623,8 @@ static void s_run (coord_t *self, uint64_t route, const char *name, const json_t
         coord_answer (self, route, coord_answer_not_leader (&status));
     else if (command->read)
         coord_answer (self, route, command->read (self, request));
+    else if (command->step)
+        s_step (self, route, command, request);
     else if (command->change)
         command->change (self, route, request);
     else

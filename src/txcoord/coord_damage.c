@@ -91,26 +91,17 @@ status_damage_list_t coord_damage_list (const coord_t *self, region_t *region)
     return (status_damage_list_t){items, n};
 }
 
-void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *request)
+json_t *coord_damage_acknowledge (coord_t *self, const json_t *request)
 {
     json_int_t number = json_integer_value (json_object_get (request, "number"));
     const char *who = json_string_value (json_object_get (request, "operator"));
-    if (!coord_answer_may_hold (self)) {
-        coord_answer (self, route, coord_answer_busy());
-        return;
-    }
 
     int rc = coord_step (self, &(event_t){.type = EVENT_ACKNOWLEDGE, .number = (uint64_t) number});
-    if (rc) {
-        coord_answer (self, route,
-                      coord_answer_error (rc, rc == TXC_EINVAL ? "no damage has this number: see txctl damage"
-                                                               : txc_strerror (rc)));
-        return;
-    }
+    if (rc)
+        return coord_answer_error (rc, rc == TXC_EINVAL ? "no damage has this number: see txctl damage"
+                                                        : txc_strerror (rc));
 
     report_line (REPORT_WARNING, NULL, "operator %.60s acknowledges the damage up to number %lld",
                  who ? who : "?", (long long) number);
-    coord_answer_hold (
-        self, route,
-        coord_answer_change ("the damage up to number %lld is acknowledged", (long long) number));
+    return coord_answer_change ("the damage up to number %lld is acknowledged", (long long) number);
 }

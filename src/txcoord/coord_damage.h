@@ -13,7 +13,7 @@
 /* Returns the list "damage" of a status. */
 status_damage_list_t coord_damage_list (const coord_t *self, region_t *region);
 
-/* Carries out the command "acknowledge", and answers it. */
-void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *request);
+/* Carries out the command "acknowledge", and returns its answer. */
+json_t *coord_damage_acknowledge (coord_t *self, const json_t *request);
 
 #endif
