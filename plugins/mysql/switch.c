@@ -7,8 +7,6 @@
  */
 #include "config.h"
 
-#include "base/check.h"
-
 #include "mysql/admin/admin.h"
 #include "mysql/branch/branch.h"
 #include "mysql/recovery/recovery.h"

@@ -7,10 +7,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "net/replica_links.h"
 #include "base/heap.h"

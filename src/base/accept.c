@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/accept.h"
 
-#include <string.h>
-
 #include "base/mem.h"
 
 bool accept_has (const char *list, const char *name)

@@ -4,7 +4,6 @@
 #include "libtxcoord-tx/process.h"
 
 #include <pthread.h>
-#include <string.h>
 #include <sys/types.h>
 #include <unistd.h>
 

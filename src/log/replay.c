@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "log/format.h"
 #include "log/reader.h"
 #include "log/recover.h"

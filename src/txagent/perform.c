@@ -5,11 +5,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
 #include "txagent/execute.h"

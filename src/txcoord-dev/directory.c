@@ -22,7 +22,6 @@
 #include "base/accept.h"
 #include "base/check.h"
 #include "base/id.h"
-#include "os/system.h"
 #include "plugin/setup.h"
 #include "os/secret.h"
 #include "os/file.h"

@@ -11,7 +11,6 @@
 #include "base/mem.h"
 #include "core/coordinator/state/history.h"
 #include "daemon/own_key.h"
-#include "daemon/report.h"
 #include "net/endpoint.h"
 #include "txcoord/coord.h"
 

@@ -2,7 +2,6 @@
 /* coord_step.c - passes one event to the core, and carries out its update. */
 #include "config.h"
 
-#include "base/check.h"
 #include "daemon/report.h"
 #include "os/system.h"
 #include "txcoord/coord.h"

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "daemon/resources.h"
 #include "daemon/notify.h"
 #include "os/program.h"

@@ -5,7 +5,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/check.h"
 #include "txctl/ctl.h"
 
 __attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)

@@ -5,7 +5,6 @@
 
 #include <string.h>
 
-#include "admin/endpoint.h"
 #include "base/mem.h"
 
 #define LOCAL    true

@@ -3,10 +3,7 @@
 #include "config.h"
 
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "base/check.h"
 #include "net/keyring.h"
 #include "txctl/ctl.h"
 

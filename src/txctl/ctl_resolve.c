@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/terminal.h"
 #include "txctl/ctl.h"
 #include "admin/endpoint.h"
 

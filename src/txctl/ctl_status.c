@@ -6,9 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
-#include "base/duration.h"
 #include "net/net.h"
 #include "txctl/ctl.h"
 

@@ -11,7 +11,6 @@
 #include "os/system.h"
 #include "txctl/apply/layout.h"
 #include "txctl/ctl.h"
-#include "txctl/files.h"
 
 enum { ASK_MS = 3000, PAUSE_MS = 500, WAIT_MS = 30000 };
 

@@ -4,7 +4,6 @@
 #include "txctl/log_json.h"
 
 #include <inttypes.h>
-#include <string.h>
 #include <time.h>
 
 #include "base/check.h"

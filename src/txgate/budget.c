@@ -14,7 +14,6 @@
 #include <txcoord/txc_async.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "txgate/api.h"
 
 enum {

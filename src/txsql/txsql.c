@@ -11,7 +11,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "os/system.h"
 #include "cli/usage.h"
 #include "admin/endpoint.h"

@@ -11,8 +11,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/id.h"
-#include "base/mem.h"
 #include "shared/schema.h"
 
 #include "mysql/admin/admin.h"

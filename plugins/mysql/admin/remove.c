@@ -11,9 +11,6 @@
  */
 #include "config.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "shared/removal.h"
 
 #include "administrator.h"

@@ -13,7 +13,6 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 
 #include "mysql/branch/branch.h"

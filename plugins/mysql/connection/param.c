@@ -14,8 +14,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/mem.h"
-
 #include "mysql/connection/connection.h"
 
 /* The limits of the server's types.  The server would silently change a value beyond them. */

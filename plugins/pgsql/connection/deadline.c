@@ -8,8 +8,6 @@
 
 #include <openssl/ssl.h>
 
-#include "base/check.h"
-
 void pg_sleep_ms (uint32_t ms)
 {
     waiting_for (-1, 0, (int) ms);

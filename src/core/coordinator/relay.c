@@ -2,7 +2,6 @@
 #include "core/coordinator/relay.h"
 
 #include "base/check.h"
-#include "base/hash.h"
 
 /* A relayed route has a flag, the number of the follower, and the follower's name for its own route. */
 enum { NAME_BITS = 40, REPLICA_BITS = 21 };

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "core/kv/private.h"
 
 /* The kinds of rows.  Each comment lists the row's numbers, and after a semicolon the item that follows the

@@ -9,8 +9,6 @@
  */
 #include "core/paxos/private.h"
 
-#include "base/check.h"
-
 /* Returns the progress that the message names.  Its run is 0 if there is none. */
 static paxos_progress_t s_named (const msg_t *message)
 {

@@ -29,7 +29,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
 #include "dialect/group_name.h"
 #include "libtxcoord/enlist/script.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/coordinator/handlers/replicated.h"
 
-#include "base/check.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/protocols/last.h"
 #include "core/coordinator/protocols/orders.h"

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/id.h"
 #include "base/mem.h"
 
 enum { BLOCK_FULL = 16384, BLOCK_FIRST = 64 };

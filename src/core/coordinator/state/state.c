@@ -4,8 +4,6 @@
 
 #include <string.h>
 
-#include "base/check.h"
-
 /* A position is the epoch's round, shifted by this many bits, plus the slot.  Two leaderships are at least
  * 4,096 rounds apart (paxos_campaign), so their positions cannot overlap. */
 enum { ROUND_SHIFT = 28 };

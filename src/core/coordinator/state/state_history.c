@@ -15,7 +15,6 @@
  * The rest of this file handles heuristic ends.  They can change the result of a transaction after its group
  * was added, and can leave a marker where none was expected.
  */
-#include <string.h>
 
 #include "base/check.h"
 #include "core/coordinator/state/internal.h"
