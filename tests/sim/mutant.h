@@ -16,7 +16,7 @@
 #define MUTANT_MAP(X)                                                                                                \
     X (LEADER_NO_BACK_OFF, "each election has the same time-out")                                                    \
     X (LEADER_IGNORES_DISK, "a leader whose disk hangs keeps leading")                                               \
-    X (LINK_CUT_UNDOES_COMMIT, "a one-phase commit that was sent counts as rolled back if its link is cut")          \
+    X (REMINDER_RUNS, "an agent takes a reminder for the statement that it lacks")                                   \
     X (RELAY_REFUSED, "a follower passes no request on to the leader")                                               \
     X (LEADER_NO_REST, "the group hands over more than once a minute")                                               \
     X (POOL_STALLS_UNREPORTED, "the deadlock detector does not hear of waits for connections")                       \

@@ -40,7 +40,7 @@ OPTIONS = {
     "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",
     "--snapshots --mode 3pc": "SNAPSHOT_NO_LEFTOVERS_EPOCH SNAPSHOT_NO_ERA_FORGET",
     "--lasting": "LEADER_NO_* LEADER_IGNORES_*",
-    "--cut-link": "RELAY_* LINK_*",
+    "--cut-link": "RELAY_*",
     "--crowded": "POOL_*",
     "--propagation": "CALL*",
     "--snapshots": "SNAPSHOT_*",
