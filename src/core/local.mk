@@ -89,12 +89,18 @@ noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
-	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
+	src/core/agent/db_sessions.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
 	src/core/agent/replication.c src/core/agent/replication.h src/core/agent/servers.c src/core/agent/servers.h \
 	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
-	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
+	src/core/agent/view.h \
+	src/core/agent/open/open.h src/core/agent/open/branch.h src/core/agent/open/statements.c \
+	src/core/agent/open/statements.h src/core/agent/open/table.c src/core/agent/open/states.c \
+	src/core/agent/open/replies.c src/core/agent/open/ending.c src/core/agent/open/checks.c \
+	src/core/agent/open/exec.c src/core/agent/open/results.c src/core/agent/open/application.c \
+	src/core/agent/open/leader.c src/core/agent/open/aborts.c src/core/agent/open/timers.c \
+	src/core/agent/open/queries.c \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \
 	src/core/agent/three_phase/peers.c src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
 	src/core/agent/three_phase/terminate.h src/core/agent/three_phase/three_phase.c \

@@ -7,4 +7,7 @@ tests/sim/libcoremutants.a: $(sources:.c=.o)
 %.o: %.c
 	$(COMPILE) -MMD -c -o $@ $<
 
+# A header that has moved is still listed in the old dependencies.
+%.h: ;
+
 -include $(sources:.c=.d)

@@ -14,7 +14,7 @@
 #include "core/agent/context.h"
 #include "core/agent/database.h"
 #include "core/agent/registration.h"
-#include "core/agent/open.h"
+#include "core/agent/open/open.h"
 #include "core/agent/principals.h"
 #include "core/agent/replication.h"
 #include "core/agent/resolve.h"
@@ -122,7 +122,7 @@ void agent_destroy (agent_t **self_p)
 
 /* --- requests about one branch ------------------------------------------------------------------- */
 
-/* A request goes to three_phase/ (in that mode), then to open.c, and last to resolve.c, which can ask the
+/* A request goes to three_phase/ (in that mode), then to open/, and last to resolve.c, which can ask the
  * database about any branch. */
 
 static void s_prepare (agent_t *self, const branch_id_t *id, const msg_t *prepare)

@@ -12,7 +12,7 @@
  *   registration.h registration with the coordinator, and its epoch
  *   principals.h   the key that may use each session
  *   database.h     one for each resource manager: lock, scan, sweep
- *   open.h         open branches: statements, prepare, one-phase commit
+ *   open/          open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
  *   db_sessions.h  database sessions: waits for locks, dead applications
  *   replication.h  one for each resource manager: how far its standbys are

@@ -94,7 +94,7 @@ typedef struct rm_facts {
 
     /* Written by three_phase/: */
     bool has_rows; /* the agent has read the participants' rows under its present lock, and acts for them */
-    /* Written by open.c: */
+    /* Written by open/: */
     queue_totals_t queue;
 } rm_facts_t;
 
@@ -126,7 +126,7 @@ typedef struct branch_vote {
     errinfo_t error;      /* the reason for a no */
 } branch_vote_t;
 
-/* A branch that moves from open.c to resolve.c. */
+/* A branch that moves from open/ to resolve.c. */
 typedef struct handover {
     uint64_t number;  /* work_t.branch */
     uint64_t sender;  /* the client that owns the branch (msg_t.sender) */
@@ -165,7 +165,7 @@ typedef struct context {
     uint64_t paused_ms; /* since when new transactions get no permits; NEVER_MS: they do */
 
     rm_facts_t rms[RMS_MAX];
-    /* A branch takes its permit along from open.c to resolve.c.  Databases with one budget have the same
+    /* A branch takes its permit along from open/ to resolve.c.  Databases with one budget have the same
      * object. */
     admission_t *admission[RMS_MAX];
 

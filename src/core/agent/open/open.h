@@ -32,8 +32,8 @@
  * A request that cannot be answered while the database works is kept, and is
  * handled again afterwards (NOTE_REQUEST).
  */
-#ifndef CORE_AGENT_OPEN_H
-#define CORE_AGENT_OPEN_H
+#ifndef CORE_AGENT_OPEN_OPEN_H
+#define CORE_AGENT_OPEN_OPEN_H
 
 #include "core/agent/context.h"
 #include "core/agent/view.h"

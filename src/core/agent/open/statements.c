@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/agent/statements.h"
+#include "core/agent/open/statements.h"
 
 #include <stdlib.h>
 

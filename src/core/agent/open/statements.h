@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * statements.h - the statements of one open branch.  Only open.c uses this.
+ * statements.h - the statements of one open branch.
  *
  * Statements run once, in the order of their arrival.  A statement keeps its
  * answer until its sender has acknowledged it, so that a repeated request is
  * answered and not run twice.  If its result was dropped, the answer is an error.
  */
-#ifndef CORE_AGENT_STATEMENTS_H
-#define CORE_AGENT_STATEMENTS_H
+#ifndef CORE_AGENT_OPEN_STATEMENTS_H
+#define CORE_AGENT_OPEN_STATEMENTS_H
 
 #include "base/list.h"
 #include "core/agent/context.h"
