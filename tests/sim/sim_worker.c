@@ -301,6 +301,8 @@ void sim_worker_start (sim_t *sim, sim_agent_t *agent, const work_t *work)
         s_cancel (agent, work);
         return;
     }
+    if (work->op == WORK_EXEC && work->snapshot == SNAPSHOT_NONE && !work->body && !sim_hostile)
+        sim_violation (sim, "no-statement", "%s runs a statement that it has not received", agent->proc.name);
     s_check_single (sim, agent, work);
     s_job_t *job = mem_calloc (1, sizeof *job);
     job->agent = agent;
