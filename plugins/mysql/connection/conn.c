@@ -70,7 +70,7 @@ bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session)
     bool own = false;
     s_lock (conn->rm);
     for (const txc_rm_conn_t *one = conn->rm->conns; one && !own; one = one->next)
-        own = one->session == session && one->server_start == conn->server_start;
+        own = one->session == session && one->server_run == conn->server_run;
     s_unlock (conn->rm);
     return own;
 }
@@ -329,22 +329,29 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
 
 /* --- connect, disconnect ------------------------------------------------------------------------ */
 
-/* This query returns the second in which the server started, as the clock minus the uptime.  One statement
- * reads both, so setting the clock does not change the result.  During the server's first second the query
- * sleeps for a second, so that any later start of the server gives a different result. */
-#define S_SERVER_START "SELECT UNIX_TIMESTAMP() - VARIABLE_VALUE + 0 * SLEEP(VARIABLE_VALUE = 0) FROM "
+/* This query identifies a run of a server.  The lower 32 bits are the second of its start, as the clock minus
+ * the uptime.  One statement reads both, so setting the clock does not change the result.  During the
+ * server's first second the query sleeps for a second, so that any later start of the server gives a
+ * different result.
+ *
+ * A replica can start in the same second as its primary, so the upper bits tell servers apart.  They come
+ * from variables that are constant during a run, which server_id is not. */
+#define S_SERVER_RUN                                                                                         \
+    "SELECT CRC32(CONCAT_WS(' ', @@hostname, @@port, @@datadir)) << 32"                                      \
+    " | (UNIX_TIMESTAMP() - VARIABLE_VALUE + 0 * SLEEP(VARIABLE_VALUE = 0)) FROM "
 
-static const char *s_server_start_sql (bool mariadb)
+static const char *s_server_run_sql (bool mariadb)
 {
-    return mariadb ? S_SERVER_START "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'"
-                   : S_SERVER_START "performance_schema.global_status WHERE VARIABLE_NAME = 'Uptime'";
+    return mariadb ? S_SERVER_RUN "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'"
+                   : S_SERVER_RUN "performance_schema.global_status WHERE VARIABLE_NAME = 'Uptime'";
 }
 
-static int s_server_start (txc_rm_conn_t *conn, txc_rm_error_t *error)
+static int s_server_run (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     char text[32];
-    int rc = my_value (conn, s_server_start_sql (conn->mariadb), text, sizeof text, error);
-    conn->server_start = strtoull (text, NULL, 10);
+    int rc = my_value (conn, s_server_run_sql (conn->mariadb), text, sizeof text, error);
+    conn->server_run = strtoull (text, NULL, 10);
+    conn->server_start = conn->server_run & UINT32_MAX;
     return rc;
 }
 
@@ -403,7 +410,7 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0 && conn->account == TXC_RM_RECOVERY)
         rc = s_recovery_begin (conn, error);
     if (rc == 0)
-        rc = s_server_start (conn, error);
+        rc = s_server_run (conn, error);
 
     char database[256] = "";
     if (rc == 0)
@@ -526,8 +533,8 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
          * statement runs on until its own time-out. */
         return error.code != TXC_ECONFIG;
 
-    uint64_t start; /* after a restart of the server, the session's id can belong to another client */
-    if (s_number (my, s_server_start_sql (conn->mariadb), &start) && start == conn->server_start) {
+    uint64_t run; /* after a restart or a failover, the session's id can belong to another client */
+    if (s_number (my, s_server_run_sql (conn->mariadb), &run) && run == conn->server_run) {
         char sql[64];
         int size = snprintf (sql, sizeof sql, "KILL QUERY %lu", conn->session);
         mysql_real_query (my, sql, (unsigned long) size);
@@ -564,15 +571,15 @@ static s_activity_t s_query_activity (const txc_rm_conn_t *conn, txc_rm_account_
     if (!my)
         return S_NO_ANSWER;
 
-    uint64_t start, works;
+    uint64_t run, works;
     char sql[sizeof S_WORKS + 24];
     snprintf (sql, sizeof sql, S_WORKS, conn->session);
-    bool has_answer = s_number (my, s_server_start_sql (conn->mariadb), &start) && s_number (my, sql, &works);
+    bool has_answer = s_number (my, s_server_run_sql (conn->mariadb), &run) && s_number (my, sql, &works);
     mysql_close (my);
 
     if (!has_answer)
         return S_NO_ANSWER;
-    return start == conn->server_start && works > 0 ? S_WORKING : S_NOT_WORKING;
+    return run == conn->server_run && works > 0 ? S_WORKING : S_NOT_WORKING;
 }
 
 static bool s_must_cut_off (const txc_rm_conn_t *conn, txc_rm_cut_t when)

@@ -221,7 +221,8 @@ struct txc_rm_conn {
                  down */
     /* The server's id of the session; constant, because cancel reads it from other threads. */
     unsigned long session;
-    uint64_t server_start; /* when the server was started, by its own clock; ids repeat after a restart */
+    uint64_t server_start; /* when the server was started, by its own clock */
+    uint64_t server_run;   /* identifies the server and this start; other runs use the same ids of sessions */
     bool mariadb;          /* false: the server is MySQL */
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     uint32_t schema_version;     /* as it was last read; 0: it is not known */

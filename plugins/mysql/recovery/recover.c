@@ -91,10 +91,10 @@ txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_
 
 /* --- fencing ------------------------------------------------------------------------------ */
 
-/* The numbers of sessions begin again when the server restarts. */
+/* After a restart or a failover, the number of the dead session can belong to a stranger. */
 static txc_rm_status_t s_kill_dead (txc_rm_conn_t *conn, const txc_rm_conn_t *dead, txc_rm_error_t *error)
 {
-    if (dead->server_start != conn->server_start || dead->session == conn->session)
+    if (dead->server_run != conn->server_run || dead->session == conn->session)
         return TXC_RM_OK;
 
     txc_rm_status_t status = my_kill (conn, dead->session, error);
@@ -115,7 +115,7 @@ txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
     if (my_connect (conn->rm, dead->account, &peer, error) != TXC_RM_OK)
         return TXC_RM_RETRY;
 
-    if (peer->server_start == conn->server_start)
+    if (peer->server_run == conn->server_run)
         status = s_kill_dead (peer, dead, error);
     else
         my_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "a new connection leads to another server");

@@ -210,6 +210,36 @@ static void stranger_is_not_killed_for_a_branch_from_before_the_restart (void **
     fx_end (&branch);
 }
 
+/* A failover leads the agent to another server, whose sessions have the same numbers. */
+static void stranger_is_not_killed_on_another_server_that_started_in_the_same_second (void **state)
+{
+    (void) state;
+    txc_rm_error_t error;
+    char socket[256];
+    snprintf (socket, sizeof socket, "%s.twin/sock", getenv ("TXC_TEST_SERVER"));
+    fx_server ("restart_with_twin");
+
+    /* Each connection raises the number of the twin's next session. */
+    txc_rm_t *twin = fx_open ("bank", "socket", socket);
+    txc_rm_conn_t *other = fx_recovery (fx_bank), *dead = NULL;
+    MYSQL *stranger = fx_app_connection();
+    do {
+        if (dead)
+            fx_disconnect (&dead);
+        assert_status (fx_rm->connection->connect (twin, TXC_RM_WORK, &dead, &error), TXC_RM_OK);
+    } while (fx_rm->sessions->session (dead) <= mysql_thread_id (stranger));
+    mysql_close (stranger);
+
+    stranger = s_stranger ((unsigned long) fx_rm->sessions->session (dead));
+    assert_status (fx_rm->connection->fence (other, dead, &error), TXC_RM_OK);
+    assert_int_equal (fx_try (stranger, "COMMIT"), 0);
+
+    mysql_close (stranger);
+    fx_disconnect (&dead);
+    fx_disconnect (&other);
+    fx_rm->connection->close (&twin);
+}
+
 int my_crash_tests (void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +250,8 @@ int my_crash_tests (void)
         cmocka_unit_test_setup (rolled_back_branch_reappears, fx_fresh),
         cmocka_unit_test_setup (unreachable_server_is_lost, fx_fresh),
         cmocka_unit_test_setup (stranger_is_not_killed_for_a_branch_from_before_the_restart, fx_fresh),
+        cmocka_unit_test_setup (stranger_is_not_killed_on_another_server_that_started_in_the_same_second,
+                                fx_fresh),
     };
     return cmocka_run_group_tests_name ("crashes", tests, fx_setup, fx_teardown);
 }

@@ -218,7 +218,7 @@ void fx_install (const char *database)
 void fx_server (const char *request)
 {
     assert_true (control_request (request));
-    if (strcmp (request, "start") == 0 || strcmp (request, "restart") == 0)
+    if (strstr (request, "start"))
         s_admin_connect();
 }
 

@@ -112,7 +112,8 @@ void fx_expect_ended (unsigned long session);
 /* Opens another administrator's connection, for use in a second thread. The caller closes it. */
 MYSQL *fx_admin_connection (void);
 /* Asks for "kill", "start", "restart" (a kill and a start), "freeze" or "thaw".  After a start, the
- * administrator is connected again. */
+ * administrator is connected again.  "restart_with_twin" also starts a copy of the server in the same second,
+ * whose directory ends in ".twin". */
 void fx_server (const char *request);
 
 /* --- branches ------------------------------------------------------------------------- */
