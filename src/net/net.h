@@ -174,7 +174,7 @@ bool net_has_route (const net_t *self, uint64_t route);
 void net_check_route (net_t *self, uint64_t route);
 
 /* Gives all collected frames to ZeroMQ.  Never waits: if ZeroMQ's queue is full, a frame is dropped and
- * counted. */
+ * counted.  For a peer of the listening socket, one more frame of up to 1 MiB is kept for a later flush. */
 void net_flush (net_t *self);
 
 /* Like net_flush, but holds a frame back for up to 20 ms if all its messages have may_wait set.  Later

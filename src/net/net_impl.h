@@ -83,7 +83,8 @@ enum {
 /* Begins a new window if the present one is over, and says how many reports that one has left out. */
 void net_renew_window (net_t *self);
 
-/* Gives a route's frame to ZeroMQ, or drops it.  True if the peer is gone, and the route is useless. */
+/* Gives a route's frame to ZeroMQ, keeps it for a later flush, or drops it.  True if the peer is gone, and
+ * the route is useless. */
 bool net_send_frame (net_t *self, route_t *route);
 
 uint64_t net_now_ms (void);

@@ -199,6 +199,11 @@ bool net_send_frame (net_t *self, route_t *route)
     if (s_send_bytes (self, route, bytes, size)) {
         self->counters.frames_out++;
         self->counters.messages_out += count;
+    } else if (errno == EAGAIN && !route->socket && count > 0 && size <= FRAME_BATCH_MAX) {
+        /* The peer's queue is full.  Its requests are repeated only rarely, so their answers wait. */
+        route->may_wait = true;
+        route->due_ms = 0;
+        return false;
     } else {
         is_gone = errno == EHOSTUNREACH;
         self->counters.dropped += count;
@@ -271,6 +276,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
             self->counters.dropped++;
             return TXC_ECONN;
         }
+        net_drop_frame (self, route); /* A peer with a full queue gets only one more frame. */
     }
 }
 

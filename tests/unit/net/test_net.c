@@ -495,8 +495,44 @@ static void test_a_peer_that_does_not_read (void **state)
     }
     net_counters_t counters = s_counters (server.net);
     assert_in_range (counters.messages_out, 1, FRAMES / 2);
-    assert_int_equal (counters.dropped, FRAMES - counters.messages_out);
+    assert_in_range (FRAMES - counters.messages_out - counters.dropped, 0, FRAME_BATCH_MAX / FRAME_BYTES);
     s_await (&client, (unsigned) counters.messages_out);
+
+    blob_destroy (&message.body);
+    net_destroy (&client.net);
+    net_destroy (&server.net);
+    unlink (endpoint + strlen ("ipc://"));
+}
+
+/* Each answer has a frame of its own, and there are more than both queues and the socket can hold. */
+static void test_small_answers_wait_for_a_slow_peer (void **state)
+{
+    (void) state;
+    enum { ANSWERS = 1000, ANSWER_BYTES = 900 };
+    char endpoint[64];
+    snprintf (endpoint, sizeof endpoint, "ipc:///tmp/txc-net-%d", (int) getpid());
+    net_config_t config = {.queue = 4};
+    s_seen_t server = {.net = s_listen (endpoint, &config)}, client = {.net = net_new (&config)};
+    s_send (client.net, net_connect (client.net, endpoint, NULL), 1);
+    net_flush (client.net);
+    s_await (&server, 1);
+
+    static const char rows[ANSWER_BYTES];
+    msg_t message = {.type = MSG_EXEC_REPLY, .gtrid = {1, 1, 1, MODE_2PC, false}, .rm = "bank"};
+    message.body = blob_new (rows, sizeof rows);
+    for (int i = 0; i < ANSWERS; i++) {
+        assert_int_equal (net_send (server.net, server.last_route, &message), TXC_OK);
+        net_flush (server.net);
+    }
+    assert_true (s_counters (server.net).messages_out < ANSWERS);
+    assert_int_equal (s_counters (server.net).dropped, 0);
+
+    for (uint64_t end_ms = s_now_ms() + PATIENCE_MS; client.messages < ANSWERS && s_now_ms() < end_ms;) {
+        net_flush (server.net);
+        net_poll (client.net, NULL, NULL, 0, 10);
+        net_receive (client.net, s_visit, &client, ANSWERS);
+    }
+    assert_int_equal (client.messages, ANSWERS);
 
     blob_destroy (&message.body);
     net_destroy (&client.net);
@@ -754,6 +790,7 @@ int main (void)
         cmocka_unit_test (test_a_peer_that_is_gone),
         cmocka_unit_test (test_an_absent_peer),
         cmocka_unit_test (test_a_peer_that_does_not_read),
+        cmocka_unit_test (test_small_answers_wait_for_a_slow_peer),
         cmocka_unit_test (test_large_frames_for_absent_peers),
         cmocka_unit_test (test_a_peer_that_fills_the_queue_and_leaves),
         cmocka_unit_test (test_the_table_of_routes_is_bounded),
