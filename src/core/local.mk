@@ -13,7 +13,7 @@ protocol_sources = \
 	src/core/protocol/numbers.h src/core/protocol/quorum.c src/core/protocol/quorum.h src/core/protocol/record.c \
 	src/core/protocol/record.h src/core/protocol/retry.h src/core/protocol/transitions.c \
 	src/core/protocol/transitions.h src/core/protocol/update.c src/core/protocol/update.h \
-	src/core/protocol/work.h
+	src/core/protocol/body.h src/core/protocol/work.h
 src_core_protocol_libprotocol_la_SOURCES = $(protocol_sources)
 
 # the replicated log
@@ -117,6 +117,11 @@ client_sources = \
 	src/core/client/tables/stopwatch.c src/core/client/tables/stopwatch.h \
 	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \
 	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
+	src/core/client/batches.c src/core/client/batches.h \
+	src/core/client/protocols/lists.c src/core/client/protocols/lists.h \
+	src/core/client/protocols/report.c src/core/client/protocols/report.h \
+	src/core/client/tables/lanes.c src/core/client/tables/lanes.h \
+	src/core/client/tables/statement_set.c src/core/client/tables/statement_set.h \
 	src/core/client/protocols/mixed.c src/core/client/protocols/mixed.h \
 	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \
 	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \

@@ -5,6 +5,7 @@
 #include "libtxcoord/transaction.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -37,7 +38,6 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
     loop_unlock (&engine->loop);
 
     MAGIC_SET (self, TX_MAGIC);
-    self->state = TX_STATE_OPEN;
     self->engine = engine;
     self->handle = handle;
     copy_text (self->label, sizeof self->label, options->name);
@@ -49,9 +49,8 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
     self->cancel = (cancel_t){
         .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
     self->outcome = TXC_PENDING;
-    self->failed_statement = -1;
 
-    if (!options->batch)
+    if (!gtrid_is_none (&gtrid))
         gtrid_format (&gtrid, self->gtrid);
     return self;
 }
@@ -60,9 +59,6 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
 static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options, engine_answer_t *answer,
                           errinfo_t *error)
 {
-    if (options->batch)
-        return client_acquire (client, error);
-
     client_event_t event = options_begin_event (options);
     engine_t *engine;
 
@@ -82,18 +78,6 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
         rc = client_run (client, &event, answer, &engine, error);
     return engine;
-}
-
-/* Forgets a parent that is no longer open, so that it does not keep a call out of other threads' batches. */
-static void s_check_parent (txc_tx_t *self)
-{
-    gtrid_t parent;
-    if (!self->parent[0] || !gtrid_parse (self->parent, strlen (self->parent), &parent))
-        return;
-
-    if (!client_is_active (loop_lock (&self->engine->loop), &parent))
-        self->parent[0] = '\0';
-    loop_unlock (&self->engine->loop);
 }
 
 txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *given, size_t size)
@@ -118,9 +102,7 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
         engine_answer_t answer = {0};
         engine_t *engine = s_begin (client, &options, &answer, &error);
         self = engine ? tx_new (engine, answer.tx, &options, &error) : NULL;
-        if (self && options.batch)
-            s_check_parent (self);
-        else if (self && follows_thread)
+        if (self && self->gtrid[0] && follows_thread)
             memcpy (s_innermost, self->gtrid, sizeof s_innermost);
     }
 
@@ -137,14 +119,14 @@ void tx_give_connections_back (txc_tx_t *self)
         return;
 
     if (!self->options.nonblocking) {
-        if (self->state == TX_STATE_COMMITTING || self->state == TX_STATE_ONESHOT)
+        if (self->pending == OP_COMMIT)
             (void) !txc_tx_commit (self); /* The program has given up the outcome. */
-        else if (self->state == TX_STATE_DETACHING)
-            tx_operate (self, TX_STATE_DETACHING);
+        else if (self->pending == OP_DETACH)
+            tx_operate (self, OP_DETACH);
         txc_tx_rollback (self);
     }
 
-    if (self->state != TX_STATE_SUSPENDED)
+    if (!tx_is_at (self, STAGE_SUSPENDED))
         enlist_suspend (self);
     enlist_abandon (self);
     enlist_release (self);
@@ -157,14 +139,13 @@ static void s_leave_core (txc_tx_t *self)
     tx_give_connections_back (self);
 
     loop_lock (loop);
-    if (self->shot)
-        shots_release (&self->engine->shots, self->shot);
+    self->pending = OP_NONE; /* No commit follows the statements that OP_FORGET interrupts. */
     s_forget (loop, self->handle);
     loop_detach (loop, &self->waiter);
     loop_unlock (loop);
 
-    ASSERT (!self->call.waiter || self->call.done);
-    list_run_destroy (&self->list);
+    statement_set_destroy (&self->list);
+    statement_set_destroy (&self->at_commit);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)
@@ -176,9 +157,13 @@ void txc_tx_destroy (txc_tx_t **self_p)
     MAGIC_CHECK (self, TX_MAGIC);
 
     int guest_state = guest_enter();
-    if (!self->options.batch && strcmp (s_innermost, self->gtrid) == 0)
+    if (self->gtrid[0] && strcmp (s_innermost, self->gtrid) == 0)
         memcpy (s_innermost, self->parent, sizeof s_innermost);
-    unfinished_destroy (&self->unfinished);
+
+    for (tx_copy_t *copy; (copy = self->copies) != NULL; free (copy)) {
+        self->copies = copy->next;
+        free (copy->data.bytes);
+    }
 
     /* In a forked child, the running calls belong to the parent, as the engine does. */
     if (!engine_is_inherited (self->engine))

@@ -113,7 +113,6 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
     self->session_cache = cache;
-    shots_init (&self->shots, &self->loop, options);
     self->wants_whole_results = options->whole_results != 0;
 
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
@@ -146,7 +145,6 @@ void engine_unref (engine_t **self_p)
     int guest_state = guest_enter();
     loop_fini (&self->loop);
     guest_leave (guest_state);
-    shots_fini (&self->shots);
     session_cache_destroy (&self->session_cache);
 
     MAGIC_CLEAR (self, ENGINE_MAGIC);

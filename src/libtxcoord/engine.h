@@ -13,7 +13,6 @@
 
 #include "libtxcoord/enlist/session_cache.h"
 #include "libtxcoord/loop.h"
-#include "libtxcoord/shots.h"
 
 typedef struct engine {
     unsigned magic;
@@ -21,8 +20,6 @@ typedef struct engine {
     unsigned generation;      /* of the process, see fork.h */
     bool wants_whole_results; /* the option whole_results */
     loop_t loop;
-    /* An engine has one key, so transactions of different keys never meet in a batch. */
-    shots_t shots;
     session_cache_t *session_cache; /* of enlisted connections */
 } engine_t;
 

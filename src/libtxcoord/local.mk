@@ -13,8 +13,7 @@ library_ldflags = $(AM_LDFLAGS) -version-info 3:0:0 -no-undefined -Wl,-z,nodelet
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
 src_libtxcoord_libclient_la_SOURCES = \
-	src/libtxcoord/batch.c src/libtxcoord/batch.h \
-	src/libtxcoord/at_commit.c src/libtxcoord/report.c src/libtxcoord/report.h src/libtxcoord/shots.c src/libtxcoord/shots.h \
+	src/libtxcoord/report.c src/libtxcoord/report.h \
 	src/libtxcoord/call.h src/libtxcoord/options.c src/libtxcoord/options.h src/os/guest.h \
 	src/libtxcoord/resources.c src/libtxcoord/resources.h src/libtxcoord/statements.c src/libtxcoord/statements.h \
 	src/libtxcoord/client.c src/libtxcoord/client.h \
@@ -33,7 +32,6 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/begin.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/propagation.c src/libtxcoord/snapshot.c \
-	src/libtxcoord/statement_list.c src/libtxcoord/unfinished.c src/libtxcoord/unfinished.h \
 	src/libtxcoord/run.c
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo

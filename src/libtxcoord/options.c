@@ -3,8 +3,9 @@
 
 #include "libtxcoord/options.h"
 
+#include <string.h>
+
 #include "base/sized.h"
-#include "libtxcoord/shell.h"
 
 enum { TX_NAME_MAX = 32, DEFAULT_TRIES = 10 };
 
@@ -70,22 +71,15 @@ client_event_t options_begin_event (const txc_tx_options_t *options)
                             .has_independent_calls = options->independent_calls != 0,
                             .isolation = (uint8_t) options->isolation,
                             .mode = (uint8_t) (MODE_2PC + options->mode),
-                            .flags = options->recorded ? FLAG_RECORDED : 0,
+                            .flags =
+                                (options->recorded ? FLAG_RECORDED : 0u) | (options->batch ? FLAG_BATCH : 0u),
+                            .grace_ms = options->grace_ms,
                             .timeout_ms = options->timeout_ms};
 }
 
-bool options_settle_for_decision (txc_tx_options_t *self, const client_t *core, uint64_t tx)
+uint32_t options_commit_flags (const txc_tx_options_t *options)
 {
-    if (self->commit_return != TXC_COMPLETED || client_unapplied (core, tx).n == 0)
-        return false;
-    self->commit_return = TXC_DECISION_LOGGED;
-    return true;
-}
-
-client_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms)
-{
-    return (client_event_t){.op = OP_COMMIT,
-                            .tx = tx,
-                            .flags = options->commit_return == TXC_DECISION_LOGGED ? FLAG_DECISION_LOGGED : 0,
-                            .timeout_ms = shell_left_ms (limit_ms)};
+    if (options->commit_return == TXC_ONLY_COMPLETED)
+        return 0;
+    return options->commit_return == TXC_DECISION_LOGGED ? FLAG_SETTLES | FLAG_DECISION_LOGGED : FLAG_SETTLES;
 }

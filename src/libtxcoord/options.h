@@ -7,7 +7,6 @@
 
 #include <txcoord/txcoord.h>
 
-#include "core/client/client.h"
 #include "core/client/events.h"
 
 /* Copies and checks the program's options, which have size bytes, and fills in the defaults. */
@@ -17,12 +16,7 @@ int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t 
  * traceparent. */
 client_event_t options_begin_event (const txc_tx_options_t *options);
 
-/* Call this when the wait of a commit has ended with TXC_UNKNOWN.  If the decision to commit is known, and is
- * enough for the program, this returns true, and changes the options so that another OP_COMMIT says TXC_OK.
- */
-bool options_settle_for_decision (txc_tx_options_t *self, const client_t *core, uint64_t tx);
-
-/* Returns OP_COMMIT, which waits until limit_ms. */
-client_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms);
+/* Returns the flags of OP_COMMIT for these options. */
+uint32_t options_commit_flags (const txc_tx_options_t *options);
 
 #endif

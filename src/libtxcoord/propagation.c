@@ -71,6 +71,7 @@ static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_option
     client_event_t event = {.op = OP_JOIN,
                             .text = ticket,
                             .timeout_ms = options->timeout_ms,
+                            .read_only = options->read_only != 0,
                             .isolation = (uint8_t) options->isolation};
     engine_t *engine;
     engine_answer_t answer;
@@ -132,13 +133,13 @@ int txc_tx_detach_start (txc_tx_t *self)
     bool is_commit = true; /* Detaching prepares the branches, as a commit does. */
     tx_adopt_errors (self, is_commit);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
-    self->state = TX_STATE_DETACHING;
+    self->pending = OP_DETACH;
     return TXC_OK;
 }
 
 static bool s_has_receipt (const txc_tx_t *self)
 {
-    return tx_is_in (self, TX_STATE_OVER) && self->role == TX_CALLEE;
+    return tx_is_at (self, STAGE_ENDED) && self->role == TX_CALLEE;
 }
 
 int txc_tx_detach (txc_tx_t *self, char **receipt)
@@ -151,7 +152,7 @@ int txc_tx_detach (txc_tx_t *self, char **receipt)
     if (!s_has_receipt (self)) {
         int code = txc_tx_detach_start (self);
         if (code == TXC_OK)
-            code = tx_operate (self, TX_STATE_DETACHING);
+            code = tx_operate (self, OP_DETACH);
         if (!s_has_receipt (self))
             return code;
     }

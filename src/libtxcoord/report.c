@@ -40,12 +40,11 @@ void report_refusal (report_t *self, const errinfo_t *error)
 }
 
 /* A refused call after the end must not hide the reason of the end. */
-static void s_copy_error (report_t *self, const txc_tx_t *tx)
+static void s_copy_error (report_t *self, const txc_tx_t *tx, const errinfo_t *failure)
 {
     self->error = tx->outcome == TXC_PENDING ? tx->error : tx->reason;
-    const unfinished_t *failed = unfinished_first (tx->unfinished, UNFINISHED_FAILED);
-    if (failed && tx->outcome == TXC_PENDING)
-        self->error = failed->error;
+    if (failure->code != TXC_OK && tx->outcome == TXC_PENDING)
+        self->error = *failure;
 
     if (tx->outcome == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
@@ -53,23 +52,12 @@ static void s_copy_error (report_t *self, const txc_tx_t *tx)
         self->error.code = tx->outcome;
 }
 
-static void s_copy_unapplied (report_t *self, const txc_tx_t *tx)
-{
-    if (tx->options.batch && tx->shot && tx->state == TX_STATE_OVER)
-        self->unapplied = tx->shot->unapplied;
-    else if (tx->options.batch || engine_is_inherited (tx->engine))
-        self->unapplied.n = 0;
-    else {
-        self->unapplied = client_unapplied (loop_lock (&tx->engine->loop), tx->handle);
-        loop_unlock (&tx->engine->loop);
-    }
-}
-
 void report_describe (report_t *self, const txc_tx_t *tx)
 {
-    s_copy_error (self, tx);
+    client_report_t facts = tx_facts (tx);
+    s_copy_error (self, tx, &facts.failure);
     copy_text (self->gtrid, sizeof self->gtrid, tx->gtrid);
-    s_copy_unapplied (self, tx);
+    self->unapplied = facts.unapplied;
 
     self->discard.n = 0;
     for (const enlisted_t *one = tx->enlisted; one && self->discard.n < BRANCHES_MAX; one = one->next)
@@ -77,14 +65,13 @@ void report_describe (report_t *self, const txc_tx_t *tx)
             copy_text (self->discard.all[self->discard.n++], sizeof *self->discard.all, one->script.rm);
 
     s_publish (self, tx->outcome);
-    self->public.failed_statement = tx->failed_statement;
+    self->public.failed_statement = facts.failed_statement;
     self->public.work_result = tx->work_result;
     if (tx->cancel.state == CANCEL_REQUESTED)
         self->public.may_retry = 0;
 
     /* A commit that is still running can succeed, and so can the parent's commit after a fork. */
-    bool is_committing = tx->state == TX_STATE_ONESHOT || tx->state == TX_STATE_COMMITTING;
-    if (is_committing || (tx->outcome == TXC_PENDING && engine_is_inherited (tx->engine)))
+    if (tx->pending == OP_COMMIT || (tx->outcome == TXC_PENDING && engine_is_inherited (tx->engine)))
         self->public.may_be_committed = 1;
 }
 
@@ -108,7 +95,7 @@ const txc_timings_t *txc_tx_timings (txc_tx_t *self)
     if (!self)
         return &none;
     MAGIC_CHECK (self, TX_MAGIC);
-    if (self->options.batch || engine_is_inherited (self->engine))
+    if (engine_is_inherited (self->engine))
         return &none;
 
     const client_t *core = loop_lock (&self->engine->loop);

@@ -16,150 +16,39 @@
 
 #include <txcoord/txcoord.h>
 
-#include "base/check.h"
-#include "libtxcoord/statements.h"
 #include "wire/rows.h"
-
-enum { RESULT_MAGIC = 0x7c04e501 };
-
-struct txc_result {
-    unsigned magic;
-    rows_t *rows;   /* NULL: the statement gave no result */
-    uint64_t query; /* see result_query */
-};
-
-int results_new (const blob_t *body, int n, txc_result_t **results)
-{
-    rows_t **rows = calloc ((size_t) n, sizeof *rows);
-    int rc = rows ? TXC_OK : TXC_ENOMEM;
-    for (int i = 0; i < n; i++) {
-        results[i] = calloc (1, sizeof **results);
-        if (results[i])
-            MAGIC_SET (results[i], RESULT_MAGIC);
-        else
-            rc = TXC_ENOMEM;
-    }
-
-    if (rc == TXC_OK && body)
-        rc = rows_list_read (blob_data (body), blob_size (body), n, rows);
-    for (int i = 0; i < n; i++) {
-        if (rc == TXC_OK)
-            results[i]->rows = rows[i];
-        else
-            txc_result_destroy (&results[i]);
-    }
-
-    free (rows);
-    return rc;
-}
-
-/* Returns a handle that owns the rows.  NULL: there is no memory, and the rows are freed. */
-static txc_result_t *s_result_new (rows_t *rows)
-{
-    txc_result_t *self = calloc (1, sizeof *self);
-    if (!self) {
-        rows_destroy (&rows);
-        return NULL;
-    }
-
-    MAGIC_SET (self, RESULT_MAGIC);
-    self->rows = rows;
-    return self;
-}
-
-int results_read (const blob_t *body, int n, rows_heading_t *heading, txc_result_t **results)
-{
-    *heading = (rows_heading_t){.progress = PROGRESS_DONE};
-    if (results)
-        memset (results, 0, (size_t) n * sizeof *results);
-    if (!body)
-        return TXC_OK;
-    if (!results)
-        return rows_answer_read (blob_data (body), blob_size (body), n, heading, NULL);
-
-    rows_t **rows = malloc ((size_t) n * sizeof *rows);
-    if (!rows)
-        return TXC_ENOMEM;
-
-    int rc = rows_answer_read (blob_data (body), blob_size (body), n, heading, rows);
-    for (int i = 0; i < n; i++)
-        if (rows[i] && (results[i] = s_result_new (rows[i])) == NULL)
-            rc = TXC_ENOMEM;
-    for (int i = 0; i < n && rc != TXC_OK; i++)
-        txc_result_destroy (&results[i]);
-
-    free (rows);
-    return rc;
-}
-
-uint64_t result_mark_as_piece (txc_result_t *self)
-{
-    static _Atomic uint64_t count;
-    self->query = ++count;
-    return self->query;
-}
-
-uint64_t result_query (const txc_result_t *self)
-{
-    MAGIC_CHECK (self, RESULT_MAGIC);
-    return self->query;
-}
-
-int result_append (txc_result_t *self, txc_result_t **piece_p)
-{
-    int rc = rows_append (self->rows, (*piece_p)->rows);
-    txc_result_destroy (piece_p);
-    return rc;
-}
 
 void txc_result_destroy (txc_result_t **self_p)
 {
-    if (!self_p || !*self_p)
-        return;
-    txc_result_t *self = *self_p;
-    *self_p = NULL;
-    MAGIC_CLEAR (self, RESULT_MAGIC);
-    rows_destroy (&self->rows);
-    free (self);
+    if (self_p)
+        rows_destroy (self_p);
 }
 
-/* Returns the rows of a result, or NULL.  The accessors treat a NULL result as one without rows. */
-static const rows_t *s_rows (const txc_result_t *self)
-{
-    if (!self)
-        return NULL;
-    MAGIC_CHECK (self, RESULT_MAGIC);
-    return self->rows;
-}
+/* The accessors treat a NULL result as one without rows. */
 
 int txc_result_rows (const txc_result_t *self)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_count (rows) : 0;
+    return self ? rows_count (self) : 0;
 }
 
 int txc_result_columns (const txc_result_t *self)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_columns (rows) : 0;
+    return self ? rows_columns (self) : 0;
 }
 
 int64_t txc_result_affected (const txc_result_t *self)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_affected (rows) : -1;
+    return self ? rows_affected (self) : -1;
 }
 
 uint64_t txc_result_insert_id (const txc_result_t *self)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_insert_id (rows) : 0;
+    return self ? rows_insert_id (self) : 0;
 }
 
 const char *txc_result_name (const txc_result_t *self, int column)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_name (rows, column) : "";
+    return self ? rows_name (self, column) : "";
 }
 
 int txc_result_column (const txc_result_t *self, const char *name)
@@ -172,8 +61,7 @@ int txc_result_column (const txc_result_t *self, const char *name)
 
 const char *txc_result_type (const txc_result_t *self, int column)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_type (rows, column) : "";
+    return self ? rows_type (self, column) : "";
 }
 
 /* The names of types that the plugins give: PostgreSQL's in small letters, MariaDB's and MySQL's in
@@ -206,17 +94,15 @@ txc_type_t txc_result_kind (const txc_result_t *self, int column)
 
 const char *txc_result_value (const txc_result_t *self, int row, int column, size_t *size)
 {
-    const rows_t *rows = s_rows (self);
-    if (!rows && size)
+    if (!self && size)
         *size = 0;
-    return rows ? rows_value (rows, row, column, size) : NULL;
+    return self ? rows_value (self, row, column, size) : NULL;
 }
 
 const char *txc_result_values (const txc_result_t *self, const uint32_t **ends)
 {
-    const rows_t *rows = s_rows (self);
     *ends = NULL;
-    return rows ? rows_values (rows, ends) : NULL;
+    return self ? rows_values (self, ends) : NULL;
 }
 
 int txc_result_is_null (const txc_result_t *self, int row, int column)
@@ -226,8 +112,7 @@ int txc_result_is_null (const txc_result_t *self, int row, int column)
 
 const char *txc_result_tag (const txc_result_t *self)
 {
-    const rows_t *rows = s_rows (self);
-    return rows ? rows_tag (rows) : "";
+    return self ? rows_tag (self) : "";
 }
 
 /* --- typed values ------------------------------------------------------------------ */

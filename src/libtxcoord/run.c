@@ -28,50 +28,32 @@ const txc_report_t *txc_run_report (void)
     return &s_report.public;
 }
 
-/* Rolls the transaction back because the work has returned this code.  Returns the outcome. */
-static int s_give_up (txc_tx_t *tx, int code)
+/* Rolls the transaction back because the work has returned this code. */
+static void s_give_up (txc_tx_t *tx, int code)
 {
-    tx_adopt_errors (tx, false);
-    errinfo_t reason = tx->error;
-
     /* The core keeps an earlier reason, such as a deadlock. */
+    tx_adopt_errors (tx, false);
     error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
-    if (reason.code == TXC_OK)
-        reason = tx->error;
     tx_set_rollback_only (tx);
 
-    int rc = txc_tx_rollback (tx);
-    if (tx->outcome != TXC_PENDING)
-        return tx->outcome;
-    if (rc != TXC_ETIMEDOUT) {
-        tx->error.code = TXC_UNKNOWN;
-        return TXC_UNKNOWN;
-    }
-
-    /* The rollback is not confirmed yet, but nobody has requested a commit. */
-    tx->error = reason;
-
-    /* The transaction has called services, and a call without a receipt may have committed by itself.  So the
-     * error must not be retryable. */
-    if (tx->role == TX_ROOT)
-        tx->error.code = TXC_ECALL;
-    return TXC_ROLLED_BACK;
+    tx->rollback_flags = FLAG_LAST_WORD;
+    txc_tx_rollback (tx);
 }
 
 /* Ends the transaction after the work has returned this code, and leaves the outcome in it. */
 static void s_end_work (txc_tx_t *tx, int code)
 {
     tx->is_in_work = false;
-    if (tx->state == TX_STATE_OVER) /* The work has rolled back itself. */
-        return;
+    if (code == TXC_OK && tx->stage == STAGE_OPEN)
+        code = txc_tx_commit (tx);
 
-    int outcome = code == TXC_OK ? txc_tx_commit (tx) : s_give_up (tx, code);
-    if (outcome < 0) /* The commit was refused, for example because a step of the work is still pending. */
-        outcome = s_give_up (tx, outcome);
+    /* The work has failed, or the commit was refused, for example because a step of the work is pending. */
+    if (tx->stage == STAGE_OPEN)
+        s_give_up (tx, code);
 
-    /* Nobody can ask this handle again, so an answer that is not final becomes its result. */
-    if (tx->state != TX_STATE_OVER) {
-        tx->outcome = outcome;
+    /* Even the rollback was refused, and nobody can ask this handle again. */
+    if (tx->stage == STAGE_OPEN || tx->outcome < 0) {
+        tx->outcome = tx->error.code = TXC_UNKNOWN;
         tx->reason = tx->error;
     }
 }

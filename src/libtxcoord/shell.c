@@ -86,9 +86,7 @@ static void s_complete (shell_t *self, completion_t *completion)
     call->error = completion->error;
     s_explain_silence (self, call);
 
-    /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
-     * retryable. */
-    if (call->error.code == TXC_OK || (call->code > 0 && call->code != TXC_ROLLED_BACK))
+    if (call->error.code == TXC_OK)
         call->error.code = call->code;
 
     call->number = completion->number;

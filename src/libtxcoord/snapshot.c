@@ -15,6 +15,7 @@
 #include "libtxcoord/transaction.h"
 #include "dialect/my_sql.h"
 #include "dialect/pg_sql.h"
+#include "wire/rows.h"
 
 _Static_assert((int) MY_STEPS_MAX <= (int) PG_SQL_STATEMENTS, "one list has room for both dialects");
 
@@ -68,7 +69,7 @@ static int s_describe (txc_tx_t *tx)
         rm->lock = client_tx_snapshot_lock (core, tx->handle, name);
         const blob_t *position = client_tx_snapshot_position (core, tx->handle, name);
         if (position)
-            rc = results_new (position, 1, &rm->position);
+            rc = rows_list_read (blob_data (position), blob_size (position), 1, &rm->position);
     }
     loop_unlock (&tx->engine->loop);
     return rc;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * steps.c - the course of a transaction's operations.
+ * steps.c - waits for a transaction's operations.
  *
  * s_advance does all work that is possible now.  A blocking call then waits, and repeats it.  A non-blocking
  * call arms the transaction, and txc_tx_poll repeats it.
@@ -19,6 +19,7 @@
 #include "libtxcoord/options.h"
 #include "libtxcoord/transaction.h"
 #include "os/guest.h"
+#include "wire/rows.h"
 
 /* A thread that waits for the application's sockets looks this often for a cancellation.  An enlist then gets
  * this much more time, because giving up costs the connection. */
@@ -38,18 +39,19 @@ void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
 
 static client_event_t s_event (const txc_tx_t *self)
 {
-    if (self->state == TX_STATE_COMMITTING) {
-        client_event_t event = options_commit_event (&self->options, self->handle, self->limit_ms);
-        event.rm = enlist_probable_writer (self);
-        return event;
-    }
-    if (self->state == TX_STATE_DETACHING)
+    uint32_t left_ms = shell_left_ms (self->limit_ms);
+    if (self->pending == OP_COMMIT)
+        return (client_event_t){.op = OP_COMMIT,
+                                .flags = options_commit_flags (&self->options),
+                                .timeout_ms = left_ms,
+                                .rm = enlist_probable_writer (self)};
+    if (self->pending == OP_DETACH)
         return (client_event_t){.op = OP_DETACH};
-    if (self->state == TX_STATE_ROLLING_BACK) {
-        uint32_t left_ms = shell_left_ms (self->limit_ms);
+    if (self->pending == OP_ROLLBACK)
         return (client_event_t){.op = OP_ROLLBACK,
+                                .flags = self->rollback_flags,
                                 .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
-    }
+
     const script_t *script = &self->enlisted->script;
     bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
 
@@ -65,125 +67,68 @@ static client_event_t s_event (const txc_tx_t *self)
 /* Makes or continues the operation's call of the core, which keeps the limit by itself. */
 static int s_call_core (txc_tx_t *self)
 {
-    if (!self->call.waiter)
+    if (self->call.waiter)
+        return tx_end_call (self);
+
+    if (self->pending == OP_COMMIT && self->at_commit && self->commit.op == OP_NONE)
+        tx_begin_commit_with_statements (self, options_commit_flags (&self->options));
+    else
         tx_begin_call (self, s_event (self));
     return tx_end_call (self);
 }
 
-/* --- statements that travel with the commit ------------------------------------------------------ */
-
-/* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
-static bool s_advance_shot (txc_tx_t *self, uint64_t *until_ms)
-{
-    loop_t *loop = &self->engine->loop;
-    loop_lock (loop);
-    *until_ms = shots_advance (&self->engine->shots, self->shot);
-    bool is_done = self->shot->state == SHOT_DONE;
-    loop_unlock (loop);
-    if (is_done)
-        self->error = self->shot->error;
-    return is_done;
-}
-
-static void s_end_shot (txc_tx_t *self)
-{
-    if (self->options.batch)
-        memcpy (self->gtrid, self->shot->gtrid, sizeof self->gtrid);
-    tx_note_refused_write (self);
-    tx_blame (self, self->shot->set.failed);
-}
-
 /* --- the results --------------------------------------------------------------------------------- */
 
-static bool s_is_final (txc_tx_t *self, int rc)
+/* Gives the program the results of its list, or returns TX_WAITS. */
+static int s_take_results (txc_tx_t *self)
 {
-    int outcome = client_outcome (loop_lock (&self->engine->loop), self->handle);
-    loop_unlock (&self->engine->loop);
-    return outcome == rc;
+    if (!self->list_call.done)
+        return TX_WAITS;
+
+    statement_set_t *list = self->list;
+    for (int i = 0; self->list_call.code == TXC_OK && list->results && i < list->n; i++) {
+        self->results[i] = list->results[i];
+        list->results[i] = NULL;
+        if (self->results[i])
+            rows_set_number (self->results[i], list->form.piece);
+    }
+
+    statement_set_destroy (&self->list);
+    self->error = self->list_call.error;
+    return self->list_call.code;
 }
 
-static void s_end (txc_tx_t *self, int outcome)
+/* Keeps the core's answer to a commit, a detach or a rollback. */
+static void s_take_answer (txc_tx_t *self, int rc)
 {
-    /* The core has not seen a failure after a savepoint, and may have taken one of its consequences for the
-     * reason.  With calls of services its reason stays, because that can forbid another try. */
-    const unfinished_t *failed = unfinished_first (self->unfinished, UNFINISHED_FAILED);
-    if (failed && outcome == TXC_ROLLED_BACK && self->role == TX_ALONE)
-        self->error = failed->error;
+    statement_set_destroy (&self->list); /* A rollback has interrupted it. */
+    self->stage = (client_stage_t) self->call.number;
+    if (self->stage == STAGE_OPEN)
+        return;
 
-    self->state = TX_STATE_OVER;
-    self->outcome = outcome;
+    self->outcome = rc;
     self->reason = self->error;
-    if (outcome == TXC_ROLLED_BACK && self->role != TX_CALLEE)
+    if (self->stage == STAGE_SUSPENDED) {
+        enlist_suspend (self);
+        return;
+    }
+
+    if (!self->gtrid[0]) { /* A batch gets its id only when it begins. */
+        gtrid_t gtrid = tx_facts (self).gtrid;
+        if (!gtrid_is_none (&gtrid))
+            gtrid_format (&gtrid, self->gtrid);
+    }
+    if (rc == TXC_ROLLED_BACK && self->role != TX_CALLEE)
         tx_report_rollback (self);
     enlist_release (self);
 }
 
-/* True if the decision to commit is known, and the options now say that it is enough. */
-static bool s_settle_for_decision (txc_tx_t *self)
-{
-    bool is_enough =
-        options_settle_for_decision (&self->options, loop_lock (&self->engine->loop), self->handle);
-    loop_unlock (&self->engine->loop);
-    return is_enough;
-}
-
-/* Returns the answer of a commit that has reached its limit.  If the decision is known, only an enlisted
- * connection is still silent.  Another commit can wait for it, and otherwise the program must discard it. */
-static int s_suspend (txc_tx_t *self)
-{
-    bool is_decided = client_unapplied (loop_lock (&self->engine->loop), self->handle).n > 0;
-    loop_unlock (&self->engine->loop);
-    bool is_enough =
-        is_decided && self->options.commit_return != TXC_ONLY_COMPLETED && enlist_awaited_rm (self);
-    bool is_committed = is_enough || self->outcome == TXC_OK;
-    if (is_committed)
-        memset (&self->error, 0, sizeof self->error);
-
-    self->state = TX_STATE_SUSPENDED;
-    self->outcome = is_committed ? TXC_OK : TXC_UNKNOWN;
-    self->reason = self->error;
-    enlist_suspend (self);
-    return self->outcome;
-}
-
-/* After an error without effect, or while the outcome is not known yet, commit can be called again. */
-static int s_commit_result (txc_tx_t *self, int rc)
-{
-    /* The core rolls every snapshot back.  The commit succeeds if no error has caused this. */
-    if (self->snapshot && rc == TXC_ROLLED_BACK && self->error.code == TXC_ROLLED_BACK)
-        rc = TXC_OK;
-
-    /* An earlier call has told the program the decision, and a later loss of knowledge does not take it back.
-     */
-    if (rc == TXC_UNKNOWN && self->outcome == TXC_OK && s_is_final (self, rc))
-        rc = TXC_OK;
-    if (rc == TXC_OK)
-        memset (&self->error, 0, sizeof self->error);
-    if (self->shot)
-        s_end_shot (self);
-    if (self->options.batch) {
-        rc = rc < 0 ? TXC_ROLLED_BACK : rc; /* After an error, no commit was requested. */
-        s_end (self, rc);
-    } else if (rc < 0)
-        self->state = TX_STATE_OPEN;
-    else if (rc == TXC_UNKNOWN && !s_is_final (self, rc))
-        rc = s_suspend (self);
-    else
-        s_end (self, rc);
-    return rc;
-}
-
+/* Turns an outcome into the result of txc_tx_rollback, which returns TXC_OK for its success. */
 static int s_rollback_result (txc_tx_t *self, int rc)
 {
-    self->state = TX_STATE_OPEN;
-    if (rc < 0)
-        return rc;
-    if (rc == TXC_UNKNOWN)
+    ASSERT (rc != TXC_OK); /* After a commit, no rollback begins. */
+    if (rc == TXC_UNKNOWN && self->stage == STAGE_OPEN)
         return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
-
-    s_end (self, rc);
-    if (rc == TXC_OK)
-        return tx_fail (self, TXC_EPROTO, "the transaction cannot be rolled back: it is already committed");
     if (rc != TXC_ROLLED_BACK)
         return rc;
 
@@ -220,9 +165,8 @@ static int s_run_steps (txc_tx_t *self, wait_t *wait)
             return TXC_OK;
         if (s_may_wait (self, wait))
             break;
-        if (self->state == TX_STATE_COMMITTING)
-            return error_set (&self->error, TXC_UNKNOWN,
-                              "the enlisted connection of \"%s\" has not answered yet", rm);
+        if (self->pending == OP_COMMIT)
+            return TXC_UNKNOWN;
         enlist_give_up_awaited (self);
     }
     return TX_WAITS;
@@ -252,63 +196,39 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
 }
 
 /* Continues a commit, a detach or a rollback.  Returns the core's answer, or TX_WAITS. */
-static int s_advance_end (txc_tx_t *self, wait_t *wait)
+static int s_await_answer (txc_tx_t *self, wait_t *wait)
 {
-    for (;;) {
-        int rc = s_run_steps (self, wait);
-        if (rc != TXC_OK)
-            return rc;
-
+    int rc;
+    while ((rc = s_run_steps (self, wait)) == TXC_OK) {
         rc = s_call_core (self);
-        if (rc == TX_WAITS)
-            return rc;
         if (rc == CLIENT_WORK_IS_DUE) {
             self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
             enlist_start_work (self);
             continue;
         }
 
-        if (rc == TXC_UNKNOWN && self->state == TX_STATE_COMMITTING && s_settle_for_decision (self))
-            continue;
-
         /* The cleanup rolls back enlisted branches that are still open, and restores their roles.  The next
          * round of the loop runs these steps, and gets the same outcome from the core. */
-        if (!self->enlisted || !s_is_final (self, rc) || !enlist_start_cleanup (self))
+        if (rc == TX_WAITS || self->call.number != STAGE_ENDED || !enlist_start_cleanup (self))
             return rc;
     }
+    if (rc == TX_WAITS)
+        return rc;
+
+    tx_begin_call (self, (client_event_t){.op = OP_STOP_WAITING,
+                                          .flags = options_commit_flags (&self->options),
+                                          .rm = enlist_awaited_rm (self)});
+    return tx_end_call (self);
 }
 
-static int s_advance_commit (txc_tx_t *self, wait_t *wait)
+static int s_advance_end (txc_tx_t *self, wait_t *wait)
 {
-    int rc = s_advance_end (self, wait);
-    return rc == TX_WAITS ? rc : s_commit_result (self, rc);
-}
+    int rc = s_await_answer (self, wait);
+    if (rc == TX_WAITS)
+        return rc;
 
-static int s_advance_rollback (txc_tx_t *self, wait_t *wait)
-{
-    if (self->options.batch) /* Nothing was sent. */
-        return s_rollback_result (self, TXC_ROLLED_BACK);
-
-    int rc = s_advance_end (self, wait);
-    return rc == TX_WAITS ? rc : s_rollback_result (self, rc);
-}
-
-static int s_advance_oneshot (txc_tx_t *self, wait_t *wait)
-{
-    if (!s_advance_shot (self, &wait->until_ms))
-        return TX_WAITS;
-    int rc = self->shot->code;
-    if (self->options.batch)
-        return s_commit_result (self, rc == SHOT_NOT_RUN ? TXC_ROLLED_BACK : rc);
-
-    if (rc == SHOT_NOT_RUN)
-        tx_set_rollback_only (self);
-    else if (!self->enlisted || rc == TXC_UNKNOWN)
-        return s_commit_result (self, rc);
-
-    wait->until_ms = NEVER_MS;
-    self->state = TX_STATE_COMMITTING;
-    return s_advance_commit (self, wait);
+    s_take_answer (self, rc);
+    return self->pending == OP_ROLLBACK ? s_rollback_result (self, rc) : rc;
 }
 
 /* Continues the started operation.  Returns its result, or TX_WAITS. */
@@ -316,30 +236,26 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
 {
     int rc;
     *wait = (wait_t){.until_ms = NEVER_MS};
-    switch (self->state) {
-    case TX_STATE_OVER:
+    switch (self->pending) {
+    case OP_NONE:
+        ASSERT (self->stage == STAGE_ENDED);
         self->error = self->reason;
         return self->outcome;
-    case TX_STATE_ONESHOT:
-        return s_advance_oneshot (self, wait);
-    case TX_STATE_COMMITTING:
-    case TX_STATE_DETACHING:
-        return s_advance_commit (self, wait);
-    case TX_STATE_ROLLING_BACK:
-        return s_advance_rollback (self, wait);
-    case TX_STATE_ENLISTING:
+    case OP_EXEC:
+        rc = s_take_results (self);
+        break;
+    case OP_ENLIST:
         rc = s_advance_enlist (self, wait);
         break;
-    case TX_STATE_SNAPSHOT:
+    case OP_SNAPSHOT:
         rc = tx_advance_snapshot (self);
         break;
     default:
-        ASSERT (self->state == TX_STATE_EXECUTING);
-        rc = list_run_advance (self);
+        rc = s_advance_end (self, wait);
     }
 
     if (rc != TX_WAITS)
-        self->state = TX_STATE_OPEN;
+        self->pending = OP_NONE;
     return rc;
 }
 
@@ -409,26 +325,21 @@ static int s_step_without_binding (txc_tx_t *self, bool blocks)
     return rc;
 }
 
-int tx_operate (txc_tx_t *self, tx_state_t state)
+int tx_operate (txc_tx_t *self, op_t op)
 {
-    self->state = state;
+    self->pending = op;
     return s_step_without_binding (self, !self->options.nonblocking);
-}
-
-bool tx_is_in (const txc_tx_t *self, tx_state_t state)
-{
-    return self && !engine_is_inherited (self->engine) && self->state == state;
 }
 
 /* Returns TXC_OK if an operation was started, and has not given its result yet. */
 static int s_check_pending (txc_tx_t *self)
 {
-    if (tx_is_in (self, TX_STATE_OPEN))
+    if (tx_is_at (self, STAGE_OPEN))
         return tx_fail (self, TXC_EPROTO, "no call is pending");
 
-    /* tx_enter has the right error for each other state. */
+    /* tx_enter has the right error for each other case. */
     bool is_usable = self && !engine_is_inherited (self->engine);
-    return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
+    return is_usable && self->pending != OP_NONE ? TXC_OK : tx_enter (self);
 }
 
 static int s_step_with_binding (txc_tx_t *self, bool blocks, txc_step_t **steps)
@@ -438,7 +349,7 @@ static int s_step_with_binding (txc_tx_t *self, bool blocks, txc_step_t **steps)
     *steps = NULL;
 
     /* txc_tx_commit_start accepts a transaction that has ended, and this step then repeats the outcome. */
-    int rc = tx_is_in (self, TX_STATE_OVER) ? TXC_OK : s_check_pending (self);
+    int rc = tx_is_at (self, STAGE_ENDED) ? TXC_OK : s_check_pending (self);
     return rc == TXC_OK ? s_step (self, blocks, steps) : rc;
 }
 
@@ -493,7 +404,7 @@ void txc_client_pause_results (txc_client_t *client, int pauses)
 /* Checks those options of txc_tx_begin that mean nothing to the core. */
 static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_t *options)
 {
-    if (self->shot)
+    if (self->at_commit)
         return tx_fail (self, TXC_EPROTO, "a snapshot must begin before the first statement");
     if (self->options.nonblocking && options->during)
         return tx_fail (self, TXC_EINVAL,
@@ -522,7 +433,7 @@ int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_o
                             .flags = (options.during ? FLAG_DURING : 0u) |
                                      (options.positions ? FLAG_POSITIONS : 0u)};
     tx_begin_call (self, event);
-    return tx_operate (self, TX_STATE_SNAPSHOT);
+    return tx_operate (self, OP_SNAPSHOT);
 }
 
 /* --- enlist -------------------------------------------------------------------------------------- */
@@ -538,7 +449,7 @@ int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connect
         return tx_set_rollback_only (self);
 
     tx_set_limit (self, shell_left_ms (self->deadline_ms));
-    self->state = TX_STATE_ENLISTING;
+    self->pending = OP_ENLIST;
     return TXC_OK;
 }
 
@@ -597,7 +508,7 @@ int txc_tx_enlist_cb_sized (txc_tx_t *self, const char *rm, const txc_enlist_dri
 {
     int rc = s_start_with_driver (self, rm, driver, size, arg);
     if (rc == TXC_OK)
-        return tx_operate (self, TX_STATE_ENLISTING);
+        return tx_operate (self, OP_ENLIST);
     if (driver && driver->release)
         driver->release (arg);
     return rc;

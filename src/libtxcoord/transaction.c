@@ -49,18 +49,22 @@ txc_isolation_t txc_tx_isolation (const txc_tx_t *self)
     return self->options.isolation;
 }
 
+client_report_t tx_facts (const txc_tx_t *self)
+{
+    if (engine_is_inherited (self->engine))
+        return (client_report_t){.failed_statement = -1};
+
+    client_report_t facts = client_report (loop_lock (&self->engine->loop), self->handle);
+    loop_unlock (&self->engine->loop);
+    return facts;
+}
+
 int txc_tx_is_rollback_only (const txc_tx_t *self)
 {
     if (!self)
         return 0;
     MAGIC_CHECK (self, TX_MAGIC);
-    if (engine_is_inherited (self->engine))
-        return 0;
-
-    const client_t *core = loop_lock (&self->engine->loop);
-    bool is_rollback_only = client_rollback_only (core, self->handle);
-    loop_unlock (&self->engine->loop);
-    return is_rollback_only;
+    return tx_facts (self).is_rollback_only;
 }
 
 int txc_tx_has_ended (const txc_tx_t *self)
@@ -68,7 +72,7 @@ int txc_tx_has_ended (const txc_tx_t *self)
     if (!self)
         return 0;
     MAGIC_CHECK (self, TX_MAGIC);
-    return self->state == TX_STATE_OVER;
+    return self->stage == STAGE_ENDED;
 }
 
 int tx_fail (txc_tx_t *self, int code, const char *text)
@@ -76,13 +80,17 @@ int tx_fail (txc_tx_t *self, int code, const char *text)
     return error_set (&self->error, code, "%s", text);
 }
 
-void tx_blame (txc_tx_t *self, int index)
+bool tx_is_pending (const txc_tx_t *self, op_t op)
 {
-    if (self->failed_statement < 0)
-        self->failed_statement = index;
+    return self && !engine_is_inherited (self->engine) && self->pending == op;
 }
 
-int tx_enter_with_batch (txc_tx_t *self)
+bool tx_is_at (const txc_tx_t *self, client_stage_t stage)
+{
+    return tx_is_pending (self, OP_NONE) && self->stage == stage;
+}
+
+int tx_enter (txc_tx_t *self)
 {
     if (!self)
         return TXC_EINVAL;
@@ -90,13 +98,13 @@ int tx_enter_with_batch (txc_tx_t *self)
     memset (&self->error, 0, sizeof self->error);
     if (engine_is_inherited (self->engine))
         return tx_fail (self, TXC_EFORKED, "the transaction belongs to the parent process");
-    if (self->state == TX_STATE_OVER)
-        return tx_fail (self, TXC_EPROTO, "the transaction has already ended");
-    if (self->state == TX_STATE_SUSPENDED)
-        return tx_fail (self, TXC_EPROTO, "commit was called: only its outcome can be asked for");
-    if (self->state == TX_STATE_COMMITTING || self->state == TX_STATE_ONESHOT)
+    if (self->pending == OP_COMMIT)
         return tx_fail (self, TXC_EPROTO, "the transaction is being committed");
-    if (self->state == TX_STATE_OPEN)
+    if (self->stage == STAGE_ENDED)
+        return tx_fail (self, TXC_EPROTO, "the transaction has already ended");
+    if (self->stage == STAGE_SUSPENDED)
+        return tx_fail (self, TXC_EPROTO, "commit was called: only its outcome can be asked for");
+    if (self->pending == OP_NONE)
         return TXC_OK;
 
     tx_fail (self, TXC_EPROTO,
@@ -104,36 +112,7 @@ int tx_enter_with_batch (txc_tx_t *self)
     return tx_set_rollback_only (self);
 }
 
-int tx_enter (txc_tx_t *self)
-{
-    int rc = tx_enter_with_batch (self);
-    if (rc != TXC_OK || !self->options.batch)
-        return rc;
-    /* The refused call may be txc_tx_guard or a rollback.  A program that overlooks the refusal must not
-     * commit without it. */
-    tx_fail (self, TXC_EPROTO,
-             "a transaction with the option batch takes only txc_tx_exec_at_commit, and its end");
-    return tx_set_rollback_only (self);
-}
-
 /* --- calls --------------------------------------------------------------------------- */
-
-bool tx_note_refused_write (txc_tx_t *self)
-{
-    bool only_reads = self->snapshot || self->options.read_only;
-    if (!only_reads || self->error.code != TXC_ERM || strcmp (self->error.sqlstate, "25006") != 0)
-        return false;
-    self->error.code = TXC_EREFUSED;
-    return true;
-}
-
-int tx_take_result (txc_tx_t *self, const client_call_t *call)
-{
-    self->error = call->error;
-    if (tx_note_refused_write (self) && call->code == TXC_ERM)
-        return TXC_EREFUSED;
-    return call->code;
-}
 
 void tx_begin_call (txc_tx_t *self, client_event_t event)
 {
@@ -148,12 +127,37 @@ void tx_begin_call (txc_tx_t *self, client_event_t event)
     loop_unlock (loop);
 }
 
+/* Runs under the loop's lock, when the statements of the commit are over.  After a failure, the commit is a
+ * rollback. */
+static void s_on_statements (void *arg)
+{
+    txc_tx_t *self = arg;
+    if (self->pending != OP_COMMIT) /* The program is destroying the transaction. */
+        return;
+
+    loop_t *loop = &self->engine->loop;
+    loop_forbid_cancel (loop, &self->cancel);
+    self->commit.timeout_ms = shell_left_ms (self->commit_limit_ms);
+    shell_begin (&loop->shell, &self->commit, &self->call, NULL);
+}
+
+void tx_begin_commit_with_statements (txc_tx_t *self, uint32_t flags)
+{
+    self->commit = (client_event_t){.op = OP_COMMIT, .tx = self->handle, .flags = flags};
+    self->commit_limit_ms = self->limit_ms;
+    self->call = (client_call_t){.waiter = &self->waiter};
+    self->list_call = (client_call_t){.on_done = s_on_statements, .arg = self};
+    client_event_t event = {.op = OP_EXEC, .tx = self->handle, .set = self->at_commit};
+    loop_begin (&self->engine->loop, &event, &self->list_call);
+}
+
 int tx_end_call (txc_tx_t *self)
 {
     if (!self->call.done)
         return TX_WAITS;
     self->call.waiter = NULL;
-    return tx_take_result (self, &self->call);
+    self->error = self->call.error;
+    return self->call.code;
 }
 
 int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
@@ -161,11 +165,11 @@ int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
     client_call_t call;
     event->tx = self->handle;
     loop_run (&self->engine->loop, event, &call, NULL);
-    int rc = tx_take_result (self, &call);
+    self->error = call.error;
     if (body)
         *body = blob_ref (call.body);
     blob_destroy (&call.body);
-    return rc;
+    return call.code;
 }
 
 void tx_report_rollback (txc_tx_t *self)
@@ -189,13 +193,6 @@ void tx_report_rollback (txc_tx_t *self)
 
 int tx_set_rollback_only (txc_tx_t *self)
 {
-    if (self->options.batch) {
-        self->state = TX_STATE_OVER;
-        self->reason = self->error;
-        self->outcome = TXC_ROLLED_BACK;
-        return self->error.code;
-    }
-
     errinfo_t reason = self->error;
     client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     tx_run (self, &event, NULL);
@@ -221,25 +218,9 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
         tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
 }
 
-static void s_adopt_unfinished (txc_tx_t *self, bool is_commit)
-{
-    const unfinished_t *failed = unfinished_first (self->unfinished, UNFINISHED_FAILED);
-    if (failed)
-        tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &failed->error}, NULL);
-
-    const unfinished_t *copy = unfinished_first (self->unfinished, UNFINISHED_TAKES_DATA);
-    if (!copy || !is_commit)
-        return;
-    errinfo_t error;
-    error_set (&error, TXC_EPROTO,
-               "a COPY at \"%s\" still takes data: call txc_tx_copy_end before the commit", copy->rm);
-    tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &error}, NULL);
-}
-
 void tx_adopt_errors (txc_tx_t *self, bool is_commit)
 {
     errinfo_t kept = self->error;
-    s_adopt_unfinished (self, is_commit);
     for (const enlisted_t *one = self->enlisted; one; one = one->next) {
         /* If the last script was the beginning, only the program's own SQL has run since. */
         bool is_open = one->state == CONNECTION_IDLE && one->script.op == SCRIPT_BEGIN;

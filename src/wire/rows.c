@@ -377,11 +377,12 @@ int rows_list_finish (int n, rows_builder_t *const *builders, blob_t **blob_p)
 
 /* --- reading ------------------------------------------------------------------- */
 
-struct rows {
+struct txc_result {
     uint32_t magic;
     int n_rows, n_columns;
     int64_t affected;
     uint64_t insert_id;
+    uint64_t number;
     const char *tag;
     const char **names;            /* name and type of each column, in turn */
     const Txcoord__Values *values; /* indexed */
@@ -467,18 +468,29 @@ static int s_read (rows_t *self, const void *bytes, size_t size)
     return rc ? rc : s_read_values (self, wire);
 }
 
+rows_t *rows_new (void)
+{
+    rows_t *self = malloc (sizeof *self);
+    if (!self)
+        return NULL;
+
+    memset (self, 0, offsetof (rows_t, first));
+    MAGIC_SET (self, ROWS_MAGIC);
+    self->affected = -1;
+    self->tag = "";
+    arena_init (&self->arena, self->first, sizeof self->first);
+    return self;
+}
+
 int rows_read (const void *bytes, size_t size, rows_t **self_p)
 {
     *self_p = NULL;
     if (size > BODY_MAX)
         return TXC_ELIMIT;
-    rows_t *self = malloc (sizeof *self);
+    rows_t *self = rows_new();
     if (!self)
         return TXC_ENOMEM;
 
-    memset (self, 0, offsetof (rows_t, first));
-    MAGIC_SET (self, ROWS_MAGIC);
-    arena_init (&self->arena, self->first, sizeof self->first);
     arena_reset (&self->arena, BUDGET_FIXED + BUDGET_RATIO * size);
 
     int rc = s_read (self, bytes, size);
@@ -599,6 +611,18 @@ int rows_append (rows_t *self, const rows_t *piece)
     ProtobufCBinaryData tag = s_bytes (piece->tag);
     self->tag = s_text (&tag, &self->arena);
     return self->tag ? TXC_OK : arena_why (&self->arena);
+}
+
+void rows_set_number (rows_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, ROWS_MAGIC);
+    self->number = number;
+}
+
+uint64_t rows_number (const rows_t *self)
+{
+    MAGIC_CHECK (self, ROWS_MAGIC);
+    return self->number;
 }
 
 int rows_count (const rows_t *self)

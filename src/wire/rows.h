@@ -15,28 +15,12 @@
 #include <stdint.h>
 
 #include "base/blob.h"
-#include "base/error.h"
+#include "core/protocol/body.h"
 
 enum {
     COLUMNS_MAX = 4096,
     TAG_MAX = 127 /* bytes of a command tag; a longer one is cut */
 };
-
-/* How far the statements of an EXEC have come.  txcoord.proto explains the values. */
-typedef enum rows_progress {
-    PROGRESS_DONE,
-    PROGRESS_HAS_ROWS,
-    PROGRESS_TAKES_DATA,
-    PROGRESS_FAILED
-} rows_progress_t;
-
-/* What an answer says beside its results. */
-typedef struct rows_heading {
-    rows_progress_t progress;
-    int first;       /* the index of the statement to which the first result belongs */
-    int n;           /* results */
-    errinfo_t error; /* with PROGRESS_FAILED; it names no resource manager */
-} rows_heading_t;
 
 /* --- building ------------------------------------------------------------ */
 
@@ -94,7 +78,9 @@ int rows_answer_finish (const rows_heading_t *heading, rows_builder_t *const *bu
 
 /* --- reading --------------------------------------------------------------- */
 
-typedef struct rows rows_t;
+/* Returns the result of a statement that has given none: it has no columns, and no known count.  NULL: there
+ * is no memory. */
+rows_t *rows_new (void);
 
 /* Decodes and checks; *self_p becomes the caller's, and is NULL after an error.  The bytes may go afterwards.
  * TXC_OK; TXC_ECORRUPT; TXC_EVERSION; TXC_ELIMIT; TXC_ENOMEM. */
@@ -112,6 +98,10 @@ int rows_answer_read (const void *bytes, size_t size, int n, rows_heading_t *hea
 /* Adds the next piece of the same result, which is borrowed.  TXC_OK; TXC_ECORRUPT: it has other columns;
  * TXC_ELIMIT: the result would reach 4 GiB; TXC_ENOMEM. */
 int rows_append (rows_t *self, const rows_t *piece);
+
+/* A reader can give the result a number, which is 0 at first. */
+void rows_set_number (rows_t *self, uint64_t number);
+uint64_t rows_number (const rows_t *self);
 
 int rows_count (const rows_t *self);
 int rows_columns (const rows_t *self);

@@ -6,8 +6,13 @@
 
 #include "base/txc_codes.h"
 #include "wire/arena.h"
+#include "wire/rows.h"
 #include "wire/values.h"
 #include "wire/txcoord.pb-c.h"
+
+const body_codec_t statement_codec = {
+    statement_list_join, statement_options_pack, piece_pack, rows_answer_read, rows_new, rows_append,
+    rows_destroy};
 
 /* --- packing ----------------------------------------------------------------- */
 

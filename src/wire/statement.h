@@ -15,12 +15,11 @@
 #include "base/blob.h"
 #include "base/bounds.h"
 #include "base/txc_types.h"
+#include "core/protocol/body.h"
 
 enum {
     PARAMS_MAX = 65535,
-    STATEMENT_LIST_MAX = 1000,        /* statements of one EXEC */
-    STATEMENT_LIST_BYTES = 256 << 10, /* The library begins another EXEC before a list gets larger. */
-    ANY_ROWS = -1                     /* a statement expects no particular number of rows */
+    ANY_ROWS = -1 /* a statement expects no particular number of rows */
 };
 
 /* A statement of more than STATEMENT_MAX bytes travels in pieces.  No database takes more than this. */
@@ -43,31 +42,9 @@ int statement_pack (const char *sql, size_t size, uint32_t n_params, const value
  * STATEMENT_LIST_MAX statements.  NULL: no memory. */
 blob_t *statement_list_join (int n, blob_t *const *lists);
 
-/* The answers that the sender of a list understands, besides a whole result and an error. */
-typedef struct statement_options {
-    bool takes_pieces;  /* PROGRESS_HAS_ROWS and PROGRESS_TAKES_DATA of rows.h */
-    bool takes_failure; /* PROGRESS_FAILED */
-} statement_options_t;
-
 /* Encodes a list that has only options.  They apply to the lists with which it is joined.  NULL: no memory.
  */
 blob_t *statement_options_pack (statement_options_t options);
-
-/* txcoord.proto explains these. */
-typedef enum piece_kind {
-    PIECE_NONE,
-    PIECE_STATEMENTS,
-    PIECE_FETCH,
-    PIECE_DATA,
-    PIECE_LAST_DATA
-} piece_kind_t;
-
-typedef struct piece {
-    piece_kind_t kind;
-    const void *data;
-    size_t size;
-    uint64_t total;
-} piece_t;
 
 /* Encodes the body of an EXEC that has a piece in the place of statements.  NULL: no memory. */
 blob_t *piece_pack (piece_t piece);
@@ -92,5 +69,8 @@ typedef struct statement_list {
  * TXC_ELIMIT; TXC_ENOMEM. */
 int statement_list_unpack (const void *bytes, size_t size, statement_list_t **self_p);
 void statement_list_destroy (statement_list_t **self_p);
+
+/* The functions of this file and of rows.h that the client's core needs. */
+extern const body_codec_t statement_codec;
 
 #endif

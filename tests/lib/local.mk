@@ -23,7 +23,7 @@ tests_lib_mem_txc_rm_unmarked_la_CPPFLAGS = $(AM_CPPFLAGS) -DMEM_HAS_MARKERS=0
 tests_lib_mem_txc_rm_unmarked_la_LIBADD = $(tests_lib_mem_txc_rm_mem_la_LIBADD)
 tests_lib_mem_txc_rm_unmarked_la_LDFLAGS = $(tests_lib_mem_txc_rm_mem_la_LDFLAGS)
 
-EXTRA_DIST += tests/lib/control.h tests/lib/last.h tests/lib/mode.h tests/lib/pace.h
+EXTRA_DIST += tests/lib/control.h tests/lib/last.h tests/lib/mode.h tests/lib/one_statement.h tests/lib/pace.h
 
 # A vendor's XA switch, as tests want it.
 tests_lib_txc_scripted_xa_la_SOURCES = tests/lib/scripted_xa.c tests/lib/scripted_xa.h

@@ -18,6 +18,40 @@
     X (LEADER_IGNORES_DISK, "a leader whose disk hangs keeps leading")                                               \
     X (REMINDER_RUNS, "an agent takes a reminder for the statement that it lacks")                                   \
     X (RELAY_REFUSED, "a follower passes no request on to the leader")                                               \
+    X (REPORT_FAILED_SNAPSHOT_COMMITS, "the commit of a snapshot succeeds after a failed read")                      \
+    X (REPORT_SNAPSHOT_ROLLED_BACK, "the commit of a snapshot is told as a rollback")                                \
+    X (REPORT_TAKES_BACK, "a commit answers \"unknown\" after it has answered \"committed\"")                        \
+    X (REPORT_SETTLES_UNDECIDED, "a wait that ends counts as a commit without a decision")                           \
+    X (REPORT_SETTLES_UNASKED, "a caller that waits for all branches is told the decision")                          \
+    X (REPORT_NEVER_SETTLES, "a wait that ends after the decision gives \"unknown\"")                                \
+    X (REPORT_UNKNOWN_HAS_CAUSE, "an unknown outcome keeps the code of its cause")                                   \
+    X (REPORT_CONSEQUENCE_IS_REASON, "the consequence of a failed statement is the rollback's reason")               \
+    X (REPORT_FAILURE_HIDES_CALL, "a failed statement replaces a missing receipt as the reason")                     \
+    X (REPORT_FAILURE_HIDES_CANCEL, "a failed statement replaces a cancellation as the reason")                      \
+    X (REPORT_LAST_WORD_UNKNOWN, "txc_run hears \"unknown\" for a rollback that is not confirmed")                   \
+    X (REPORT_LAST_WORD_RETRYABLE, "txc_run may repeat calls of services before their rollback is confirmed")        \
+    X (REPORT_REFUSED_WRITE_RETRYABLE, "a write in a read-only transaction looks like a failover")                   \
+    X (LIST_FAILURE_COMMITS, "a commit overlooks a failed statement that was not undone")                            \
+    X (LIST_FAILURE_STAYS, "a rollback to a savepoint does not undo a failure")                                      \
+    X (LIST_CONSEQUENCE_REPLACES, "a later failure replaces one that was not undone")                                \
+    X (LIST_UNDONE_ACROSS_DATABASES, "one savepoint undoes the failure of a list with several databases")            \
+    X (LIST_OPEN_COPY_COMMITS, "a commit overlooks a COPY without an end")                                           \
+    X (LIST_OVERTAKES_COPY, "a statement follows a COPY without an end")                                             \
+    X (LIST_REFUSAL_COMMITS, "a transaction commits after the library has refused a list")                           \
+    X (LIST_FIRST_PIECE_ONLY, "a result ends with its first piece")                                                  \
+    X (LIST_FETCHES_ANY_QUERY, "a fetch continues a later query")                                                    \
+    X (LIST_ALL_AT_ONCE, "the parts of an ordered list are sent together")                                           \
+    X (LIST_BLAMES_BY_PART, "a failed statement is counted within its part")                                         \
+    X (LIST_PREPARES_ANY_KIND, "a list prepares its branches although no commit follows")                            \
+    X (BATCH_REPEATS_UNKNOWN, "callers run again after an unknown outcome")                                          \
+    X (BATCH_NEVER_REPEATS, "a caller fails with another one's statement")                                           \
+    X (BATCH_REPEATS_LASTING, "a write that was not rolled back runs again")                                         \
+    X (BATCH_BLAMES_BY_BATCH, "a failed statement is counted within the batch")                                      \
+    X (BATCH_SWAPS_RESULTS, "a caller gets the results of the first one")                                            \
+    X (BATCH_MIXES_OPTIONS, "callers with different options share a batch")                                          \
+    X (BATCH_TAKES_ALL_TIME, "a batch leaves its callers no time to run alone")                                      \
+    X (BATCH_KEEPS_TURN, "a batch that waits for a lock keeps the turn")                                             \
+    X (BATCH_REFUSAL_COMMITS, "a caller commits after its other work was refused")                                   \
     X (LEADER_NO_REST, "the group hands over more than once a minute")                                               \
     X (POOL_STALLS_UNREPORTED, "the deadlock detector does not hear of waits for connections")                       \
     X (POOL_WITHOUT_LIMIT, "a holder gets a place although none is free")                                            \

@@ -154,7 +154,8 @@ typedef struct sim_stats {
     uint64_t sole_writers; /* commits in one phase of transactions that also have readers */
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
-    uint64_t calls;                      /* receipts that a root has accepted */
+    uint64_t lists, undone, shared_callers, repeated_callers; /* see sim_lists.h and sim_batches.h */
+    uint64_t calls;                                           /* receipts that a root has accepted */
     uint64_t lost_named, tears_reported; /* by a LOST marker; by a Heuristic record or an unlogged marker */
     uint64_t faults[SIM_FAULTS];
     uint64_t waivers[SIM_WAIVERS];
@@ -183,6 +184,7 @@ struct sim {
     bool plotted[SIM_FAULTS]; /* with --snapshots: the kinds that plots use (sim_plots.h) */
     uint32_t delay_us;        /* of a message, typically */
     uint64_t latency_us;      /* is added to the delay of each message */
+    uint32_t listing;         /* percent of the statements that begin a list; half as many begin a script */
     uint32_t enlisting;       /* percent of the transactions that use their application's own connections */
     bool has_standby;         /* some resource manager has two agents */
     bool stable_routes;       /* a restarted agent is reached under its old route */
@@ -266,16 +268,17 @@ extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use entries and locks */
-extern bool sim_calls;        /* most transactions call other processes (sim_calls.h) */
-extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
-extern bool sim_cut_link;     /* the only fault is one link that is cut (sim_lasting.h) */
-extern bool sim_lasting;      /* disks are slow at times, and a last fault stays (sim_lasting.h) */
-extern bool sim_readers;      /* applications also read snapshots of several databases */
-extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
-extern bool sim_forger;       /* applications have a key, and so has an attacker (sim_forger.h) */
-extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
-extern bool sim_enlisted;     /* most branches are enlisted, and their connections have faults of their own */
-extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
+extern bool sim_lists; /* most transactions have lists, savepoints or pieces, and threads commit in batches */
+extern bool sim_calls; /* most transactions call other processes (sim_calls.h) */
+extern bool sim_crowded;  /* pools are small, servers are full at times, and agents stop as planned */
+extern bool sim_cut_link; /* the only fault is one link that is cut (sim_lasting.h) */
+extern bool sim_lasting;  /* disks are slow at times, and a last fault stays (sim_lasting.h) */
+extern bool sim_readers;  /* applications also read snapshots of several databases */
+extern bool sim_hostile;  /* applications and agents lie: no process may die of it, nothing else counts */
+extern bool sim_forger;   /* applications have a key, and so has an attacker (sim_forger.h) */
+extern bool sim_gone;     /* every replica is killed in the middle of each seed, for good */
+extern bool sim_enlisted; /* most branches are enlisted, and their connections have faults of their own */
+extern bool sim_stopped;  /* no fault but one: an application stops for good while it has a branch open */
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
 

@@ -11,6 +11,7 @@
 #include "sim_coordinator.h"
 #include "sim_net.h"
 #include "sim_rm.h"
+#include "sim_sql.h"
 #include "sim_trace.h"
 #include "sim_worker.h"
 
@@ -177,15 +178,15 @@ static void s_on_tick (sim_t *sim, sim_event_t *event)
 /* Notes that a statement which is addressed to this incarnation has arrived. */
 static void s_note_statement (sim_t *sim, const sim_agent_t *self, const msg_t *message)
 {
-    sim_statement_t statement;
-    if (blob_size (message->body) != sizeof statement ||
-        message->exec.incarnation != self->config.incarnation)
+    sim_statement_t statements[SIM_STATEMENTS_MAX];
+    if (message->exec.incarnation != self->config.incarnation)
         return;
-    memcpy (&statement, blob_data (message->body), sizeof statement);
-    sim_tx_t *tx = sim_tx_get (sim, &message->gtrid);
-    for (uint32_t i = 0; i < tx->n_issued; i++)
-        if (tx->issued[i].statement.id == statement.id)
-            tx->issued[i].incarnations[self->proc.index] = self->config.incarnation;
+    for (uint32_t n = sim_sql_unpack (message->body, statements); n-- > 0;) {
+        sim_tx_t *tx = sim_tx_get (sim, &message->gtrid);
+        for (uint32_t i = 0; i < tx->n_issued; i++)
+            if (tx->issued[i].statement.id == statements[n].id)
+                tx->issued[i].incarnations[self->proc.index] = self->config.incarnation;
+    }
 }
 
 void sim_agent_receive (sim_t *sim, sim_agent_t *self, const msg_t *message)

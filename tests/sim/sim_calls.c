@@ -125,7 +125,7 @@ static void s_on_give_up (sim_t *sim, sim_event_t *event)
         s_drop (sim, self, (uint32_t) event->a);
         return;
     }
-    slot->failed = true;
+    slot->failed = slot->lacks_receipt = true;
     sim_client_advance (sim, self, (uint32_t) event->a);
 }
 
@@ -199,6 +199,7 @@ bool sim_calls_start (sim_t *sim, sim_client_t *self, uint32_t index)
     if (!s_is_boundary (sim, slot, slot->next) || !sim_percent (sim, slot->depth ? 25 : 60))
         return false;
     slot->waiting++;
+    slot->has_exported = true;
     sim_client_do (sim, self, &(client_event_t){.op = OP_EXPORT, .tx = slot->tx}, index, 0, NULL);
     return true;
 }
@@ -240,7 +241,9 @@ void sim_calls_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *p
     switch (pending->op) {
     case OP_EXPORT:
         slot->failed |= !ok;
-        if (ok)
+        if (slot->script.move == 'E')
+            slot->lacks_receipt = ok;
+        else if (ok)
             s_request (sim, self, pending->slot, completion->body);
         break;
     case OP_JOIN:

@@ -19,14 +19,13 @@ static void s_on_tick (sim_t *sim, sim_event_t *event);
 
 static const char *s_op_name (op_t op)
 {
+    /* clang-format off */
     static const char *const names[] = {
-        "none",    "open",     "close",     "begin",         "await-window",
-        "exec",    "commit",   "rollback",  "cancel",        "set-rollback-only",
-        "outcome", "forget",   "export",    "join",          "detach",
-        "receipt", "reattach", "drop",      "forbid-writes", "enlist",
-        "owned",   "change",   "get",       "list",          "watch",
-        "release", "await",    "interrupt", "item",          "snapshot",
-        "pause",   "refused",  "link",      "message",       "tick"};
+        "none", "open", "close", "begin", "await-window", "exec", "commit", "stop-waiting", "rollback", "cancel",
+        "set-rollback-only", "outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
+        "forbid-writes", "enlist", "owned", "change", "get", "list", "watch", "release", "await", "interrupt",
+        "item", "snapshot", "pause", "refused", "link", "message", "tick"};
+    /* clang-format on */
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];
 }
@@ -35,6 +34,8 @@ static const char *s_op_name (op_t op)
 
 static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
+    if (sim_lists && message->type == MSG_EXEC)
+        sim_batches_sent (sim, self, message);
     sim_check_from_client (sim, message);
     sim_proc_t *to = sim_coordinator_at (sim, client_leader (self->core));
     if (route_is_replica (message->route))
@@ -67,10 +68,13 @@ static void s_complete (sim_t *sim, sim_client_t *self, const completion_t *comp
         }
         if (pending.op >= OP_KV_CHANGE && pending.op <= OP_TX_ITEM)
             sim_kv_completed (sim, self, &pending, completion);
+        else if (pending.slot >= SIM_SLOT_CALLER)
+            sim_batches_completed (sim, self, &pending, completion);
         else if (pending.slot == SIM_SLOT_READER)
             sim_reader_completed (sim, self, &pending, completion);
         else
             sim_client_completed (sim, self, &pending, completion);
+        statement_set_destroy (&pending.set);
         return;
     }
     sim_violation (sim, "completion-unknown",
@@ -147,6 +151,7 @@ void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint3
                                .op = event->op,
                                .slot = slot,
                                .statement = statement,
+                               .set = slot < SIM_SLOT_CALLER ? event->set : NULL,
                                .since = sim->now};
     pending->gtrid = event->op == OP_OUTCOME ? event->gtrid
                      : event->tx             ? client_gtrid (self->core, event->tx)
@@ -197,6 +202,8 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
         self->slots[i].left = UINT32_MAX;
     for (uint32_t i = 0; i < SIM_CALLEES; i++)
         self->callees[i].state = SIM_SLOT_OVER;
+    for (uint32_t i = 0; sim_lists && !auditor && i < SIM_CALLERS; i++)
+        self->callers[i].left = (uint32_t) sim_between (sim, 1, 5);
     if (sim_readers)
         self->reader.left = auditor ? 1 : (uint32_t) sim_between (sim, 1, 20);
 }
@@ -214,7 +221,9 @@ static void s_forget (sim_t *sim, sim_client_t *self)
     sim_kv_forget (sim, self);
     sim_reader_forget (self);
     client_destroy (&self->core);
-    self->n_pending = 0;
+    sim_batches_forget (self);
+    while (self->n_pending > 0)
+        statement_set_destroy (&self->pending[--self->n_pending].set);
     self->open = self->closing = false;
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         s_clear_slot (&self->slots[i]);
@@ -311,6 +320,9 @@ bool sim_client_is_over (const sim_client_t *self)
             return false;
     for (uint32_t i = 0; i < SIM_CALLEES; i++)
         if (self->callees[i].state != SIM_SLOT_OVER)
+            return false;
+    for (uint32_t i = 0; i < SIM_CALLERS; i++)
+        if (self->callers[i].left > 0)
             return false;
     return self->n_pending == 0;
 }

@@ -11,6 +11,7 @@
 
 #include "core/client/client.h"
 #include "sim.h"
+#include "sim_batches.h"
 #include "sim_reader.h"
 #include "sim_rm.h"
 
@@ -21,8 +22,9 @@ enum { SIM_SLOT_CALLEE = 16, SIM_CALLEES = 4 }; /* the first slot that serves ca
 typedef struct sim_pending {
     uint64_t operation;
     op_t op;
-    uint32_t slot;      /* whose; SIM_SLOTS: the process itself; or SIM_SLOT_READER */
-    uint32_t statement; /* EXEC: index into the transaction's issued ones */
+    uint32_t slot;        /* whose; SIM_SLOTS: the process itself; or SIM_SLOT_READER */
+    uint32_t statement;   /* EXEC: index into the transaction's issued ones */
+    statement_set_t *set; /* EXEC: is freed with the completion, unless it belongs to a caller of batches */
     gtrid_t gtrid;
     uint64_t since;
 } sim_pending_t;
@@ -44,6 +46,21 @@ typedef struct sim_own {
     uint64_t token;
 } sim_own_t;
 
+/* A slot's script (sim_lists.h), and what the program knows from its answers. */
+typedef struct sim_script {
+    const char *moves; /* that are still to come; NULL: the transaction has had no script */
+    char move;         /* the latest one; 0: the latest call has run statements of the plan */
+    uint8_t rm;
+    uint32_t issued;             /* its query or its COPY */
+    uint64_t piece, first_piece; /* of queries; piece is 0 after another statement */
+    uint32_t n_rows;
+    size_t n_bytes;
+    int failure; /* the error number of a statement that has failed after a savepoint, and is not undone */
+    bool has_open_copy;
+    bool is_beyond_undo; /* a list has failed in a way that no savepoint undoes */
+    bool is_canceled;    /* before the transaction had another reason to roll back */
+} sim_script_t;
+
 typedef struct sim_slot {
     sim_slot_state_t state;
     uint32_t left;       /* transactions still to come */
@@ -56,8 +73,12 @@ typedef struct sim_slot {
         uint8_t rm;
     } plan[SIM_STATEMENTS_MAX];
     uint32_t waiting; /* operations of this slot that are out */
-    bool failed, async, last_hint, decision_logged;
-    bool own_commit; /* it knows that its own SQL, or that of a callee, has committed a branch */
+    sim_script_t script;
+    bool failed, is_parallel, is_read_only, last_hint, decision_logged;
+    bool has_exported;
+    bool lacks_receipt;      /* it has given up waiting for a call, and has not dropped it */
+    bool was_told_committed; /* by STOP_WAITING */
+    bool own_commit;         /* it knows that its own SQL, or that of a callee, has committed a branch */
     bool may_call, has_independent_calls;
     char ticket[256];    /* of the slot's last call */
     uint32_t call_start; /* the first statement of that call */
@@ -80,7 +101,15 @@ typedef struct sim_slot {
     uint32_t works;       /* pieces of work under way there, for the end */
     op_t end_op;          /* COMMIT, DETACH or ROLLBACK, */
     uint32_t end_timeout; /* asked again when they are done */
+    uint32_t end_flags;
 } sim_slot_t;
+
+/* True if the slot's transaction must not commit, although the program goes on. */
+static inline bool sim_slot_is_doomed (const sim_slot_t *slot)
+{
+    return slot->script.failure || slot->script.has_open_copy || slot->script.is_beyond_undo ||
+           slot->lacks_receipt;
+}
 
 struct sim_client {
     sim_proc_t proc;
@@ -96,6 +125,7 @@ struct sim_client {
     sim_slot_t slots[SIM_SLOTS];
     sim_slot_t callees[SIM_CALLEES];
     sim_reader_t reader;
+    sim_caller_t callers[SIM_CALLERS];
     uint32_t n_pending;
     sim_pending_t pending[SIM_PENDING_MAX];
 };

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "tests/lib/one_statement.h"
 #include "core/agent/agent.h"
 #include "core/paxos/values.h"
 #include "core/coordinator/replica.h"
@@ -481,20 +482,18 @@ static int s_commit (uint64_t tx)
 static bool s_prepare (unsigned mode, bool own, uint64_t *tx)
 {
     char rm[16];
-    blob_t *body = blob_new ("x", 1);
     bool good = s_do ((client_event_t){.op = OP_OPEN}, NULL) == TXC_OK;
     good = good && s_do ((client_event_t){.op = OP_BEGIN,
                                           .mode = (uint8_t) mode,
                                           .timeout_ms = 60000,
                                           .flags = own ? 0 : FLAG_DECISION_LOGGED},
                          tx) == TXC_OK;
-    for (uint32_t i = 0; i < s.n && good; i++)
-        good = s_do ((client_event_t){.op = own ? OP_ENLIST : OP_EXEC,
-                                      .tx = *tx,
-                                      .rm = s_name ('b', i, rm, sizeof rm),
-                                      .body = body},
+    for (uint32_t i = 0; i < s.n && good; i++) {
+        statement_set_t *set = one_statement (s_name ('b', i, rm, sizeof rm), false);
+        good = s_do ((client_event_t){.op = own ? OP_ENLIST : OP_EXEC, .tx = *tx, .rm = rm, .set = set},
                      NULL) == TXC_OK;
-    blob_destroy (&body);
+        statement_set_destroy (&set);
+    }
     s_pass (1000); /* marks and the like are on record, and on every disk */
     return good;
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "sim_client.h"
 #include "sim_faults.h"
+#include "sim_sql.h"
 #include "sim_trace.h"
 
 /* A request on one of the application's connections. */
@@ -304,7 +305,7 @@ void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     s_job_t *job = s_job (self, index, rm, WORK_EXEC);
     const sim_statement_t *statement = &sim_tx_get (sim, &s_slot (job)->gtrid)->issued[issued].statement;
     job->issued = issued;
-    job->request.work.body = blob_new (statement, sizeof *statement);
+    job->request.work.body = sim_sql_pack (statement);
     if (!s_own (job)->begun)
         s_connect (sim, job);
     if (job->request.work.first && sim_enlisted && !sim->calm && sim_percent (sim, 2)) {

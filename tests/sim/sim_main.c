@@ -51,7 +51,7 @@ static int s_usage (void)
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--any-candidate] [--standbys] "
            "[--forger] "
-           "[--services] [--propagation] "
+           "[--services] [--propagation] [--lists] "
            "[--kv] [--snapshots] [--crowded] [--lasting] [--cut-link] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -237,6 +237,7 @@ int main (int argc, char **argv)
         OPT_READERS,
         OPT_CROWDED,
         OPT_CALLS,
+        OPT_LISTS,
         OPT_CUT_LINK,
         OPT_LASTING,
         OPT_SCHEDULE
@@ -244,6 +245,7 @@ int main (int argc, char **argv)
     static const struct option names[] = {{"seeds", required_argument, NULL, OPT_SEEDS},
                                           {"mutant", required_argument, NULL, OPT_MUTANT},
                                           {"list-mutants", no_argument, NULL, OPT_LIST},
+                                          {"lists", no_argument, NULL, OPT_LISTS},
                                           {"trace", no_argument, NULL, OPT_TRACE},
                                           {"verbose", no_argument, NULL, OPT_VERBOSE},
                                           {"quiet", no_argument, NULL, OPT_QUIET},
@@ -340,6 +342,9 @@ int main (int argc, char **argv)
         case OPT_LASTING:
             sim_lasting = true;
             break;
+        case OPT_LISTS:
+            sim_lists = true;
+            break;
         case OPT_CALLS:
             sim_calls = true;
             break;
@@ -395,6 +400,13 @@ int main (int argc, char **argv)
     if (sim_calls) {
         printf ("%" PRIu64 " calls between services succeeded\n", stats.calls);
         covered &= stats.calls > 0 || stats.seeds < 20;
+    }
+    if (sim_lists) {
+        printf ("%" PRIu64 " lists ran, %" PRIu64 " failures were undone; %" PRIu64
+                " callers shared a batch, %" PRIu64 " ran again alone\n",
+                stats.lists, stats.undone, stats.shared_callers, stats.repeated_callers);
+        covered &= (stats.lists && stats.undone && stats.shared_callers && stats.repeated_callers) ||
+                   stats.seeds < 20;
     }
     if (sim_crowded)
         printf ("pools: %" PRIu64 " branches waited, %" PRIu64 " transactions lost a deadlock; %" PRIu64

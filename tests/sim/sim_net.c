@@ -112,7 +112,7 @@ static void s_tell (void *arg, const msg_t *message)
     msg_t copy = *message;
     copy.route = delivery->original->route;
     copy.sender = delivery->original->sender;
-    if (copy.type == MSG_EXEC) /* Simulated statements are not SQL text, so keep the original body. */
+    if (copy.type == MSG_EXEC) /* A changed statement would be one that nobody has issued. */
         copy.body = delivery->original->body;
     s_receive (delivery->sim, delivery->to, &copy);
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "sim_check.h"
 #include "sim_client.h"
+#include "sim_sql.h"
 #include "sim_trace.h"
 
 enum { PATIENT_MS = 30000, EARLY_S = 3 /* until then the directory is incomplete, and can change */ };
@@ -108,6 +109,7 @@ static void s_on_begin (sim_t *sim, sim_event_t *event)
     if (self->left == 0 || client->closing)
         return;
     self->left--;
+    self->has_failed = false;
     sim_plots_draw (sim, &self->plot);
     bool is_patient = sim->calm || self->plot.kind != SIM_PLOT_NONE;
     client_event_t begin = {.op = OP_BEGIN, .timeout_ms = is_patient ? 2 * PATIENT_MS : 0};
@@ -161,10 +163,24 @@ static void s_over (sim_t *sim, sim_client_t *client)
         sim_reader_start (sim, client);
 }
 
-static void s_roll_back (sim_t *sim, sim_client_t *client)
+/* A snapshot has nothing to commit, so the library rolls it back in either case. */
+static void s_end (sim_t *sim, sim_client_t *client)
 {
     client->reader.truth->ap_rollback = true;
-    s_do (sim, client, (client_event_t){.op = OP_ROLLBACK}, 0);
+    client->reader.was_rollback_only = client_report (client->core, client->reader.tx).is_rollback_only;
+    bool commits = client->reader.truth->snapshot.whole_at && sim_percent (sim, 50);
+    s_do (sim, client, (client_event_t){.op = commits ? OP_COMMIT : OP_ROLLBACK}, 0);
+}
+
+static void s_check_commit (sim_t *sim, const sim_client_t *client, const completion_t *completion)
+{
+    const sim_reader_t *self = &client->reader;
+    if (self->has_failed && completion->code == TXC_OK)
+        sim_violation (sim, "failed-committed", "%s commits a snapshot whose read has failed",
+                       client->proc.name);
+    if (!self->was_rollback_only && sim->calm && completion->code != TXC_OK)
+        sim_violation (sim, "needless-abort", "%s: the commit of a snapshot answers %s", client->proc.name,
+                       txc_code_name (completion->code));
 }
 
 /* True if an application has held a prepared branch in one of the reader's databases for most of the reader's
@@ -196,7 +212,8 @@ static void s_failed (sim_t *sim, sim_client_t *client, const completion_t *comp
                        client->proc.name, txc_code_name (completion->code));
     sim->stats->failed_readers += !self->truth->snapshot.whole_at;
     self->left += client->auditor;
-    s_roll_back (sim, client);
+    self->has_failed = true;
+    s_end (sim, client);
 }
 
 /* --- snapshots on the application's own connections -------------------------------------------- */
@@ -262,7 +279,7 @@ static void s_on_read (sim_t *sim, sim_event_t *event)
         return;
     sim_reader_t *self = &client->reader;
     if (!self->unread) {
-        s_roll_back (sim, client);
+        s_end (sim, client);
         return;
     }
     uint32_t rm = (uint32_t) __builtin_ctz (self->unread);
@@ -270,10 +287,11 @@ static void s_on_read (sim_t *sim, sim_event_t *event)
     sim_issued_t *issued = &self->truth->issued[self->truth->n_issued];
     issued->statement.id = ++sim->statements;
     copy_text (issued->rm, sizeof issued->rm, sim->rms[rm]->proc.name);
-    blob_t *body = blob_new (&issued->statement, sizeof issued->statement);
-    s_do (sim, client, (client_event_t){.op = OP_EXEC, .rm = issued->rm, .body = body},
-          self->truth->n_issued++);
-    blob_destroy (&body);
+    issued->statement.n_rows = 2;
+    statement_set_t *set = sim_sql_set_new ((set_form_t){.kind = SET_LIST});
+    sim_sql_set_add (set, issued->rm, &issued->statement, false);
+    statement_set_divide (set);
+    s_do (sim, client, (client_event_t){.op = OP_EXEC, .set = set}, self->truth->n_issued++);
 }
 
 static bool s_has_number (const blob_t *body, uint64_t number)
@@ -326,7 +344,9 @@ void sim_reader_completed (sim_t *sim, sim_client_t *client, const sim_pending_t
 {
     if (completion->code == TXC_ESESSION && !client->auditor)
         sim_client_renew (sim, client);
-    if (pending->op == OP_ROLLBACK)
+    if (pending->op == OP_COMMIT)
+        s_check_commit (sim, client, completion);
+    if (pending->op == OP_ROLLBACK || pending->op == OP_COMMIT)
         s_over (sim, client);
     else if (pending->op != OP_SNAPSHOT && pending->op != OP_EXEC)
         return;
@@ -336,7 +356,8 @@ void sim_reader_completed (sim_t *sim, sim_client_t *client, const sim_pending_t
         s_failed (sim, client, completion);
     else if (pending->op == OP_SNAPSHOT)
         s_whole (sim, client);
-    else if (s_has_number (completion->body, client->reader.truth->issued[pending->statement].statement.id))
+    else if (sim_sql_has_rows (pending->set->results[0],
+                               &client->reader.truth->issued[pending->statement].statement, 0, 2))
         s_later (sim, client, sim_between (sim, 1, 500), s_on_read);
     else
         sim_violation (sim, "wrong-result", "%s gets the result of another statement", client->proc.name);

@@ -24,6 +24,8 @@ typedef struct sim_reader {
     uint32_t own;    /* one bit for each database with a second snapshot, on an own connection */
     uint32_t unread; /* one bit for each database that it still has to read */
     bool may_fail;   /* the thread may cancel, fall silent or give up soon, so a failure needs no fault */
+    bool has_failed;
+    bool was_rollback_only; /* when the thread ended the transaction */
     sim_plot_t plot;
 } sim_reader_t;
 

@@ -6,6 +6,7 @@
 #include "sim_check.h"
 #include "sim_forger.h"
 #include "sim_rm.h"
+#include "sim_sql.h"
 #include "sim_trace.h"
 
 /* Returns the branch that is open on the request's connection, or NULL if its session is gone. */
@@ -125,28 +126,10 @@ static uint8_t s_exec (sim_t *sim, sim_request_t *request)
         return WORK_LOST;
     if (request->work.snapshot)
         return s_snapshot (sim, request, branch);
-    sim_statement_t statement;
-    if (blob_size (request->work.body) != sizeof statement) { /* a hostile peer has sent it */
-        error_set (&result->error, TXC_ERM, "syntax error");
-        return WORK_ERROR;
-    }
-    memcpy (&statement, blob_data (request->work.body), sizeof statement);
     if (sim_strikes (sim, SIM_FAULT_STATEMENT_ROLLED_BACK))
         return s_refuse (sim, request, branch, "deadlock detected");
-    if (branch->failed || sim_strikes (sim, SIM_FAULT_STATEMENT_ERROR) || request->cancelled) {
-        error_set (&result->error, TXC_ERM, "the statement failed");
-        branch->failed = true;
+    if (sim_sql_run (sim, request, branch) != WORK_OK)
         return WORK_ERROR;
-    }
-    ASSERT (branch->n_statements < SIM_STATEMENTS_MAX);
-    sim_check_statement (sim, branch, &statement, request->incarnation);
-    if (branch->tx->snapshot.rms && MUTANT (SNAPSHOT_TAKES_ANEW))
-        sim_sight_take (sim, branch->server, &branch->sight);
-    if (sim_readers)
-        sim_check_read (sim, branch);
-    branch->statements[branch->n_statements++] = statement;
-    branch->wrote |= statement.writes;
-    result->body = blob_new (&statement.id, sizeof statement.id);
     if (request->work.last)
         result->prepare_status = s_prepare (sim, request);
     return WORK_OK;

@@ -35,7 +35,7 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_any_candidate, sim_calls, sim_crowded, sim_cut_link, sim_forger, sim_forgets, sim_lasting,
+bool sim_any_candidate, sim_calls, sim_lists, sim_crowded, sim_cut_link, sim_forger, sim_forgets, sim_lasting,
     sim_maintenance, sim_readers, sim_standbys;
 unsigned sim_mode = MODE_2PC;
 
@@ -95,6 +95,7 @@ static void s_build (sim_t *sim)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         sim_rm_new (sim, i);
     s_assign_agents (sim);
+    sim->listing = sim_lists ? 60 : 10;
     for (uint32_t i = 0; i < sim->n_agents; i++)
         sim_agent_new (sim, i);
     for (uint32_t i = 0; i <= sim->n_clients; i++)
@@ -418,6 +419,7 @@ static void s_lose_replaceable_agent (sim_t *sim)
 /* The whole group is gone for good: the agents are left to themselves. */
 static void s_live_on (sim_t *sim)
 {
+    sim->calm = false; /* The loss of the group is a fault. */
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_crash (sim, sim->coordinators[i], true);
     sim_faults_heal (sim);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "sim_check.h"
 #include "sim_rm.h"
+#include "sim_sql.h"
 
 enum {
     DEADLINE_S = 3, /* a try is refused when it is older */
@@ -62,9 +63,10 @@ static uint8_t s_refuse (sim_t *sim, sim_branch_t *branch, sim_request_t *reques
 static uint8_t s_try (sim_t *sim, sim_branch_t *branch, sim_request_t *request)
 {
     sim_rm_t *self = request->rm;
-    sim_statement_t statement;
-    ASSERT (request->work.last && blob_size (request->work.body) == sizeof statement);
-    memcpy (&statement, blob_data (request->work.body), sizeof statement);
+    sim_statement_t statements[SIM_STATEMENTS_MAX];
+    uint32_t n = sim_sql_unpack (request->work.body, statements);
+    ASSERT (request->work.last && n == 1);
+    const sim_statement_t statement = statements[0];
     bool is_new = !s_has_row (branch) || s_is_deleted (sim, branch);
     if (is_new && sim->now > request->deadline && !MUTANT (TRY_WITHOUT_DEADLINE)) {
         sim->stats->expired_tries++;
@@ -84,7 +86,7 @@ static uint8_t s_try (sim_t *sim, sim_branch_t *branch, sim_request_t *request)
         branch->wrote = true;
         sim_rm_prepare (sim, self->primary, branch);
     }
-    request->result.body = blob_new (&statement.id, sizeof statement.id);
+    request->result.body = sim_sql_answer (&statement);
     request->result.prepare_status = WORK_OK;
     return WORK_OK;
 }

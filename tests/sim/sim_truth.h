@@ -13,14 +13,38 @@
 #include "sim.h"
 
 enum { SIM_SERVERS = 2 /* copies of one database that can run at the same time */ };
-enum { SIM_STATEMENTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
+enum { SIM_STATEMENTS_MAX = 24, SIM_ATTEMPTS_MAX = 64 };
 
-/* A statement of the workload. The bytes of this struct are sent in place of SQL. */
+typedef enum sim_verb {
+    SIM_PLAIN,
+    SIM_SAVEPOINT,
+    SIM_ROLLBACK_TO,
+    SIM_COPY,    /* It takes data, and counts the bytes. */
+    SIM_BLOCKS,  /* It waits for a lock until it is canceled. */
+    SIM_FAILS,   /* These three always fail. */
+    SIM_REFUSED, /* It is a write that the database refuses as read-only. */
+    SIM_LASTING  /* It has written to a table without transactions. */
+} sim_verb_t;
+
+/* A statement of the workload (sim_sql.h). */
 typedef struct sim_statement {
-    uint64_t id; /* unique in the world; the reply echoes it */
-    bool writes;
+    uint64_t id;    /* unique in the world; its rows tell it */
+    uint64_t after; /* the statement of its list that must have run before it, or 0 */
     int32_t amount;
+    bool writes;
+    uint8_t verb; /* sim_verb_t */
+    uint8_t n_rows;
+    bool is_of_batch;
 } sim_statement_t;
+
+/* The latest list of statements in a branch. */
+typedef struct sim_running {
+    sim_statement_t statements[SIM_STATEMENTS_MAX];
+    uint32_t n, at; /* The statement `at` waits for the client, unless that is n. */
+    bool takes_pieces, takes_failure;
+    bool has_begun, has_all_data; /* These describe the statement that waits. */
+    uint32_t n_rows, n_bytes;     /* that it has given and taken */
+} sim_running_t;
 
 typedef enum sim_branch_state {
     SIM_BRANCH_ROLLED_BACK, /* or this copy of the database never had the branch */
@@ -82,6 +106,8 @@ struct sim_branch {
     blob_t *rosters[2]; /* of the row that it has joined with, and of a refusal */
     sim_statement_t statements[SIM_STATEMENTS_MAX];
     uint32_t n_statements;
+    uint32_t savepoint; /* so many statements stay after a rollback to it; 0: there is none */
+    sim_running_t running;
     bool wrote;
     bool failed;    /* one of its statements has failed */
     bool marked;    /* the marker is inserted, and locked until the branch ends */
@@ -174,6 +200,7 @@ struct sim_tx {
     list_t branches;
     sim_issued_t issued[SIM_STATEMENTS_MAX];
     uint32_t n_issued;
+    uint64_t lasting;            /* the SIM_LASTING statement that has run in it, or 0 */
     bool is_victim;              /* the leader has chosen it to end a deadlock */
     bool planted;                /* not made by a client: foreign or forged */
     bool operated;               /* an operator has answered for one of its branches at the coordinator */

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "sim_plots.h"
+#include "sim_sql.h"
 #include "sim_trace.h"
 
 /* A running work item. The job stays in the agent's list until the answer is delivered. */
@@ -257,6 +258,17 @@ static bool s_is_slow (sim_t *sim, const sim_request_t *request)
     return decides && sim->enabled[SIM_FAULT_STATEMENT_SLOW] && !sim->healed && sim_percent (sim, 15);
 }
 
+static bool s_blocks (const sim_request_t *request)
+{
+    sim_statement_t statements[SIM_STATEMENTS_MAX];
+    uint32_t n =
+        sim_lists && request->work.op == WORK_EXEC ? sim_sql_unpack (request->work.body, statements) : 0;
+    while (n-- > 0)
+        if (statements[n].verb == SIM_BLOCKS)
+            return true;
+    return false;
+}
+
 static void s_launch (sim_t *sim, s_job_t *job)
 {
     sim_request_t *request = &job->request;
@@ -283,7 +295,9 @@ static void s_launch (sim_t *sim, s_job_t *job)
         return;
     }
     job->lose_answer = is_exposed && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_AFTER);
-    if (s_is_slow (sim, request))
+    if (s_blocks (request))
+        job->ready_at = UINT64_MAX;
+    else if (s_is_slow (sim, request))
         job->ready_at = sim->now + sim_between (sim, 100 * SIM_MS, 10 * SIM_S);
     else if (sim_readers)
         job->ready_at = sim->now + sim_plots_work (sim, job->agent, request);

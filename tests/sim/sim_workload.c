@@ -12,6 +12,7 @@
 #include "sim_check.h"
 #include "sim_client.h"
 #include "sim_kv.h"
+#include "sim_lists.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
@@ -41,7 +42,10 @@ static void s_add (sim_t *sim, sim_slot_t *slot, uint32_t rm, bool writes, int32
 {
     slot->plan[slot->n_statements].rm = (uint8_t) rm;
     slot->plan[slot->n_statements++].statement =
-        (sim_statement_t){.id = ++sim->statements, .writes = writes, .amount = amount};
+        (sim_statement_t){.id = ++sim->statements,
+                          .writes = writes,
+                          .amount = amount,
+                          .n_rows = (uint8_t) (1 + sim_percent (sim, sim->listing) * 2)};
 }
 
 /* Plans the statements of a transfer from some accounts to another. The written amounts add up to zero. */
@@ -102,6 +106,14 @@ static bool s_all_have_markers (const sim_t *sim)
     return true;
 }
 
+static bool s_only_reads (const sim_slot_t *slot)
+{
+    for (uint32_t i = 0; i < slot->n_statements; i++)
+        if (slot->plan[i].statement.writes)
+            return false;
+    return true;
+}
+
 static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
@@ -123,7 +135,9 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->failed = slot->own_commit = false;
     slot->succeeded = slot->written = 0;
     slot->asked = 0;
-    slot->async = sim_percent (sim, 20);
+    slot->script = (sim_script_t){0};
+    slot->has_exported = slot->lacks_receipt = slot->was_told_committed = false;
+    slot->is_parallel = sim_percent (sim, 20);
     slot->last_hint = sim_percent (sim, 30);
     slot->decision_logged = sim_percent (sim, 35);
     memset (slot->own, 0, sizeof slot->own);
@@ -135,14 +149,16 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     enlists = enlists && mode == MODE_2PC; /* the other modes refuse it */
     for (uint32_t i = 0; i < sim->n_rms; i++)
         slot->own[i].wanted = enlists && sim_percent (sim, 70) && !sim->rms[i]->last && !sim->rms[i]->service;
-    slot->async = slot->async && !enlists;
-    slot->may_call = !slot->async && mode == MODE_2PC && sim_percent (sim, sim_calls ? 90 : 10);
+    slot->is_parallel = slot->is_parallel && !enlists;
+    slot->is_read_only = s_only_reads (slot) && sim_percent (sim, 50);
+    slot->may_call = !slot->is_parallel && mode == MODE_2PC && sim_percent (sim, sim_calls ? 90 : 10);
     slot->timeout_ms = s_timeout_ms (sim);
     slot->has_dropped = slot->will_drop = false;
     slot->has_independent_calls = sim_calls && sim_percent (sim, 50);
     client_event_t event = {.op = OP_BEGIN,
                             .has_independent_calls = slot->has_independent_calls,
                             .mode = mode,
+                            .read_only = slot->is_read_only,
                             .timeout_ms = slot->timeout_ms,
                             .flags = (slot->decision_logged ? FLAG_DECISION_LOGGED : 0u) |
                                      (sim_percent (sim, 20) ? FLAG_RECORDED : 0u)};
@@ -166,14 +182,6 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 }
 
 /* --- statements -------------------------------------------------------------------------- */
-
-static bool s_is_last_of_branch (const sim_slot_t *slot, uint32_t statement)
-{
-    for (uint32_t i = statement + 1; i < slot->n_statements; i++)
-        if (slot->plan[i].rm == slot->plan[statement].rm)
-            return false;
-    return true;
-}
 
 /* Runs a statement on a connection of the application's own, which is enlisted first. */
 static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
@@ -222,51 +230,20 @@ static void s_enlisted (sim_t *sim, sim_client_t *self, const sim_pending_t *pen
 static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
+    if (!slot->own[slot->plan[slot->next].rm].wanted) {
+        sim_lists_exec (sim, self, index);
+        return;
+    }
+
     uint32_t i = slot->next++;
-    const char *rm = sim->rms[slot->plan[i].rm]->proc.name;
+    sim_rm_t *rm = sim->rms[slot->plan[i].rm];
     sim_tx_t *tx = sim_tx_get (sim, &slot->gtrid);
     ASSERT (tx->n_issued < SIM_STATEMENTS_MAX);
     uint32_t issued = tx->n_issued++;
     slot->written |= (uint32_t) slot->plan[i].statement.writes << slot->plan[i].rm;
     tx->issued[issued].statement = slot->plan[i].statement;
-    copy_text (tx->issued[issued].rm, sizeof tx->issued[issued].rm, rm);
-    sim_rm_t *own = slot->own[slot->plan[i].rm].wanted ? sim->rms[slot->plan[i].rm] : NULL;
-    if (own) {
-        s_exec_own (sim, self, index, own, issued);
-        return;
-    }
-    blob_t *body = blob_new (&slot->plan[i].statement, sizeof slot->plan[i].statement);
-    bool last = slot->last_hint && s_is_last_of_branch (slot, i);
-    last = last || sim->rms[slot->plan[i].rm]->service;
-    client_event_t event = {
-        .op = OP_EXEC, .tx = slot->tx, .rm = rm, .body = body, .flags = last ? FLAG_LAST : 0};
-    slot->waiting++;
-    sim_client_do (sim, self, &event, index, issued, NULL);
-    blob_destroy (&body);
-}
-
-static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const sim_pending_t *pending,
-                         const completion_t *completion)
-{
-    sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
-    sim_issued_t *issued = &tx->issued[pending->statement];
-    issued->done = true;
-    issued->ok = completion->code == TXC_OK;
-    if (!issued->ok) {
-        slot->failed = true;
-        /* At first the leader has not chosen its agents, so the directory is incomplete and can change. */
-        bool is_early = sim->now < 3 * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
-        if (sim->calm && !self->closing && !is_early && !tx->is_victim)
-            sim_violation (sim, "needless-failure",
-                           "%s: a statement fails with %s although nothing went wrong", self->proc.name,
-                           txc_code_name (completion->code));
-        return;
-    }
-    uint64_t id = 0;
-    if (blob_size (completion->body) == sizeof id)
-        memcpy (&id, blob_data (completion->body), sizeof id);
-    if (id != issued->statement.id)
-        sim_violation (sim, "wrong-result", "%s gets the result of another statement", self->proc.name);
+    copy_text (tx->issued[issued].rm, sizeof tx->issued[issued].rm, rm->proc.name);
+    s_exec_own (sim, self, index, rm, issued);
 }
 
 /* --- ends ---------------------------------------------------------------------------------- */
@@ -304,10 +281,23 @@ static void s_roll_back (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     client_event_t event = {.op = OP_ROLLBACK, .tx = slot->tx};
+
+    /* This is how txc_run gives a transaction up. */
+    if (slot->depth == 0 && sim_percent (sim, 30)) {
+        errinfo_t error = {.code = TXC_ERM, .sqlstate = "40001"};
+        slot->waiting++;
+        sim_client_do (sim, self,
+                       &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = slot->tx, .error = &error}, index,
+                       0, NULL);
+        if (!self->proc.up)
+            return;
+        event.flags = FLAG_LAST_WORD;
+    }
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = OP_ROLLBACK;
     slot->end_timeout = 0;
+    slot->end_flags = event.flags;
     sim_tx_get (sim, &slot->gtrid)->ap_rollback |= slot->depth == 0;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
@@ -330,7 +320,9 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
         sim_client_over (sim, self, index);
         return;
     }
-    if ((slot->failed && !sim_percent (sim, slot->may_call ? 60 : 15)) || sim_percent (sim, 5)) {
+    bool is_careless = slot->may_call || slot->script.moves;
+    slot->failed |= sim_slot_is_doomed (slot);
+    if ((slot->failed && !sim_percent (sim, is_careless ? 60 : 15)) || sim_percent (sim, 5)) {
         s_roll_back (sim, self, index);
         return;
     }
@@ -338,6 +330,7 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
                             .tx = slot->tx,
                             .timeout_ms = sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
     event.rm = s_guess_writer (sim, slot);
+    event.flags = slot->end_flags = slot->depth == 0 && sim_percent (sim, 50) ? FLAG_SETTLES : 0;
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = event.op;
@@ -350,7 +343,10 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
 void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    client_event_t event = {.op = (uint8_t) slot->end_op, .tx = slot->tx, .timeout_ms = slot->end_timeout};
+    client_event_t event = {.op = (uint8_t) slot->end_op,
+                            .tx = slot->tx,
+                            .timeout_ms = slot->end_timeout,
+                            .flags = slot->end_flags};
     slot->waiting++;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
@@ -370,6 +366,34 @@ static void s_on_vanish (sim_t *sim, sim_event_t *event)
         sim_client_do (sim, self, &query, SIM_SLOTS, 1, NULL);
 }
 
+/* The commit's time is up while its steps run.  The program then commits again, perhaps with another option.
+ */
+static void s_stop_waiting (sim_t *sim, sim_client_t *self, uint32_t index)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    do {
+        client_event_t event = {.op = OP_STOP_WAITING, .tx = slot->tx, .flags = slot->end_flags, .rm = "own"};
+        slot->waiting++;
+        sim_client_do (sim, self, &event, index, 0, NULL);
+        if (sim_percent (sim, 50))
+            slot->end_flags = 0;
+    } while (self->proc.up && sim_percent (sim, 50));
+}
+
+static void s_stopped_waiting (sim_t *sim, const sim_client_t *self, sim_slot_t *slot,
+                               const completion_t *completion)
+{
+    if (completion->code == TXC_UNKNOWN && slot->was_told_committed)
+        sim_violation (sim, "wrong-answer", "%s: the answer TXC_UNKNOWN takes a decision back",
+                       self->proc.name);
+    if (completion->code != TXC_OK)
+        return;
+    bool is_enough = slot->end_flags & FLAG_SETTLES || slot->was_told_committed;
+    slot->was_told_committed = true;
+    sim_check_told (sim, self->proc.name, sim_tx_get (sim, &slot->gtrid), TXC_OK,
+                    is_enough ? SIM_PROMISE_DECISION : SIM_PROMISE_ENDED);
+}
+
 static void s_work (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
@@ -377,6 +401,10 @@ static void s_work (sim_t *sim, sim_client_t *self, uint32_t index)
         slot->hangs = true;
         return;
     }
+    if (slot->end_op == OP_COMMIT && !sim_cut_link && sim_percent (sim, sim->listing / 2))
+        s_stop_waiting (sim, self, index);
+    if (!self->proc.up)
+        return;
     bool vanishes = sim_strikes (sim, SIM_FAULT_HOST_VANISHED);
     sim_enlisted_work (sim, self, index, vanishes ? 70 : 100);
     if (!vanishes)
@@ -392,16 +420,73 @@ static bool s_is_outcome (int code)
     return code == TXC_OK || code == TXC_ROLLED_BACK || code == TXC_MIXED || code == TXC_HAZARD;
 }
 
+/* True if the answer to a commit or a rollback also says that the branches have ended. */
+static bool s_has_waited (const sim_client_t *self, const sim_slot_t *slot)
+{
+    if (slot->decision_logged || slot->was_told_committed || slot->end_flags & FLAG_LAST_WORD)
+        return false;
+    return !(slot->end_flags & FLAG_SETTLES) || client_report (self->core, slot->tx).unapplied.n == 0;
+}
+
+static bool s_enlists (const sim_slot_t *slot)
+{
+    for (uint32_t i = 0; i < SIM_RMS_MAX; i++)
+        if (slot->own[i].wanted)
+            return true;
+    return false;
+}
+
+/* Returns what is wrong with the reason of a rollback, or NULL.  A program tries again if that is temporary.
+ */
+static const char *s_wrong_reason (const sim_slot_t *slot, const errinfo_t *reason)
+{
+    if (slot->lacks_receipt && reason->code == TXC_ERM)
+        return "invites another try, although a call may have committed";
+    if (slot->script.is_canceled && reason->code != TXC_ECANCELED)
+        return "hides the cancellation";
+    if (slot->script.failure && !slot->has_exported && reason->native != slot->script.failure)
+        return "is not the statement that has failed first";
+    return NULL;
+}
+
+/* Returns what is wrong with the answer to a commit or a rollback, apart from its outcome; or NULL. */
+static const char *s_wrong_answer (const sim_client_t *self, const sim_slot_t *slot,
+                                   const completion_t *answer)
+{
+    if (answer->code == TXC_ROLLED_BACK)
+        return s_wrong_reason (slot, &answer->error);
+    if (answer->code > 0 && answer->error.code != TXC_OK && answer->error.code != answer->code)
+        return "has the code of its cause, which can look retryable";
+    if (answer->code != TXC_UNKNOWN)
+        return NULL;
+
+    if (slot->was_told_committed)
+        return "takes a decision back";
+    if (slot->end_flags & FLAG_LAST_WORD && answer->number != STAGE_ENDED)
+        return "leaves a rollback open for a caller that will not ask again";
+    if (slot->end_flags & FLAG_SETTLES && !s_enlists (slot) &&
+        client_report (self->core, slot->tx).unapplied.n > 0)
+        return "hides a known decision";
+    return NULL;
+}
+
 static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_pending_t *pending,
                      const completion_t *completion)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
-    bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
+    bool has_waited = pending->op != OP_OUTCOME && s_has_waited (self, slot);
     if (completion->code == CLIENT_WORK_IS_DUE) {
         s_work (sim, self, index);
         return;
     }
+    const char *wrong = pending->op != OP_OUTCOME ? s_wrong_answer (self, slot, completion) : NULL;
+    if (wrong)
+        sim_violation (sim, "wrong-answer", "%s: the answer %s %s", self->proc.name,
+                       txc_code_name (completion->code), wrong);
+    if (slot->depth == 0 && sim_slot_is_doomed (slot) && (tx->commit_sent || tx->one_phase_sent))
+        sim_violation (sim, "failed-committed", "%s asks for a commit after a failure that was not undone",
+                       self->proc.name);
     if (slot->failed && completion->code == TXC_OK && pending->op != OP_OUTCOME)
         sim_violation (sim, "failed-committed", "%s commits a transaction of which a statement failed",
                        self->proc.name);
@@ -449,15 +534,13 @@ static void s_advance_slot (sim_t *sim, sim_client_t *self, uint32_t index)
         s_begin (sim, self, index);
         break;
     case SIM_SLOT_EXECUTING:
-        if (slot->next == slot->n_statements || slot->failed) {
-            if (slot->waiting == 0)
-                s_end (sim, self, index);
-        } else if (slot->async || slot->waiting == 0) {
-            if (!sim_calls_start (sim, self, index))
-                s_exec (sim, self, index);
-            if (slot->async && self->proc.up)
-                s_advance_in (sim, self, index, sim_between (sim, 1, 50));
-        }
+        if (slot->waiting > 0 || (!slot->failed && sim_lists_play (sim, self, index)))
+            break;
+        if (slot->next == slot->n_statements || slot->failed)
+            s_end (sim, self, index);
+        else if (slot->script.move ||
+                 !sim_calls_start (sim, self, index)) /* A script has begun the branch. */
+            s_exec (sim, self, index);
         break;
     default:
         break;
@@ -517,6 +600,8 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
         sim_client_advance (sim, self, i);
     if (sim->names)
         sim_kv_start (sim, self);
+    if (sim_lists)
+        sim_batches_start (sim, self);
     /* A restarted process queries the outcomes of some earlier transactions. */
     LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
@@ -591,7 +676,7 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
         sim_client_renew (sim, self);
         break;
     case OP_EXEC:
-        s_exec_done (sim, self, slot, pending, completion);
+        sim_lists_completed (sim, self, pending, completion);
         sim_client_advance (sim, self, pending->slot);
         break;
     case OP_ENLIST:
@@ -603,6 +688,9 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
     case OP_REATTACH:
     case OP_DROP:
         sim_calls_completed (sim, self, pending, completion);
+        break;
+    case OP_STOP_WAITING:
+        s_stopped_waiting (sim, self, slot, completion);
         break;
     case OP_DETACH:
     case OP_COMMIT:

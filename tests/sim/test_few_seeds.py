@@ -11,6 +11,7 @@ pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
 RUNS = [
     "--seeds 1-600",
     "--seeds 1-100 --propagation",
+    "--seeds 1-150 --lists --mode mixed",
     "--count",
     "--seeds 1-390 --mode 3pc",
     "--seeds 1-150 --standbys --mode mixed",

@@ -22,10 +22,12 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "1-190 --propagation --hostile",
          "14001-15500 --standbys --mode mixed", "15501-15690 --standbys --forgets",
          "15701-15890 --standbys --goes-back --enlisted", "15901-16090 --standbys --snapshots --crowded",
+         "17001-18000 --lists", "18001-18300 --lists --enlisted --propagation", "1-190 --lists --snapshots --crowded",
+         "18301-18490 --lists --standbys --mode mixed", "18501-18690 --lists --services --kv",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed"]
 
 FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--propagation", "--kv", "--snapshots",
-            "--crowded", "--standbys"]
+            "--crowded", "--standbys", "--lists"]
 # Each of these options changes how a seed ends, or what is checked then.  So a run takes at most one of them.
 WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile"]
 

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/client/batches.h"
 #include "core/client/context.h"
 #include "core/client/handlers/answers.h"
 #include "core/client/handlers/join.h"
@@ -15,6 +16,7 @@
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/kv.h"
 #include "core/client/protocols/queries.h"
+#include "core/client/protocols/report.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
@@ -33,6 +35,7 @@ struct client {
     uint64_t clock;
     client_context_t context;
     client_parts_t parts;
+    batches_t *batches;
 };
 
 static void s_default (uint32_t *setting, uint32_t value)
@@ -70,9 +73,10 @@ client_t *client_new (const client_config_t *config)
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
+    self->batches = batches_new (parts);
 
     bool has_tables = parts->table && parts->directory && parts->links && parts->sessions;
-    if (!has_tables || !parts->queries || !parts->kv)
+    if (!has_tables || !parts->queries || !parts->kv || !self->batches)
         client_destroy (&self);
     return self;
 }
@@ -89,6 +93,7 @@ void client_destroy (client_t **self_p)
         TX_TABLE_EACH (self->parts.table, tx)
             client_snapshot_destroy (&tx->snapshot);
     }
+    batches_destroy (&self->batches);
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
     client_sessions_destroy (&self->parts.sessions);
@@ -134,6 +139,7 @@ static void s_fail_active (client_parts_t *self, uint64_t number)
         tx->overdue_ms = self->context->now_ms;
         client_tx_set_reason (tx, TXC_ESESSION, &error, NULL);
         exec_fail_all (self, tx, TXC_ESESSION, &error);
+        client_commit_advance (self, tx);
     }
 }
 
@@ -165,9 +171,12 @@ static void s_alive (client_parts_t *self, const msg_t *message)
 
 static void s_close (client_parts_t *self, const client_event_t *event)
 {
-    TX_TABLE_EACH (self->table, tx)
-        if (tx->state == CLIENT_TX_ACTIVE)
-            client_commit_begin_rollback (self, tx);
+    TX_TABLE_EACH (self->table, tx) {
+        if (tx->state != CLIENT_TX_ACTIVE)
+            continue;
+        client_tx_set_reason (tx, TXC_EPROTO, NULL, "the client was closed");
+        client_commit_begin_rollback (self, tx);
+    }
 
     CLIENT_SESSIONS_EACH (self->sessions, session)
         if (session != self->first_session)
@@ -353,7 +362,7 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
         *handle = operations_begin (self, event);
         break;
     case OP_EXEC:
-        s_advance (self, exec_statement (self, event));
+        operations_exec (self, event);
         break;
     case OP_ENLIST:
         s_advance (self, exec_enlist (self, event));
@@ -364,6 +373,9 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
     case OP_COMMIT:
     case OP_DETACH:
         operations_commit (self, event);
+        break;
+    case OP_STOP_WAITING:
+        operations_stop_waiting (self, event);
         break;
     case OP_ROLLBACK:
         operations_rollback (self, event);
@@ -445,7 +457,11 @@ int client_step (client_t *self, const client_event_t *event, uint64_t *tx, upda
     uint64_t seen = event->message ? event->message->clock : 0;
     self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
 
-    int rc = s_event (&self->parts, event, &handle);
+    int rc = TXC_OK;
+    if (!batches_take_event (self->batches, event, &handle))
+        rc = s_event (&self->parts, event, &handle);
+    batches_advance (self->batches);
+
     leader_mark_messages (&self->context.leader, update);
     if (tx)
         *tx = handle;
@@ -459,6 +475,7 @@ uint64_t client_next_ms (const client_t *self)
     CLIENT_SESSIONS_EACH (self->parts.sessions, session)
         next = earlier_ms (next, session_next_ms (session));
     next = earlier_ms (next, client_directory_next_ms (self->parts.directory));
+    next = earlier_ms (next, batches_next_ms (self->batches));
     next = earlier_ms (next, queries_next_ms (self->parts.queries));
     return earlier_ms (next, client_kv_next_ms (self->parts.kv));
 }
@@ -488,29 +505,22 @@ gtrid_t client_gtrid (const client_t *self, uint64_t handle)
     return tx ? tx->gtrid : (gtrid_t){0};
 }
 
-bool client_is_active (const client_t *self, const gtrid_t *gtrid)
-{
-    const client_tx_t *tx = tx_table_by_gtrid (self->parts.table, gtrid);
-    return tx && tx->state == CLIENT_TX_ACTIVE;
-}
-
 bool client_is_overdue (const client_t *self, uint64_t handle, uint64_t now_ms)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx && now_ms >= tx->overdue_ms;
 }
 
-bool client_rollback_only (const client_t *self, uint64_t handle)
+client_report_t client_report (const client_t *self, uint64_t handle)
 {
-    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
-    return tx &&
-           (tx->rollback_only || tx->state == CLIENT_TX_ROLLED_BACK || tx->state == CLIENT_TX_ROLLING_BACK);
+    const client_report_t *of_caller = batches_report (self->batches, handle);
+    return of_caller ? *of_caller : report_facts (tx_table_by_handle (self->parts.table, handle));
 }
 
-int client_outcome (const client_t *self, uint64_t handle)
+uint64_t client_statement_size (const client_t *self, const char *rm)
 {
-    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
-    return tx ? tx->code : TXC_PENDING;
+    const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
+    return entry ? entry->statement_size : 0;
 }
 
 uint64_t client_token (const client_t *self, uint64_t handle, const char *rm)
@@ -546,11 +556,6 @@ const char *client_tx_snapshot_rm (const client_t *self, uint64_t handle, uint32
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx && tx->snapshot && i < tx->n_branches ? tx->branches[i].ref.rm : NULL;
-}
-
-rm_names_t client_unapplied (const client_t *self, uint64_t handle)
-{
-    return client_tx_unapplied (tx_table_by_handle (self->parts.table, handle));
 }
 
 timings_t client_timings (const client_t *self, uint64_t handle, uint64_t now_ms)

@@ -4,9 +4,9 @@
  * transactions, and its requests to the key-value store.
  *
  * This is the state machine of the library.  It opens a session and keeps it
- * alive, numbers transactions, matches replies to statements, repeats requests
- * without an answer, and knows which outcome the application may be told.  It
- * is deterministic, like the other state machines.  The library calls it under
+ * alive, numbers transactions, runs their lists of statements, repeats requests
+ * without an answer, and decides what the application is told.  It is
+ * deterministic, like the other state machines.  The library calls it under
  * a lock.
  *
  * The caller gives each operation a number.  Each operation ends with exactly
@@ -16,6 +16,7 @@
 #define CORE_CLIENT_CLIENT_H
 
 #include "core/client/events.h"
+#include "core/client/tables/statement_set.h"
 #include "core/client/tables/stopwatch.h"
 
 typedef struct client client_t;
@@ -51,6 +52,9 @@ uint32_t client_work (const client_t *self, uint64_t tx, client_work_t *work);
 /* Returns the facts about a branch whose ENLIST has completed, or all 0 if there is no such branch. */
 client_enlistment_t client_enlistment (const client_t *self, uint64_t tx, const char *rm);
 
+/* Returns the most bytes of a statement that the agent of rm takes, or 0 if that is not known. */
+uint64_t client_statement_size (const client_t *self, const char *rm);
+
 /* Returns the token of a branch, or 0 if it has none yet. */
 uint64_t client_token (const client_t *self, uint64_t tx, const char *rm);
 
@@ -67,23 +71,11 @@ blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const ch
 /* Returns the state of the link to the agent at this route. */
 client_link_t client_link (const client_t *self, uint64_t route);
 
-/* True if this client has the transaction, and has not begun to end it. */
-bool client_is_active (const client_t *self, const gtrid_t *gtrid);
-
 /* True if the rollback has been due for so long that the agents may be ending the database sessions of the
  * enlisted branches. */
 bool client_is_overdue (const client_t *self, uint64_t tx, uint64_t now_ms);
 
-/* True if the transaction can only be rolled back. */
-bool client_rollback_only (const client_t *self, uint64_t tx);
-
-/* Returns the final outcome, or TXC_PENDING if the transaction has not ended. */
-int client_outcome (const client_t *self, uint64_t tx);
-
-/* Returns the resource managers whose branches may not have ended yet, although the decision to commit is
- * known. The list is empty while that decision is not known, and while a branch may have been rolled back by
- * hand. */
-rm_names_t client_unapplied (const client_t *self, uint64_t tx);
+client_report_t client_report (const client_t *self, uint64_t tx);
 
 /* Returns where the time of a transaction has gone until now_ms, which is from the clock of the events. */
 timings_t client_timings (const client_t *self, uint64_t tx, uint64_t now_ms);

@@ -19,14 +19,20 @@ uint64_t context_leader_backoff (const client_context_t *self, uint32_t tries)
     return context_backoff (self, is_searching && tries < QUICK_TRIES ? 0 : tries);
 }
 
-void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error)
+completion_t *context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error)
 {
     if (!operation)
-        return;
+        return NULL;
 
     completion_t *completion = update_complete (self->update, operation, code);
     if (error)
         completion->error = *error;
+
+    /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
+     * retryable. */
+    if (error && code > 0 && code != TXC_ROLLED_BACK)
+        completion->error.code = code;
+    return completion;
 }
 
 void context_suspect_leader (client_context_t *self)

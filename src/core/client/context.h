@@ -34,8 +34,9 @@ uint64_t context_backoff (const client_context_t *self, uint32_t tries);
 /* The same for a request to the leader on which a caller waits. */
 uint64_t context_leader_backoff (const client_context_t *self, uint32_t tries);
 
-/* Ends a caller's operation with this code.  Does nothing for the operation 0.  error may be NULL. */
-void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error);
+/* Ends a caller's operation with this code.  error may be NULL.  Returns the completion, or NULL for the
+ * operation 0. */
+completion_t *context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error);
 
 /* A request to the leader must be repeated, so the leader may be gone: tries another replica after some
  * time. */

@@ -66,30 +66,38 @@ typedef enum op {
 
     /* Begins a transaction that is nested in gtrid, if that is set, with timeout_ms, isolation, read_only,
      * has_independent_calls, mode, label and FLAG_DECISION_LOGGED. Sends no message, and completes at once.
-     * The step returns the handle. */
+     * The step returns the handle.  With FLAG_BATCH and grace_ms, the handle is a caller of batches.h. */
     OP_BEGIN,
 
     /* Follows a BEGIN that has failed with TXC_ENOTREADY or TXC_ESESSION.  Completes when BEGIN can succeed,
      * or with an error if waiting for timeout_ms does not help. */
     OP_AWAIT_WINDOW,
 
-    /* Runs the statement in `body` in the branch of tx at rm; FLAG_LAST marks the branch's last statement.
-     * The statements of a branch run in order.  The completion's body is the encoded result. */
+    /* Runs the statements of `set` in tx (protocols/lists.h), and leaves the results in it.  The core borrows
+     * the set until the completion, or with FLAG_BATCH until the commit has completed.  A transaction runs
+     * one set at a time. */
     OP_EXEC,
 
-    /* Commits tx.  FLAG_DECISION_LOGGED can be set here if BEGIN has not set it.  rm is probably the only
-     * branch that has written, or NULL.  Completes with TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD or
-     * TXC_UNKNOWN; or with TXC_EPROTO if nothing was done. */
+    /* Commits tx, with FLAG_SETTLES.  FLAG_DECISION_LOGGED can be set here if BEGIN has not set it.  rm is
+     * probably the only branch that has written, or NULL.  Completes with TXC_OK, TXC_ROLLED_BACK, TXC_MIXED,
+     * TXC_HAZARD or TXC_UNKNOWN; or with TXC_EPROTO if nothing was done.  The completion's number is the
+     * client_stage_t, as it is for STOP_WAITING, ROLLBACK and DETACH. */
     OP_COMMIT,
 
-    /* Rolls tx back.  Completes with TXC_ROLLED_BACK, or with an error if a commit was sent. */
+    /* Ends a COMMIT whose time is up while the caller waits for its own connection to rm.  Takes the flags of
+     * COMMIT, and completes at once as that does. */
+    OP_STOP_WAITING,
+
+    /* Rolls tx back, with FLAG_LAST_WORD.  Completes with TXC_ROLLED_BACK, TXC_MIXED or TXC_HAZARD; with
+     * TXC_UNKNOWN if the rollback is not confirmed; or with an error if a commit was sent. */
     OP_ROLLBACK,
 
     /* Cancels the statements of tx, and begins its rollback.  Completes at once, with an error if a commit
      * was sent. */
     OP_CANCEL,
 
-    /* Makes a later commit of tx roll back, and report the first such `error`.  Completes at once. */
+    /* Makes a later commit of tx roll back, and report the first such `error`.  Its `statement` counts
+     * from 1 in a list that the caller could not make.  Completes at once. */
     OP_SET_ROLLBACK_ONLY,
 
     /* Asks the leader for the outcome of gtrid; see FLAG_TWO_PHASE.  Completes with an outcome of COMMIT, or
@@ -102,8 +110,9 @@ typedef enum op {
     /* Makes a ticket, with which a callee can join tx.  Completes at once, with the text in its body. */
     OP_EXPORT,
 
-    /* Joins the transaction of the ticket in `text`, within timeout_ms.  The step returns the handle.
-     * Completes with the leader's answer, whose number is the time that the transaction has left. */
+    /* Joins the transaction of the ticket in `text`, with timeout_ms, isolation and read_only.  The step
+     * returns the handle. Completes with the leader's answer, whose number is the time that the transaction
+     * has left. */
     OP_JOIN,
 
     /* Is a callee's COMMIT of tx.  Completes with TXC_OK when the callee's branches are prepared, or with
@@ -198,14 +207,14 @@ typedef struct client_event {
     uint32_t flags;
     /* BEGIN: the transaction's time-out; COMMIT, OUTCOME, ...: how long the caller waits, 0: default */
     uint32_t timeout_ms;
-    uint32_t pause_ms;  /* SNAPSHOT: the longest pause of commits; 0: the leader's setting */
-    uint32_t databases; /* EXEC: see Exec in txcoord.proto */
+    uint32_t pause_ms; /* SNAPSHOT: the longest pause of commits; 0: the leader's setting */
+    uint32_t grace_ms; /* BEGIN with FLAG_BATCH: how long the commit may wait beyond the time-out */
     uint64_t now_ms;
     uint64_t operation;
     uint64_t tx; /* the handle from BEGIN or JOIN, never 0 */
     uint64_t route, connection;
     const char *rm;
-    blob_t *body; /* borrowed */
+    struct statement_set *set;
     gtrid_t gtrid;
     const msg_t *message;
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
@@ -227,6 +236,32 @@ enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
 
 /* The flag of OUTCOME: the caller knows that no branch was committed in one phase. */
 enum { FLAG_TWO_PHASE = 256 };
+
+enum {
+    FLAG_BATCH = 512,    /* BEGIN: the transaction may share its commit with others */
+    FLAG_SETTLES = 1024, /* COMMIT: if the wait ends before all branches have, a known decision is enough */
+    FLAG_LAST_WORD =
+        2048 /* ROLLBACK: the caller will not ask again, and takes "never committed" as the end */
+};
+
+/* What the caller may still do after an answer to a commit or a rollback. */
+typedef enum client_stage {
+    STAGE_OPEN,      /* The answer has ended nothing. */
+    STAGE_SUSPENDED, /* The commit has stopped waiting.  Only another commit can follow. */
+    STAGE_ENDED      /* The answer is final. */
+} client_stage_t;
+
+/* The facts about a transaction that no completion carries. */
+typedef struct client_report {
+    gtrid_t gtrid; /* not valid until the batch of a caller with FLAG_BATCH has begun */
+    bool is_rollback_only;
+    int failed_statement; /* the index in its list of the statement that has failed, or -1 */
+    errinfo_t failure;    /* of a statement that a rollback to a savepoint can undo; the code TXC_OK: none */
+
+    /* The resource managers whose branches may not have ended yet, although the decision to commit is known.
+     * There are none while that decision is not known, or a branch may have been rolled back by hand. */
+    rm_names_t unapplied;
+} client_report_t;
 
 /* SNAPSHOT with FLAG_DURING completes with this code in each attempt, while commits pause.  The caller takes
  * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */

@@ -47,7 +47,7 @@ typedef enum heur {
 } heur_t;
 
 /* The only isolation level that the cores must know.  The others are passed on as numbers. */
-enum { ISOLATION_SERIALIZABLE = 3 };
+enum { ISOLATION_REPEATABLE_READ = 2, ISOLATION_SERIALIZABLE = 3 };
 
 const char *vote_name (vote_t vote);
 const char *heur_name (heur_t heur);

@@ -328,7 +328,7 @@ int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms) TXC_MUST_CHECK;
 /* Cancels running statements, and rolls the transaction back.  Returns TXC_OK: it will never be committed; if
  * it could not have been committed anyway, txc_tx_error gives the reason.  TXC_MIXED, TXC_HAZARD: a part of
  * it is committed, or may be.  TXC_EPROTO: the commit was already requested.  TXC_ETIMEDOUT: the rollback is
- * not confirmed yet, and continues by itself. */
+ * not confirmed yet, and continues by itself.  TXC_UNKNOWN: nobody knows any more how its branches ended. */
 int txc_tx_rollback (txc_tx_t *tx);
 
 /* Interrupts a call on tx, usually txc_tx_exec.  That call returns TXC_ECANCELED, its statement is canceled

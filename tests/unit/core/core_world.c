@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/heap.h"
+#include "../../lib/one_statement.h"
 #include "base/mem.h"
 #include "wire/codec.h"
 
@@ -297,6 +298,7 @@ uint64_t world_do (world_t *self, client_event_t event)
 {
     event.operation = ++self->operation;
     self->codes[event.operation] = TXC_PENDING;
+    self->sets[event.operation] = event.set;
     uint64_t tx = s_session_step (self, event);
     world_run (self);
     return event.op == OP_BEGIN || event.op == OP_JOIN ? tx : event.operation;
@@ -309,10 +311,8 @@ uint64_t world_begin (world_t *self)
 
 int world_exec (world_t *self, uint64_t tx, const char *rm, uint32_t flags)
 {
-    blob_t *body = blob_new ("x", 1);
-    uint64_t operation =
-        world_do (self, (client_event_t){.op = OP_EXEC, .tx = tx, .rm = rm, .flags = flags, .body = body});
-    blob_destroy (&body);
+    uint64_t operation = world_do (
+        self, (client_event_t){.op = OP_EXEC, .tx = tx, .set = one_statement (rm, flags & FLAG_LAST)});
     if (self->codes[operation] == TXC_PENDING)
         world_pass (self, 1000); /* an agent that is not ready asks to come again */
     return self->codes[operation];
@@ -526,8 +526,10 @@ void world_close (world_t *self)
         free (self->queue[self->head]);
         self->head = (self->head + 1) % WORLD_QUEUE;
     }
-    for (unsigned i = 0; i < sizeof self->bodies / sizeof *self->bodies; i++)
+    for (unsigned i = 0; i < sizeof self->bodies / sizeof *self->bodies; i++) {
         blob_destroy (&self->bodies[i]);
+        statement_set_destroy (&self->sets[i]);
+    }
 }
 
 /* --- what the tests share ---------------------------------------------------------- */

@@ -34,6 +34,7 @@ typedef struct world {
     int codes[256]; /* by operation; TXC_PENDING until it completes */
     errinfo_t errors[256];
     blob_t *bodies[256];
+    struct statement_set *sets[256];
     db_t db[WORLD_RMS]; /* bank_pg and bank_my; world_restart_agent takes `markers` and `last_resource` from
                            here */
     /* The script.  WORK_OK: the database carries the item out, and answers truthfully.  WORLD_HOLD: the item

@@ -131,6 +131,7 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event)
     uint64_t most_ms = event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms;
     tx->joined = ticket;
     tx->isolation = ticket->is_serializable ? ISOLATION_SERIALIZABLE : event->isolation;
+    tx->read_only = event->read_only;
     tx->has_independent_calls = ticket->has_independent_calls;
     tx->part = context_secret_number (self->context);
     tx->deadline_ms = now_ms + (ticket->left_ms < most_ms ? ticket->left_ms : most_ms);

@@ -7,7 +7,9 @@
 #include "core/client/protocols/commit.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
+#include "core/client/protocols/lists.h"
 #include "core/client/protocols/mixed.h"
+#include "core/client/protocols/report.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -88,6 +90,26 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
     return tx->handle;
 }
 
+void operations_exec (client_parts_t *self, const client_event_t *event)
+{
+    ASSERT (event->op == OP_EXEC);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    errinfo_t error;
+    int code = tx && tx->run.set
+                   ? error_set (&error, TXC_EPROTO, "a statement is still running: wait for it first")
+                   : exec_check_open (self, tx, &error);
+    if (code == TXC_OK) {
+        lists_begin (self, tx, event);
+        client_commit_advance (self, tx);
+        return;
+    }
+
+    /* A part of the work is missing now, so the transaction can only be rolled back. */
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        client_tx_set_reason (tx, code, &error, NULL);
+    context_complete (self->context, event->operation, code, &error);
+}
+
 void operations_add_item (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_TX_ITEM);
@@ -123,6 +145,20 @@ void operations_add_item (client_parts_t *self, const client_event_t *event)
     context_complete (self->context, event->operation, error.code, &error);
 }
 
+static client_request_t s_request (const client_event_t *event)
+{
+    if (event->op == OP_ROLLBACK)
+        return event->flags & FLAG_LAST_WORD ? REQUEST_LAST_WORD : REQUEST_ROLLBACK;
+    return event->flags & FLAG_SETTLES ? REQUEST_COMMIT_OR_DECISION : REQUEST_COMMIT;
+}
+
+/* Makes the event's operation the one that waits for the end of the transaction. */
+static void s_await_end (client_tx_t *tx, const client_event_t *event)
+{
+    tx->operation = event->operation;
+    tx->request = (uint8_t) s_request (event);
+}
+
 /* Repeats the outcome of a transaction that has ended.  False: it has not. */
 static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
 {
@@ -132,12 +168,12 @@ static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const clien
     /* The process may exit right after this call, so the caller first waits until a leader has recorded a
      * mixed outcome.  Only one call can wait. */
     if (tx->operation || !mixed_is_unreported (tx)) {
-        context_complete (self->context, event->operation, tx->code, &tx->error);
+        report_end (self, tx, event->operation, s_request (event));
         return true;
     }
 
     bool has_less_time = event->timeout_ms && event->timeout_ms < ROLLBACK_WAIT_MS;
-    tx->operation = event->operation;
+    s_await_end (tx, event);
     tx->wait_ms = self->context->now_ms + (has_less_time ? event->timeout_ms : ROLLBACK_WAIT_MS);
     client_commit_advance (self, tx);
     return true;
@@ -184,7 +220,8 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
         return;
     }
 
-    tx->operation = event->operation;
+    s_await_end (tx, event);
+    lists_adopt_unfinished (tx, true);
     if (event->flags & FLAG_DECISION_LOGGED)
         tx->decision_logged = true;
 
@@ -206,6 +243,15 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
 
     client_commit_limit_wait (self, tx);
     client_commit_advance (self, tx);
+}
+
+void operations_stop_waiting (client_parts_t *self, const client_event_t *event)
+{
+    ASSERT (event->op == OP_STOP_WAITING);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    ASSERT (tx && !tx->operation);
+    s_await_end (tx, event);
+    report_silent_connection (self, tx, event->rm);
 }
 
 static int s_check_rollback (const client_tx_t *tx, errinfo_t *error)
@@ -233,7 +279,8 @@ void operations_rollback (client_parts_t *self, const client_event_t *event)
         return;
     }
 
-    tx->operation = event->operation;
+    s_await_end (tx, event);
+    lists_adopt_unfinished (tx, event->op == OP_COMMIT);
     tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : ROLLBACK_WAIT_MS);
 
     if (tx->state == CLIENT_TX_ACTIVE)
@@ -265,8 +312,11 @@ void operations_set_rollback_only (client_parts_t *self, const client_event_t *e
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     bool is_active = tx && tx->state == CLIENT_TX_ACTIVE;
     bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
-    if (is_active)
+    if (is_active) {
+        lists_adopt_unfinished (tx, false);
         client_tx_set_reason (tx, event->error->code, event->error, NULL);
+        client_tx_blame (tx, (int) event->error->statement - 1);
+    }
     context_complete (self->context, event->operation, is_active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
 }
 

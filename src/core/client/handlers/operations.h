@@ -11,10 +11,14 @@
 /* Returns the handle of the new transaction, or 0. */
 uint64_t operations_begin (client_parts_t *self, const client_event_t *event);
 
+void operations_exec (client_parts_t *self, const client_event_t *event);
+
 /* Handles OP_TX_ITEM. */
 void operations_add_item (client_parts_t *self, const client_event_t *event);
 
 void operations_commit (client_parts_t *self, const client_event_t *event);
+
+void operations_stop_waiting (client_parts_t *self, const client_event_t *event);
 
 void operations_rollback (client_parts_t *self, const client_event_t *event);
 

@@ -9,7 +9,9 @@
 #include "core/client/protocols/callee.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
+#include "core/client/protocols/lists.h"
 #include "core/client/protocols/queries.h"
+#include "core/client/protocols/report.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
@@ -73,7 +75,7 @@ static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
     }
 
     tx_table_set_timer (self->table, tx, next);
-    context_complete (self->context, tx->operation, tx->code, tx->error.code != TXC_OK ? &tx->error : NULL);
+    report_end (self, tx, tx->operation, tx->request);
     tx->operation = 0;
 
     if (is_reporting || !tx->released)
@@ -98,6 +100,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
 {
     ASSERT (!enlisted_holds (tx));
 
+    tx_table_end_carrying (self->table, tx);
     tx->stopwatch.ended_ms = self->context->now_ms;
     tx->code = enlisted_outcome (tx, code, &tx->error);
     mixed_take_from_callees (tx);
@@ -594,9 +597,13 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
     if (is_mixed && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;
 
+    if (report_settles (tx) && !enlisted_holds (tx)) {
+        tx->decision_logged = true;
+        return TXC_OK;
+    }
+
     errinfo_t error;
-    context_complete (self->context, tx->operation, TXC_UNKNOWN, s_why_unknown (self, tx, &error));
-    tx->operation = 0;
+    report_unfinished (self, tx, s_why_unknown (self, tx, &error));
     return TXC_PENDING;
 }
 
@@ -631,6 +638,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
 
     s_follow_links (self, tx);
     client_commit_follow_enlisted (self, tx);
+    lists_advance (self, tx);
     callee_review_loss (self, tx);
     enlisted_wake (self, tx);
 

@@ -98,76 +98,71 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
     return TXC_OK;
 }
 
-/* Returns the branch for EXEC or ENLIST, which it adds if necessary.  NULL: the operation was refused. */
-static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
+/* Returns the branch for a statement, or for the event `enlist`, and adds it if necessary.  NULL: the work is
+ * refused with *error. */
+static client_branch_t *s_admit (client_tx_t *tx, const char *rm, const client_event_t *enlist,
+                                 errinfo_t *error)
 {
-    errinfo_t error;
-    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    client_branch_t *branch = client_tx_branch (tx, rm);
 
-    int code = exec_check_open (self, tx, &error);
-    if (code == TXC_OK && !name_is_valid (event->rm))
-        code = error_set (&error, TXC_ENORM, "not the name of a resource manager");
-    if (code == TXC_OK && event->op == OP_ENLIST)
-        code = s_check_enlist (tx, branch, event, &error);
-    else if (code == TXC_OK)
-        code = s_check_statement (tx, branch, &error);
-
-    if (code == TXC_OK && !branch)
-        code = client_tx_check_new_branch (tx, event->rm, &error);
-    if (code == TXC_OK && !branch) {
-        branch = client_tx_branch_add (tx, event->rm);
-        if (!branch)
-            code = error_no_memory (&error);
-    }
-
+    int code =
+        name_is_valid (rm) ? TXC_OK : error_set (error, TXC_ENORM, "not the name of a resource manager");
     if (code == TXC_OK)
-        return branch;
+        code = enlist ? s_check_enlist (tx, branch, enlist, error) : s_check_statement (tx, branch, error);
+    if (code == TXC_OK && !branch)
+        code = client_tx_check_new_branch (tx, rm, error);
+    if (code != TXC_OK)
+        return NULL;
 
-    /* A part of the work is missing now, so the transaction can only be rolled back. */
-    if (tx && tx->state == CLIENT_TX_ACTIVE)
-        client_tx_set_reason (tx, code, &error, NULL);
-    context_complete (self->context, event->operation, code, &error);
-    return NULL;
+    if (!branch)
+        branch = client_tx_branch_add (tx, rm);
+    if (!branch)
+        error_no_memory (error);
+    return branch;
 }
 
-client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event)
+int exec_queue (client_parts_t *self, client_tx_t *tx, const statement_part_t *part, blob_t *body,
+                bool is_last, errinfo_t *error)
 {
-    ASSERT (event->op == OP_EXEC);
-    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    client_branch_t *branch = s_admit (self, tx, event);
+    int code = exec_check_open (self, tx, error);
+    if (code != TXC_OK)
+        return code;
+    client_branch_t *branch = s_admit (tx, tx->run.set->rms[part->rm], NULL, error);
     if (!branch)
-        return NULL;
-
+        return error->code;
     client_statement_t *statement = calloc (1, sizeof *statement);
-    if (!statement) {
-        errinfo_t error;
-        client_tx_set_reason (tx, error_no_memory (&error), &error, NULL);
-        context_complete (self->context, event->operation, error.code, &error);
-        return NULL;
-    }
+    if (!statement)
+        return error_no_memory (error);
 
     client_tx_queue (tx, branch, statement);
-    tx->databases = event->databases;
-    statement->operation = event->operation;
+    statement->part = part;
+    statement->body = blob_ref (body);
+    tx->run.n_awaited++;
 
     /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement.
      * A snapshot is never prepared. */
-    bool may_be_last = tx->gtrid.mode != MODE_3PC && !tx->snapshot;
-    statement->flags = may_be_last ? event->flags & FLAG_LAST : 0;
-    statement->body = blob_ref (event->body);
-    branch->last = statement->flags & FLAG_LAST;
-    return tx;
+    branch->last = is_last && tx->gtrid.mode != MODE_3PC && !tx->snapshot;
+    statement->flags = branch->last ? FLAG_LAST : 0;
+    return TXC_OK;
 }
 
 client_tx_t *exec_enlist (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    client_branch_t *branch = s_admit (self, tx, event);
-    if (!branch)
-        return NULL;
-    enlisted_begin (self, tx, branch, event);
-    return tx;
+    errinfo_t error;
+    int code = exec_check_open (self, tx, &error);
+    client_branch_t *branch = code == TXC_OK ? s_admit (tx, event->rm, event, &error) : NULL;
+    if (branch) {
+        enlisted_begin (self, tx, branch, event);
+        return tx;
+    }
+
+    /* A part of the work is missing now, so the transaction can only be rolled back. */
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        client_tx_set_reason (tx, error.code, &error, NULL);
+    context_complete (self->context, event->operation, code == TXC_OK ? error.code : code, &error);
+    return NULL;
 }
 
 /* An agent that needs an operator refuses statements with the reason.  Any other one that is not up may be
@@ -524,8 +519,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 
         if (statement->snapshot)
             client_snapshot_answered (tx, branch, message);
-        queues_answer_first (self, branch, TXC_OK, NULL,
-                             message->exec_reply.has_result ? message->body : NULL);
+        queues_answer_first (tx, branch, TXC_OK, NULL, message->exec_reply.has_result ? message->body : NULL);
     } else {
         if (!branch->ref.token && message->exec_reply.code == TXC_EOVERLOAD)
             branch->route = 0; /* The statement will never run, so the rollback need not add to the load. */
@@ -534,7 +528,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 
         int code = message->exec_reply.code == TXC_ENOTA ? TXC_EBRANCH : message->exec_reply.code;
         client_tx_set_reason (tx, code, message->error, NULL);
-        queues_answer_first (self, branch, code, message->error ? message->error : &tx->error, NULL);
+        queues_answer_first (tx, branch, code, message->error ? message->error : &tx->error, NULL);
         exec_fail_all (self, tx, TXC_EBRANCH, &tx->error);
     }
     return tx;

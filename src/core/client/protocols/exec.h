@@ -18,8 +18,10 @@ void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errin
 /* Checks that the transaction can take more work.  tx can be NULL. */
 int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error);
 
-/* Handles OP_EXEC. */
-client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event);
+/* Queues a request for a part of the transaction's running set.  is_last: it also prepares the branch, if the
+ * transaction allows that.  Returns TXC_OK, or the reason for a refusal. */
+int exec_queue (client_parts_t *self, client_tx_t *tx, const statement_part_t *part, blob_t *body,
+                bool is_last, errinfo_t *error);
 
 /* Handles OP_ENLIST. */
 client_tx_t *exec_enlist (client_parts_t *self, const client_event_t *event);

@@ -5,27 +5,40 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/tables/transaction.h"
 
-void queues_answer_first (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error,
+static void s_note_answer (client_tx_t *tx, const statement_part_t *part, int code, const errinfo_t *error,
+                           blob_t *body)
+{
+    client_run_t *run = &tx->run;
+    run->n_awaited--;
+    if (run->code != TXC_OK) /* This answer is a consequence of the first failure. */
+        return;
+
+    if (code == TXC_OK) {
+        ASSERT (!run->answered);
+        run->answered = part;
+        run->answer = blob_ref (body);
+        return;
+    }
+
+    run->error = *error;
+    run->error.code = code;
+    client_tx_classify (tx, &run->error);
+    run->code = run->error.code;
+    client_tx_blame (tx, statement_set_index (run->set, part, error->statement));
+}
+
+void queues_answer_first (client_tx_t *tx, client_branch_t *branch, int code, const errinfo_t *error,
                           blob_t *body)
 {
     ASSERT (!list_is_empty (&branch->statements));
     client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
-    uint64_t operation = statement->operation;
+    if (statement->part)
+        s_note_answer (tx, statement->part, code, error, body);
 
     branch->acked = statement->seq;
     branch->retry = (retry_t){0};
     branch->sent = false;
     client_tx_drop_statement (statement);
-
-    if (!operation)
-        return;
-
-    completion_t *completion = update_complete (self->context->update, operation, code);
-    if (error) {
-        completion->error = *error;
-        completion->error.code = code;
-    }
-    completion->body = blob_ref (body);
 }
 
 void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
@@ -35,6 +48,6 @@ void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo
         if (branch->enlisted.state == ENLISTED_WAITING)
             enlisted_fail (self, branch, code, error);
         while (!list_is_empty (&branch->statements))
-            queues_answer_first (self, branch, code, error, NULL);
+            queues_answer_first (tx, branch, code, error, NULL);
     }
 }

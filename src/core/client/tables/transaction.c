@@ -113,7 +113,7 @@ static void s_check (const client_tx_t *tx)
         INVARIANT (tx->joined && tx->code == TXC_OK && !tx->rollback_only);
         break;
     case CLIENT_TX_GONE:
-        ASSERT (tx->released && !tx->operation);
+        ASSERT (tx->released && !tx->operation && !tx->run.set);
         break;
     default:
         break;
@@ -263,6 +263,31 @@ void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, co
         error_set (&tx->error, code, "%s", text ? text : txc_strerror (code));
     if (tx->error.code == TXC_OK)
         tx->error.code = code;
+    client_tx_classify (tx, &tx->error);
+}
+
+void client_tx_classify (const client_tx_t *tx, errinfo_t *error)
+{
+    bool only_reads = tx->snapshot || tx->read_only;
+    if (only_reads && error->code == TXC_ERM && strcmp (error->sqlstate, "25006") == 0)
+        error->code = TXC_EREFUSED;
+}
+
+void client_tx_blame (client_tx_t *tx, int index)
+{
+    if (tx->failed_statement < 0)
+        tx->failed_statement = index;
+}
+
+const errinfo_t *client_tx_failure (const client_tx_t *tx)
+{
+    const client_branch_t *first = NULL;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (branch->unfinished == UNFINISHED_FAILED && (!first || branch->failed_at < first->failed_at))
+            first = branch;
+    }
+    return first ? &first->failure : NULL;
 }
 
 bool client_tx_lacks_receipt (const client_tx_t *tx)
@@ -290,7 +315,7 @@ uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms)
 rm_names_t client_tx_unapplied (const client_tx_t *tx)
 {
     rm_names_t names = {0};
-    if (!tx || tx->joined)
+    if (tx->joined)
         return names;
 
     /* A branch that is missing or was ended by hand may have been rolled back, so the outcome can be mixed.

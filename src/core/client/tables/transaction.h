@@ -12,6 +12,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "core/client/events.h"
+#include "core/client/tables/statement_set.h"
 #include "core/client/tables/stopwatch.h"
 #include "core/client/tables/ticket.h"
 #include "core/protocol/retry.h"
@@ -74,10 +75,10 @@ typedef enum client_tx_state { CLIENT_TX_MAP (CLIENT_TX_ENUM) CLIENT_TX_STATES }
 
 typedef struct client_statement {
     list_t link;
-    uint64_t operation;
+    const statement_part_t *part; /* of the transaction's running set; NULL: a step of a snapshot */
     uint32_t seq, flags;
     uint8_t isolation;
-    uint8_t snapshot; /* snapshot_step_t; a step has no operation and no body */
+    uint8_t snapshot; /* snapshot_step_t; a step has no body */
     blob_t *body;
 } client_statement_t;
 
@@ -96,6 +97,18 @@ typedef enum client_delivery {
     DELIVERY_SENT,    /* the statement was sent */
     DELIVERY_REMINDED /* a reminder has followed: a repetition without the body */
 } client_delivery_t;
+
+/* How the branch's latest statement stands, after it has returned to the program. */
+typedef enum unfinished {
+    UNFINISHED_NONE,
+    UNFINISHED_HAS_ROWS, /* A query has further rows.  Another statement or the commit drops them. */
+
+    /* A query has no further rows, which the next fetch will say.  Another statement ends this state, too, so
+     * that a program which mixes the two fails with few rows as it would with many. */
+    UNFINISHED_ALL_FETCHED,
+    UNFINISHED_TAKES_DATA, /* A COPY waits for its data. */
+    UNFINISHED_FAILED /* It has failed after a savepoint.  A rollback to that savepoint ends this state. */
+} unfinished_t;
 
 typedef struct client_branch {
     branch_ref_t ref;
@@ -126,7 +139,36 @@ typedef struct client_branch {
     bool sent;          /* the first statement in the queue was sent at least once */
     bool not_ready;     /* the agent or the directory says that the branch cannot begin yet */
     bool refused;       /* the agent does not serve the resource manager, so another one is looked for */
+
+    /* The latest statement */
+    uint8_t unfinished; /* unfinished_t */
+    uint64_t piece;     /* HAS_ROWS, ALL_FETCHED: the number of the latest piece, see set_form_t */
+    errinfo_t failure;  /* FAILED */
+    uint32_t failed_at; /* FAILED: counts the transaction's failures, so the lowest number came first */
 } client_branch_t;
+
+/* The run of a set of statements (protocols/lists.h). */
+typedef struct client_run {
+    statement_set_t *set; /* borrowed; NULL: none runs */
+    uint64_t operation;
+    int n_sent;    /* parts */
+    int n_awaited; /* requests without an answer */
+
+    /* The answer that has arrived in this step, if any */
+    const statement_part_t *answered;
+    blob_t *answer;
+
+    int code; /* the set's first failure, or TXC_OK */
+    errinfo_t error;
+} client_run_t;
+
+/* The operation that waits for the end of a transaction. */
+typedef enum client_request {
+    REQUEST_COMMIT,
+    REQUEST_COMMIT_OR_DECISION, /* with FLAG_SETTLES */
+    REQUEST_ROLLBACK,
+    REQUEST_LAST_WORD /* a rollback with FLAG_LAST_WORD */
+} client_request_t;
 
 /* After either of these, another try is not known to be safe, because a service that has ignored the ticket
  * has committed alone. */
@@ -170,12 +212,18 @@ typedef struct client_tx {
     uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */
     /* From then on, the agents may end the database sessions of its enlisted branches; or NEVER_MS. */
     uint64_t overdue_ms;
-    uint32_t databases; /* see Exec in txcoord.proto */
-    buffer_t items;     /* its guards and entries */
+    buffer_t items; /* its guards and entries */
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
     stopwatch_t stopwatch;
+
+    /* Statements */
+    client_run_t run;
+    int failed_statement;    /* see client_report_t */
+    uint32_t n_failures;     /* after savepoints */
+    bool carries_statements; /* a set of the kind SET_AT_COMMIT has begun, and tx_table counts it */
+    uint32_t databases;      /* of that set: see Exec in txcoord.proto */
 
     /* Calls between services (handlers/join.h) */
     ticket_t *joined;           /* the ticket with which this callee has joined; NULL: this is the root */
@@ -192,6 +240,8 @@ typedef struct client_tx {
     int callee_outcome;   /* TXC_MIXED or TXC_HAZARD if a receipt has said so; otherwise TXC_OK */
     /* The caller */
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
+    uint8_t request;             /* client_request_t: the kind of that operation */
+    bool was_told_committed;     /* an answer has said so before the transaction had ended */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
     bool released;               /* the application has released its handle */
     /* The request to the leader */
@@ -257,6 +307,16 @@ void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms);
 /* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text);
 
+/* Corrects the code of an error of this transaction.  A refused write is retryable, as a sign of a failover.
+ * But in a read-only transaction each try fails, so there it becomes TXC_EREFUSED. */
+void client_tx_classify (const client_tx_t *tx, errinfo_t *error);
+
+/* Notes the index of a statement that has failed, or -1.  The first failure counts, as for the reason. */
+void client_tx_blame (client_tx_t *tx, int index);
+
+/* Returns the error of the first statement that has failed after a savepoint and was not undone, or NULL. */
+const errinfo_t *client_tx_failure (const client_tx_t *tx);
+
 /* True if a call has neither brought a receipt nor been dropped. */
 bool client_tx_lacks_receipt (const client_tx_t *tx);
 
@@ -269,7 +329,7 @@ uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms);
 /* See client_timings.  tx may be NULL. */
 timings_t client_tx_timings (const client_tx_t *tx, uint64_t now_ms);
 
-/* See client_unapplied.  tx may be NULL. */
+/* See client_report_t. */
 rm_names_t client_tx_unapplied (const client_tx_t *tx);
 
 #endif

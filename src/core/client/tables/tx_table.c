@@ -14,6 +14,8 @@ struct tx_table {
     hash_t by_handle, by_gtrid;
     list_t transactions; /* oldest first */
     heap_t timers;
+    uint32_t n_carrying,
+        n_carrying_to[UINT8_MAX + 1]; /* commits with statements: all, and by their databases */
 };
 
 tx_table_t *tx_table_new (client_context_t *context)
@@ -60,6 +62,7 @@ client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
     tx->holder_ms = tx->overdue_ms = NEVER_MS;
     list_init (&tx->session_link);
     tx->code = tx->outcome = tx->decision = TXC_PENDING;
+    tx->failed_statement = -1;
 
     hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
     hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));
@@ -117,6 +120,33 @@ void tx_table_remove (tx_table_t *self, client_tx_t *tx)
 bool tx_table_is_full (const tx_table_t *self)
 {
     return self->by_handle.count >= self->context->config.max_transactions;
+}
+
+int tx_table_begin_carrying (tx_table_t *self, client_tx_t *tx, uint8_t databases, errinfo_t *error)
+{
+    /* Transactions with the same databases count a quarter more.  So they take at most four fifths of the
+     * limit, and leave room for others. */
+    if (self->n_carrying + self->n_carrying_to[databases] / 4 >= self->context->config.max_transactions)
+        return error_set (error, TXC_ELIMIT,
+                          "%u commits with statements already wait for these databases: raise "
+                          "max_transactions, or begin fewer",
+                          self->n_carrying_to[databases]);
+
+    tx_table_end_carrying (self, tx);
+    tx->carries_statements = true;
+    tx->databases = databases;
+    self->n_carrying++;
+    self->n_carrying_to[databases]++;
+    return TXC_OK;
+}
+
+void tx_table_end_carrying (tx_table_t *self, client_tx_t *tx)
+{
+    if (!tx->carries_statements)
+        return;
+    tx->carries_statements = false;
+    self->n_carrying--;
+    self->n_carrying_to[tx->databases]--;
 }
 
 client_tx_t *tx_table_first (const tx_table_t *self)

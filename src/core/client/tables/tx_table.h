@@ -36,6 +36,13 @@ void tx_table_remove (tx_table_t *self, client_tx_t *tx);
 
 bool tx_table_is_full (const tx_table_t *self);
 
+/* Counts a transaction whose commit carries statements to the databases with this digest.  Returns TXC_OK, or
+ * TXC_ELIMIT if too many pile up there, as they do at a stopped database. */
+int tx_table_begin_carrying (tx_table_t *self, client_tx_t *tx, uint8_t databases, errinfo_t *error);
+
+/* Stops counting it.  Does nothing for any other transaction. */
+void tx_table_end_carrying (tx_table_t *self, client_tx_t *tx);
+
 /* Returns the oldest transaction, or NULL. */
 client_tx_t *tx_table_first (const tx_table_t *self);
 

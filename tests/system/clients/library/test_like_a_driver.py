@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import json
 import re
+import resource
 import subprocess
 import sys
 import time
@@ -92,6 +93,15 @@ def test_a_value_can_be_larger_than_a_message(client, rm, at_commit):
 def test_a_statement_beyond_the_limit_of_the_agent_names_that_setting(client):
     with pytest.raises(txcoord.Error, match="statement_size"), client.begin() as tx:
         add(tx, PG, 1, "x" * (17 * MB))
+
+
+@pytest.mark.parametrize("at_commit", [False, True])
+def test_a_huge_parameter_is_refused_before_it_is_copied(client, at_commit):
+    statements = [(PG, "INSERT INTO item VALUES (1, $1)", [bytes(500 * MB)])]  # Its pages are not in memory yet.
+    peak_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    with pytest.raises(txcoord.Error, match="was not sent.*statement_size"), client.begin() as tx:
+        (tx.execute_at_commit if at_commit else tx.execute_list)(statements)
+    assert (resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - peak_kib) * 1024 < 50 * MB
 
 
 @BOTH

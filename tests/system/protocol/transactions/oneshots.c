@@ -11,17 +11,20 @@
  */
 #include "config.h"
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include <jansson.h>
+#include <txcoord/txcoord.h>
 
 #include "base/check.h"
-#include "libtxcoord/client.h"
+#include "core/client/tables/lanes.h"
 #include "../../../lib/last.h"
 
-enum { CALLERS = 64, STATEMENTS = 1000 };
+enum { CALLERS = 64, STATEMENTS = 1000, TIMEOUT_MS = 300000 };
 
 typedef struct caller {
     txc_tx_t *tx;
@@ -39,7 +42,7 @@ static int s_option (const json_t *request, const char *name)
 
 static void s_read (caller_t *self, txc_client_t *client, const json_t *request)
 {
-    txc_tx_options_t options = {.timeout_ms = 300000,
+    txc_tx_options_t options = {.timeout_ms = TIMEOUT_MS,
                                 .isolation = (txc_isolation_t) s_option (request, "isolation"),
                                 .mode = (txc_mode_t) s_option (request, "mode"),
                                 .parallel = s_option (request, "parallel"),
@@ -66,14 +69,24 @@ static void *s_call (void *arg)
     return NULL;
 }
 
-/* Waits until n transactions wait for the turn. */
-static void s_await (engine_t *engine, uint32_t n)
+/* The linker puts these two functions between the core and its lanes. */
+bool __real_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms);
+bool __wrap_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms);
+int __real_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch);
+int __wrap_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch);
+
+static atomic_uint s_n_arrived;
+
+bool __wrap_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms)
 {
-    for (bool is_so = false; !is_so; usleep (1000)) {
-        loop_lock (&engine->loop);
-        is_so = engine->shots.batches.n_waiting == n;
-        loop_unlock (&engine->loop);
-    }
+    s_n_arrived++;
+    return __real_lanes_add (self, call, now_ms);
+}
+
+/* A batch that begins in the future does not lose its turn. */
+int __wrap_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch)
+{
+    return __real_lanes_gather (first, turn, now_ms + TIMEOUT_MS / 2, batch);
 }
 
 /* "values" has the first value of each result. */
@@ -100,8 +113,6 @@ int main (int argc, char **argv)
     txc_client_t *client = txc_client_new (argv[1], &(txc_client_options_t){.connect_timeout_ms = 60000});
     uint32_t n = (uint32_t) json_array_size (requests);
     ASSERT (client && n > 0 && n <= CALLERS);
-    engine_t *engine = client_engine (client);
-    engine->shots.batches.patience_ms = UINT32_MAX;
     bool forms_batch = n > 1 && s_option (json_array_get (requests, 0), "batch");
     for (uint32_t i = 0; i < n; i++) {
         s_read (&callers[i], client, json_array_get (requests, i));
@@ -109,8 +120,8 @@ int main (int argc, char **argv)
         ASSERT (rc == 0);
         if (forms_batch && i == 0)
             getchar(); /* until it runs, the first one would take the next one into its own batch */
-        else if (forms_batch)
-            s_await (engine, i);
+        while (forms_batch && s_n_arrived <= i)
+            usleep (1000);
     }
     puts ("waiting");
     fflush (stdout);
@@ -122,7 +133,6 @@ int main (int argc, char **argv)
     json_dumpf (answers, stdout, 0);
     json_decref (answers);
     json_decref (requests);
-    engine_unref (&engine);
     txc_client_destroy (&client);
     return 0;
 }

@@ -67,6 +67,7 @@ def ends_without(cluster, point, committed):
     """The leader dies at the point, and all other replicas at once."""
     before = balances(cluster)
     coordinators = Coordinators(cluster)
+    coordinators.await_end()  # A restarted group would continue an earlier transaction, and reach the point with it.
     coordinators.arm("--crash-at", point)
     said = logs(cluster)
     transfer = Transfer(cluster, "3pc")

@@ -32,6 +32,7 @@ unsigned app_start (app_t *self, client_event_t event)
     unsigned operation = ++self->n_operations;
     assert_true (operation < OPERATIONS_MAX);
     self->codes[operation] = TXC_PENDING;
+    self->sets[operation] = event.set;
     event.operation = operation;
     event.tx = self->tx;
     app_step (self, event, event.op == OP_BEGIN ? &self->tx : NULL);
@@ -133,6 +134,8 @@ int app_teardown (void **state)
     app_t *self = *state;
     app_forget_sent (self);
     client_destroy (&self->session);
+    for (unsigned i = 0; i < OPERATIONS_MAX; i++)
+        statement_set_destroy (&self->sets[i]);
     free (self);
     return 0;
 }

@@ -3,6 +3,7 @@
 #ifndef UNIT_APP_RIG_H
 #define UNIT_APP_RIG_H
 
+#include "../../../lib/one_statement.h"
 #include "core/client/client.h"
 
 enum { SESSION = 9, CLUSTER = 8, LEASE_MS = 9000, TIMEOUT_MS = 20000, SENT_MAX = 2048, OPERATIONS_MAX = 256 };
@@ -24,6 +25,7 @@ typedef struct app {
     unsigned n_operations;
     int codes[OPERATIONS_MAX];
     errinfo_t errors[OPERATIONS_MAX];
+    statement_set_t *sets[OPERATIONS_MAX];
     unsigned end; /* the latest COMMIT or ROLLBACK */
 } app_t;
 

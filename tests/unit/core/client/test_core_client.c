@@ -5,6 +5,7 @@
  */
 #include "../../test.h"
 
+#include "../../../lib/one_statement.h"
 #include "../core_world.h"
 
 static int s_op (world_t *w, op_t op, uint64_t tx)
@@ -279,8 +280,9 @@ static void an_agent_that_does_not_serve_it_is_asked_once (void **state)
     uint64_t tx = world_begin (w);
     w->drop = MSG_EXEC;
     w->trace[0] = '\0';
-    assert_int_equal (world_code (w, (client_event_t){.op = OP_EXEC, .tx = tx, .rm = "bank_pg"}),
-                      TXC_PENDING);
+    assert_int_equal (
+        world_code (w, (client_event_t){.op = OP_EXEC, .tx = tx, .set = one_statement ("bank_pg", false)}),
+        TXC_PENDING);
     uint64_t statement = w->operation;
     const msg_t *sent = &w->last[MSG_EXEC];
     msg_t refusal = {
@@ -615,7 +617,7 @@ static void who_was_told_unknown_may_ask_again (void **state)
         uint64_t commit = w->operation;
         world_forge (w, 'C', (msg_t){.type = MSG_OUTCOME, .gtrid = gtrid, .outcome.code = TXC_UNKNOWN});
         assert_int_equal (w->codes[commit], TXC_UNKNOWN);
-        assert_int_equal (client_outcome (w->session, tx), TXC_UNKNOWN);
+        assert_int_equal (world_commit (w, tx), TXC_UNKNOWN);
         world_answer (w, WORK_OK);
         if (forgotten)
             world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});

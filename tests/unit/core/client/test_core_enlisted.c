@@ -101,7 +101,8 @@ static msg_t s_alive (const app_t *self, uint64_t probe)
 
 static unsigned s_start_statement (app_t *self, int rm, uint32_t flags)
 {
-    return app_start (self, (client_event_t){.op = OP_EXEC, .rm = app_rms[rm], .flags = flags});
+    return app_start (self,
+                      (client_event_t){.op = OP_EXEC, .set = one_statement (app_rms[rm], flags & FLAG_LAST)});
 }
 
 /* Answers the latest statement. */
@@ -142,7 +143,7 @@ static void enlisting_needs_no_message (void **state)
 static void s_assert_refused (app_t *self, unsigned operation)
 {
     assert_int_equal (self->codes[operation], TXC_EPROTO);
-    assert_true (client_rollback_only (self->session, self->tx));
+    assert_true (client_report (self->session, self->tx).is_rollback_only);
     app_begin (self, (client_event_t){0});
 }
 
@@ -260,7 +261,7 @@ static void a_cancel_ends_an_enlist_that_waits (void **state)
     unsigned enlist = s_start_enlist (app, PG, 0);
     assert_int_equal (app_do (app, (client_event_t){.op = OP_CANCEL}), TXC_OK);
     assert_int_equal (app->codes[enlist], TXC_ECANCELED);
-    assert_int_equal (client_outcome (app->session, app->tx), TXC_ROLLED_BACK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
 }
 
 static void a_lock_that_was_not_held_is_not_tried_again (void **state)
@@ -303,7 +304,7 @@ static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state
     assert_int_equal (app->codes[again], TXC_PENDING); /* only a new directory proves that the lock is held */
     app_send_directory (app);
     assert_int_equal (app->codes[again], TXC_ERMFAIL);
-    assert_true (client_rollback_only (app->session, app->tx));
+    assert_true (client_report (app->session, app->tx).is_rollback_only);
 }
 
 static void the_lock_of_a_dead_agent_does_not_prove_a_clone (void **state)
@@ -340,7 +341,7 @@ static void work_that_was_not_requested_is_refused (void **state)
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
         assert_int_equal (s_report (app, PG, (work_done_t){.op = (uint8_t) ops[i]}), TXC_EPROTO);
     assert_int_equal (s_report (app, MY, (work_done_t){.op = WORK_EXEC}), TXC_EPROTO);
-    assert_false (client_rollback_only (app->session, app->tx));
+    assert_false (client_report (app->session, app->tx).is_rollback_only);
 }
 
 /* --- two-phase commit ------------------------------------------------------------------- */
@@ -361,8 +362,8 @@ static void the_library_prepares_votes_and_commits (void **state)
     assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
     assert_true (s_work (app, PG).prepared);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
-    assert_int_equal (client_unapplied (app->session, app->tx).n, 1);
-    assert_string_equal (client_unapplied (app->session, app->tx).all[0], "bank_my");
+    assert_int_equal (client_report (app->session, app->tx).unapplied.n, 1);
+    assert_string_equal (client_report (app->session, app->tx).unapplied.all[0], "bank_my");
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
     assert_int_equal (app->n_sent, 3);
@@ -474,8 +475,8 @@ static void a_caller_can_see_the_progress_of_each_branch (void **state)
     s_hear_committed (app, PG);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (client_unapplied (app->session, app->tx).n, 1);
-    assert_string_equal (client_unapplied (app->session, app->tx).all[0], app_rms[MY]);
+    assert_int_equal (client_report (app->session, app->tx).unapplied.n, 1);
+    assert_string_equal (client_report (app->session, app->tx).unapplied.all[0], app_rms[MY]);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
@@ -583,7 +584,7 @@ static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
-    assert_string_equal (client_unapplied (app->session, app->tx).all[0], "bank_my");
+    assert_string_equal (client_report (app->session, app->tx).unapplied.all[0], "bank_my");
 }
 
 static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
@@ -665,7 +666,7 @@ static void a_commit_by_the_applications_own_sql_is_reported (void **state)
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.heur, HEUR_MIXED);
     assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
-    assert_int_equal (app->errors[app->end].code, TXC_EREFUSED);
+    assert_int_equal (app->errors[app->end].code, TXC_MIXED);
 }
 
 static void a_tear_is_reported_until_a_leader_has_it (void **state)
@@ -843,10 +844,14 @@ static void a_commit_after_the_time_out_does_not_wait_for_a_tick (void **state)
 /* Two last statements run together.  The second one fails, while the first one has no answer yet. */
 static void s_fail_beside_a_last_statement (app_t *app)
 {
-    unsigned first = s_start_statement (app, PG, FLAG_LAST);
-    s_start_statement (app, MY, FLAG_LAST);
+    set_form_t form = {.codec = &statement_codec, .may_group = true, .is_parallel = true};
+    statement_set_t *set = statement_set_new (form, RMS);
+    for (int rm = 0; rm < RMS; rm++)
+        statement_set_add (set, app_rms[rm], blob_new ("x", 1), true, NULL);
+    statement_set_divide (set);
+    unsigned list = app_start (app, (client_event_t){.op = OP_EXEC, .set = set});
     s_reply (app, MY, 78, TXC_ERM, VOTE_NONE);
-    assert_int_equal (app->codes[first], TXC_EBRANCH);
+    assert_int_equal (app->codes[list], TXC_ERM);
     assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
     assert_int_equal (app_count (app, MSG_BRANCH_ROLLBACK), 2);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
@@ -1205,7 +1210,7 @@ static void a_sign_counts_although_the_leader_has_seen_nothing (void **state)
         s_end_with_sign (app, cases[i].decision, cases[i].status, cases[i].heur);
         s_answer (app, MSG_OUTCOME, cases[i].decision);
         assert_int_equal (s_confirm_tear (app, app_end (app, OP_COMMIT)), cases[i].outcome);
-        assert_int_equal (app->errors[app->end].code, TXC_ERM);
+        assert_int_equal (app->errors[app->end].code, cases[i].outcome);
     }
 }
 
@@ -1293,9 +1298,13 @@ static void a_silent_one_phase_commit_does_not_use_up_the_window (void **state)
     s_commit_alone (app, WORK_LOST);
     uint64_t silent = app->tx;
     app_pass (app, 60000);
-    assert_int_equal (client_outcome (app->session, silent), TXC_PENDING);
+    assert_int_equal (app->codes[app_start (app, (client_event_t){.op = OP_COMMIT, .timeout_ms = 1})],
+                      TXC_PENDING);
+    app_pass (app, 1);
     assert_int_equal (app->codes[s_await_window (app)], TXC_PENDING); /* It only waits for the leader. */
-    assert_int_equal (client_outcome (app->session, silent), TXC_UNKNOWN);
+    app->tx = silent;
+    assert_int_equal (app_end (app, OP_COMMIT),
+                      TXC_UNKNOWN); /* At once, because the transaction has ended. */
 }
 
 /* --- the directory ----------------------------------------------------------------------------- */

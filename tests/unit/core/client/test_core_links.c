@@ -27,10 +27,11 @@ static void s_link (app_t *self, uint64_t connection, bool is_drained)
 static unsigned s_exec (app_t *self)
 {
     static const char data[SIZE];
-    blob_t *body = blob_new (data, sizeof data);
-    unsigned operation = app_start (self, (client_event_t){.op = OP_EXEC, .rm = "bank_pg", .body = body});
-    blob_destroy (&body);
-    return operation;
+    statement_set_t *set =
+        statement_set_new ((set_form_t){.codec = &statement_codec, .kind = SET_AT_COMMIT}, 1);
+    statement_set_add (set, "bank_pg", blob_new (data, sizeof data), false, NULL);
+    statement_set_divide (set); /* A set of this kind has no options, so its body is the data. */
+    return app_start (self, (client_event_t){.op = OP_EXEC, .set = set});
 }
 
 static void s_reply (app_t *self, int code)

@@ -18,7 +18,7 @@ static int s_request (app_t *app, const char *rms, uint32_t flags)
 
 static int s_exec (app_t *app, const char *rm, uint32_t flags)
 {
-    return app_do (app, (client_event_t){.op = OP_EXEC, .rm = rm, .flags = flags});
+    return app_do (app, (client_event_t){.op = OP_EXEC, .set = one_statement (rm, flags & FLAG_LAST)});
 }
 
 static void s_assert_error (const app_t *app, int code, const char *text)
@@ -26,7 +26,7 @@ static void s_assert_error (const app_t *app, int code, const char *text)
     assert_int_equal (app_told (app), code);
     if (!strstr (app->errors[app->end].text, text))
         fail_msg ("\"%s\" lacks \"%s\"", app->errors[app->end].text, text);
-    assert_true (client_rollback_only (app->session, app->tx));
+    assert_true (client_report (app->session, app->tx).is_rollback_only);
 }
 
 /* Returns the successful answer to the latest EXEC for rm, which must be this step. */
@@ -134,7 +134,7 @@ static void each_answer_is_followed_by_the_next_request_at_once (void **state)
     assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app->n_sent, 6);
     app_pass (app, 2 * WAIT_MS);
-    assert_false (client_rollback_only (app->session, app->tx));
+    assert_false (client_report (app->session, app->tx).is_rollback_only);
     assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 1);
 }
 
