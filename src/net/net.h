@@ -68,6 +68,10 @@ const principal_t *net_principal (const net_t *self, const char *key);
  * net_receive.  TXC_OK (also without keys), TXC_ECONFIG, or an error of net_bind. */
 int net_reload_keyring (net_t *self, errinfo_t *error);
 
+/* For the route of a peer with a key: true if net_reload_keyring has cut its connection, so that the end of
+ * this route says nothing about the peer. */
+bool net_has_cut (const net_t *self, uint64_t route);
+
 /* Sends the agents' lines of the keyring to a client.  Does nothing if no keys are used. */
 void net_send_agent_keys (net_t *self, uint64_t route);
 

@@ -62,6 +62,7 @@ struct net {
     unsigned reports;                    /* in this window, also those that were left out */
     uint8_t id_prefix[ZAP_ID_BYTES / 2]; /* of the routing ids that this process gives out; a secret */
     char sender[KEY_TEXT + 1];           /* the key of the message that is being read; "": it needed none */
+    uint64_t last_cut_route;             /* the newest route when the TCP connections were last cut */
     secure_t *secure;                    /* NULL: without keys */
 
     /* When to look at the hosts, and at the handshakes for which messages wait, by the clock of

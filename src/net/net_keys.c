@@ -259,6 +259,7 @@ uint32_t net_look_at_links (net_t *self)
 static int s_cut (net_t *self, errinfo_t *error)
 {
     int result = TXC_OK;
+    self->last_cut_route = self->routes.last;
     for (size_t i = 0; self->secure->zap && i < self->n_endpoints; i++) {
         endpoint_t parsed;
         int rc = endpoint_parse (self->endpoints[i], true, &parsed, error);
@@ -313,6 +314,12 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
     bool revoked = !keyring_has_all (fresh, old);
     keyring_destroy (&old);
     return revoked ? s_cut (self, error) : TXC_OK;
+}
+
+bool net_has_cut (const net_t *self, uint64_t route)
+{
+    MAGIC_CHECK (self, MAGIC);
+    return route <= self->last_cut_route;
 }
 
 void net_send_agent_keys (net_t *self, uint64_t route)

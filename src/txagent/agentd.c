@@ -595,7 +595,9 @@ typedef struct s_clients {
 static bool s_note_client (void *arg, const branch_view_t *view)
 {
     s_clients_t *clients = arg;
-    if (view->route == 0)
+
+    /* After a cut, the application lives on with another route.  Its session's lease then tells its end. */
+    if (view->route == 0 || (view->key && net_has_cut (clients->net, view->route)))
         return true;
 
     if (net_has_route (clients->net, view->route))

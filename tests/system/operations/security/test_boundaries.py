@@ -554,6 +554,7 @@ def test_revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
             keys.lines["narrowed"] = keys.lines["narrowed"].replace("bank_pg,bank_my", "bank_my")
             revoke(cluster, "stolen")
             poll(lambda: len(branches(cluster)) == 2, 30, "the three revoked branches are rolled back")
+            time.sleep(2)  # The agent has cut all connections, and now looks twice a second for programs that are gone.
         transfer(client)
     poll(lambda: [branch["rm"] for branch in branches(cluster)] == ["bank_my"], 30, "only the granted branch is left")
     revoke(cluster, "narrowed")
