@@ -25,7 +25,6 @@
 #define AGENTD_MAGIC 0x61676e74u
 
 enum {
-    EXIT_CONFIG = 78, /* EX_CONFIG of sysexits.h */
     JOIN_MS = 5000,   /* how long the workers may take to end */
     LINGER_MS = 500,  /* how long the last messages may take to leave */
     PEERS_MAX = 4096, /* that can get answers at the same time */

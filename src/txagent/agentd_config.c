@@ -118,11 +118,6 @@ static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin
 {
     char path[128];
     snprintf (path, sizeof path, "rm/%.31s", section->rm);
-    if (s_is_given (section, "markers"))
-        return error_set (error, TXC_ECONFIG,
-                          "%s/markers: markers can no longer be turned off. Remove the key, and run txctl "
-                          "setup if it was 0",
-                          path);
 
     const char *key;
     for (size_t i = 0; (key = config_child (section->config, path, i)); i++)

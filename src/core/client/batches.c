@@ -86,10 +86,8 @@ void batches_destroy (batches_t **self_p)
 
     LIST_EACH (&self->running, link)
         s_free_batch (CONTAINER (link, batch_t, link));
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->callers, &cursor); node;
-         node = hash_step (&self->callers, &cursor))
-        free (CONTAINER (node, caller_t, node));
+    HASH_EACH (&self->callers, caller_t, each)
+        free (each);
 
     hash_fini (&self->callers);
     lanes_fini (&self->lanes);

@@ -121,7 +121,7 @@ static void test_markers_are_on_where_the_plugin_has_them (void **state)
     assert_non_null (served.items[0].target.plugin->markers);
     served_close (&served);
     assert_int_equal (s_serve ("plugin = mem\n        markers = 0", &served, &error), TXC_ECONFIG);
-    assert_non_null (strstr (error.text, "can no longer be turned off"));
+    assert_non_null (strstr (error.text, "markers"));
     assert_int_equal (s_serve ("plugin = mem\n        last_resource = 1", &served, &error), TXC_ECONFIG);
     assert_non_null (strstr (error.text, "cannot be a last resource"));
 }

@@ -37,10 +37,7 @@ static void s_free (open_t *self, branch_t *branch)
 
 void branch_forget_idle_sessions (open_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        session_t *session = CONTAINER (node, session_t, node);
+    HASH_EACH (&self->sessions, session_t, session) {
         if (!list_is_empty (&session->ended))
             continue;
         hash_remove (&self->sessions, &session->node);

@@ -44,10 +44,8 @@ static void s_free (participants_t *self, agent_participant_t *participant)
 
 void participants_fini (participants_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->table, &cursor); node;
-         node = hash_step (&self->table, &cursor))
-        s_free (self, CONTAINER (node, agent_participant_t, node));
+    HASH_EACH (&self->table, agent_participant_t, each)
+        s_free (self, each);
     hash_fini (&self->table);
     heap_fini (&self->timers);
     peers_fini (&self->peers);
@@ -174,10 +172,7 @@ static void s_start_work (participants_t *self, uint8_t rm)
 static void s_drop_rows (participants_t *self, uint8_t rm)
 {
     self->context->rms[rm].has_rows = false;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->table, &cursor); node;
-         node = hash_step (&self->table, &cursor)) {
-        agent_participant_t *participant = CONTAINER (node, agent_participant_t, node);
+    HASH_EACH (&self->table, agent_participant_t, participant) {
         if (participant->id.rm == rm)
             s_free (self, participant);
     }

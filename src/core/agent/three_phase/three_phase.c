@@ -279,9 +279,7 @@ bool three_phase_is_only (const three_phase_t *self, const branch_id_t *id)
 void three_phase_list_sessions (const three_phase_t *self, buffer_t *numbers)
 {
     const hash_t *table = &self->participants.table;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (table, &cursor); node; node = hash_step (table, &cursor)) {
-        const agent_participant_t *participant = CONTAINER (node, agent_participant_t, node);
+    HASH_EACH (table, const agent_participant_t, participant) {
         if (!participant->final)
             context_name_session (self->context, numbers, &participant->id.gtrid);
     }
@@ -291,9 +289,7 @@ void three_phase_list_sessions (const three_phase_t *self, buffer_t *numbers)
 void three_phase_closed (three_phase_t *self, const closed_sessions_t *closed)
 {
     const hash_t *table = &self->participants.table;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (table, &cursor); node; node = hash_step (table, &cursor)) {
-        agent_participant_t *participant = CONTAINER (node, agent_participant_t, node);
+    HASH_EACH (table, agent_participant_t, participant) {
         if (closed_sessions_have (closed, &participant->id.gtrid))
             participant->deadline_ms = earlier_ms (participant->deadline_ms, self->context->now_ms);
     }

@@ -130,19 +130,14 @@ int exec_queue (client_parts_t *self, client_tx_t *tx, const statement_part_t *p
     client_branch_t *branch = s_admit (tx, tx->run.set->rms[part->rm], NULL, error);
     if (!branch)
         return error->code;
-    client_statement_t *statement = calloc (1, sizeof *statement);
-    if (!statement)
-        return error_no_memory (error);
-
-    client_tx_queue (tx, branch, statement);
-    statement->part = part;
-    statement->body = blob_ref (body);
-    tx->run.n_awaited++;
 
     /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement.
      * A snapshot is never prepared. */
-    branch->last = is_last && tx->gtrid.mode != MODE_3PC && !tx->snapshot;
-    statement->flags = branch->last ? FLAG_LAST : 0;
+    bool may_prepare = tx->gtrid.mode != MODE_3PC && !tx->snapshot;
+    client_tx_start (
+        tx, branch,
+        (client_statement_t){.is_last = is_last && may_prepare, .part = part, .body = blob_ref (body)});
+    tx->run.n_awaited++;
     return TXC_OK;
 }
 
@@ -270,7 +265,7 @@ static bool s_is_newcomer (const client_parts_t *self, const client_tx_t *tx, co
 
 static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
-    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    const client_statement_t *statement = &branch->statement;
 
     msg_t *message = update_message (self->context->update, MSG_EXEC, branch->route);
     message->gtrid = tx->gtrid;
@@ -284,9 +279,9 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     const session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
     message->exec.low = session ? session_low_water_for_agents (session) : 0;
     message->exec.read_only = tx->read_only;
-    message->exec.isolation = statement->isolation;
+    message->exec.isolation = tx->isolation;
     message->exec.keeps_order = branch->keeps_order;
-    message->exec.last = (statement->flags & FLAG_LAST) != 0;
+    message->exec.last = statement->is_last;
     message->exec.snapshot = statement->snapshot;
 
     if (statement->seq == 1)
@@ -313,7 +308,7 @@ static bool s_takes_reminders (const client_parts_t *self, const client_branch_t
 
 static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
-    ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
+    ASSERT (tx->state == CLIENT_TX_ACTIVE && branch->statement.seq);
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
     if (!branch->wanted_ms)
         branch->wanted_ms = self->context->now_ms;
@@ -329,7 +324,7 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
         !client_links_may_repeat (self->links, branch->route, is_reminder))
         return;
 
-    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    const client_statement_t *statement = &branch->statement;
     size_t size = is_reminder ? 0 : blob_size (statement->body);
     bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch);
     if (!client_links_admit (self->links, branch, size, is_newcomer)) {
@@ -354,7 +349,7 @@ static uint64_t s_send_due (client_parts_t *self, client_tx_t *tx, client_branch
 {
     if (branch->enlisted.state == ENLISTED_WAITING)
         return enlisted_send_due (self, tx, branch);
-    if (list_is_empty (&branch->statements))
+    if (!branch->statement.seq)
         return NEVER_MS;
     if (branch->retry.due_ms <= self->context->now_ms)
         s_send_statement (self, tx, branch);
@@ -380,7 +375,7 @@ uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx)
 
 static bool s_awaits_reply (const client_branch_t *branch)
 {
-    return branch->route && branch->sent && !list_is_empty (&branch->statements);
+    return branch->route && branch->sent && branch->statement.seq;
 }
 
 /* Each EXEC tells whether the client pauses.  So the running statements are repeated. */
@@ -405,7 +400,7 @@ bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *
     for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         bool is_at_agent = branch->route == event->route || branch->awaited_route == event->route;
-        if (list_is_empty (&branch->statements) || !is_at_agent)
+        if (!branch->statement.seq || !is_at_agent)
             continue;
 
         errinfo_t error = *event->error;
@@ -425,8 +420,7 @@ bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *
  * got the statement too, there could be two prepared branches with the same name. */
 static bool s_may_be_prepared (const client_branch_t *branch, uint32_t tries)
 {
-    const client_statement_t *first = CONTAINER (branch->statements.next, const client_statement_t, link);
-    return !branch->ref.token && first->flags & FLAG_LAST && branch->retry.tries > tries;
+    return !branch->ref.token && branch->statement.is_last && branch->retry.tries > tries;
 }
 
 /* Returns true if the reply says that the agent was restarted before the branch began.  The statement is then
@@ -476,10 +470,10 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
-    if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements))
+    if (!branch || tx->state != CLIENT_TX_ACTIVE || !branch->statement.seq)
         return NULL;
 
-    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    const client_statement_t *statement = &branch->statement;
     if (message->exec_reply.seq != statement->seq || !branch->sent)
         return NULL;
 
@@ -519,7 +513,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 
         if (statement->snapshot)
             client_snapshot_answered (tx, branch, message);
-        queues_answer_first (tx, branch, TXC_OK, NULL, message->exec_reply.has_result ? message->body : NULL);
+        queues_answer (tx, branch, TXC_OK, NULL, message->exec_reply.has_result ? message->body : NULL);
     } else {
         if (!branch->ref.token && message->exec_reply.code == TXC_EOVERLOAD)
             branch->route = 0; /* The statement will never run, so the rollback need not add to the load. */
@@ -528,7 +522,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 
         int code = message->exec_reply.code == TXC_ENOTA ? TXC_EBRANCH : message->exec_reply.code;
         client_tx_set_reason (tx, code, message->error, NULL);
-        queues_answer_first (tx, branch, code, message->error ? message->error : &tx->error, NULL);
+        queues_answer (tx, branch, code, message->error ? message->error : &tx->error, NULL);
         exec_fail_all (self, tx, TXC_EBRANCH, &tx->error);
     }
     return tx;
@@ -551,7 +545,7 @@ static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *br
     /* On another route, the former agent may have run even a single copy of the statement.  On the same
      * route, a single copy that the restarted agent refuses has reached no other agent. */
     uint32_t harmless_tries = route == branch->route ? 1 : 0;
-    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, harmless_tries)) {
+    if (branch->statement.seq && s_may_be_prepared (branch, harmless_tries)) {
         errinfo_t error;
         error_set (
             &error, TXC_EBRANCH,
@@ -601,17 +595,17 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
     if (branch->enlisted.state == ENLISTED_WAITING) {
         if (enlisted_directory (self, tx, branch, &error) != TXC_OK)
             s_fail (self, tx, &error);
-    } else if (entry && entry->code == TXC_EDOWN && !list_is_empty (&branch->statements)) {
+    } else if (entry && entry->code == TXC_EDOWN && branch->statement.seq) {
         client_directory_down (entry, &error);
         s_fail (self, tx, &error);
-    } else if (entry && s_needs_setup (branch, entry) && !list_is_empty (&branch->statements)) {
+    } else if (entry && s_needs_setup (branch, entry) && branch->statement.seq) {
         client_directory_old_schema (entry, &error);
         s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);
     else if (s_takes_statements (entry))
         branch->retry.due_ms = 0;
-    else if (!entry && !branch->route && !list_is_empty (&branch->statements)) {
+    else if (!entry && !branch->route && branch->statement.seq) {
         client_directory_unknown_rm (branch->ref.rm, &error);
         s_fail (self, tx, &error);
     }
@@ -622,7 +616,7 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
 {
     ASSERT (client_tx_is_busy (tx));
     const client_branch_t *branch = tx->branches;
-    while (list_is_empty (&branch->statements) && branch->enlisted.state != ENLISTED_WAITING)
+    while (!branch->statement.seq && branch->enlisted.state != ENLISTED_WAITING)
         branch++;
 
     const char *endpoint = client_directory_endpoint (self->directory, branch->route);
@@ -679,7 +673,7 @@ void exec_fail_if_cut (client_parts_t *self, client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         errinfo_t error;
         const client_branch_t *branch = &tx->branches[i];
-        if (!list_is_empty (&branch->statements) && client_links_is_cut (self->links, branch, &error))
+        if (branch->statement.seq && client_links_is_cut (self->links, branch, &error))
             s_fail (self, tx, &error);
     }
 }

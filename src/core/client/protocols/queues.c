@@ -27,18 +27,18 @@ static void s_note_answer (client_tx_t *tx, const statement_part_t *part, int co
     client_tx_blame (tx, statement_set_index (run->set, part, error->statement));
 }
 
-void queues_answer_first (client_tx_t *tx, client_branch_t *branch, int code, const errinfo_t *error,
-                          blob_t *body)
+void queues_answer (client_tx_t *tx, client_branch_t *branch, int code, const errinfo_t *error, blob_t *body)
 {
-    ASSERT (!list_is_empty (&branch->statements));
-    client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    client_statement_t *statement = &branch->statement;
+    ASSERT (statement->seq);
     if (statement->part)
         s_note_answer (tx, statement->part, code, error, body);
 
     branch->acked = statement->seq;
     branch->retry = (retry_t){0};
     branch->sent = false;
-    client_tx_drop_statement (statement);
+    blob_destroy (&statement->body);
+    *statement = (client_statement_t){0};
 }
 
 void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
@@ -47,7 +47,7 @@ void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo
         client_branch_t *branch = &tx->branches[i];
         if (branch->enlisted.state == ENLISTED_WAITING)
             enlisted_fail (self, branch, code, error);
-        while (!list_is_empty (&branch->statements))
-            queues_answer_first (tx, branch, code, error, NULL);
+        if (branch->statement.seq)
+            queues_answer (tx, branch, code, error, NULL);
     }
 }

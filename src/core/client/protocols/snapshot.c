@@ -179,7 +179,7 @@ static void s_explain (const client_tx_t *tx, errinfo_t *why)
 
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        if (list_is_empty (&branch->statements) || branch->not_ready)
+        if (!branch->statement.seq || branch->not_ready)
             continue;
         if (why->code == TXC_OK || !branch->route || branch->retry.tries > 1) {
             error_set (why, TXC_ETIMEDOUT, "the agent of \"%s\" has not answered: see \"txctl status\"",
@@ -219,11 +219,8 @@ void client_snapshot_expire (client_parts_t *self, client_tx_t *tx)
 
 static void s_queue_step (client_tx_t *tx, snapshot_step_t step)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        client_statement_t *statement = mem_calloc (1, sizeof *statement);
-        statement->snapshot = (uint8_t) step;
-        client_tx_queue (tx, &tx->branches[i], statement);
-    }
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        client_tx_start (tx, &tx->branches[i], (client_statement_t){.snapshot = (uint8_t) step});
 }
 
 static void s_reserve (client_tx_t *tx)

@@ -38,9 +38,8 @@ static void s_drop (client_cache_t *self, cached_t *entry)
 
 static void s_drop_all (client_cache_t *self)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *at = hash_begin (&self->entries, &cursor); at; at = hash_step (&self->entries, &cursor))
-        s_drop (self, CONTAINER (at, cached_t, node));
+    HASH_EACH (&self->entries, cached_t, each)
+        s_drop (self, each);
 }
 
 void client_cache_init (client_cache_t *self)

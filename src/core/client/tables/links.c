@@ -101,10 +101,9 @@ static size_t s_count_backlog (const client_links_t *self, uint64_t route)
     TX_TABLE_EACH (self->table, tx) {
         for (uint32_t i = 0; i < tx->n_branches; i++) {
             const client_branch_t *branch = &tx->branches[i];
-            bool is_sent = !list_is_empty (&branch->statements) && branch->delivery != DELIVERY_DUE;
+            bool is_sent = branch->statement.seq && branch->delivery != DELIVERY_DUE;
             if (is_sent && branch->route == route && !branch->ref.token)
-                bytes += QUEUED_BYTES +
-                         blob_size (CONTAINER (branch->statements.next, client_statement_t, link)->body);
+                bytes += QUEUED_BYTES + blob_size (branch->statement.body);
         }
     }
     return bytes;

@@ -134,13 +134,6 @@ void client_tx_move (client_tx_t *tx, client_tx_state_t to)
     s_check (tx);
 }
 
-void client_tx_drop_statement (client_statement_t *statement)
-{
-    list_remove (&statement->link);
-    blob_destroy (&statement->body);
-    free (statement);
-}
-
 client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
@@ -179,32 +172,17 @@ int client_tx_check_new_branch (client_tx_t *tx, const char *rm, errinfo_t *erro
     return TXC_OK;
 }
 
-/* The heads of these lists move when the array grows, so their neighbours must be updated. */
-static void s_move_list (list_t *to, list_t *from)
-{
-    list_init (to);
-    for (list_t *link; (link = list_take_first (from)) != NULL;)
-        list_append (to, link);
-}
-
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
 {
     ASSERT (tx->n_branches < (tx->snapshot ? SNAPSHOT_RMS_MAX : BRANCHES_MAX));
 
-    client_branch_t *grown = calloc (tx->n_branches + 1, sizeof *grown);
+    client_branch_t *grown = realloc (tx->branches, (tx->n_branches + 1) * sizeof *grown);
     if (!grown)
         return NULL;
-
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        grown[i] = tx->branches[i];
-        s_move_list (&grown[i].statements, &tx->branches[i].statements);
-    }
-    free (tx->branches);
     tx->branches = grown;
 
-    client_branch_t *branch = &grown[tx->n_branches++];
+    client_branch_t *branch = memset (&grown[tx->n_branches++], 0, sizeof *branch);
     copy_text (branch->ref.rm, sizeof branch->ref.rm, rm);
-    list_init (&branch->statements);
     return branch;
 }
 
@@ -212,27 +190,20 @@ void client_tx_remove_call (client_tx_t *tx, uint64_t call)
 {
     ASSERT (call != 0);
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (branch->call == call)
-            continue;
-
-        if (kept != i) {
-            tx->branches[kept] = *branch;
-            s_move_list (&tx->branches[kept].statements, &branch->statements);
-        }
-        kept++;
-    }
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].call != call)
+            tx->branches[kept++] = tx->branches[i];
     tx->n_branches = kept;
 }
 
-void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement)
+void client_tx_start (const client_tx_t *tx, client_branch_t *branch, client_statement_t statement)
 {
-    statement->seq = ++branch->seq;
-    statement->isolation = tx->isolation;
+    ASSERT (!branch->statement.seq);
+    branch->statement = statement;
+    branch->statement.seq = ++branch->seq;
+    branch->last = statement.is_last;
     branch->keeps_order = tx->isolation == ISOLATION_SERIALIZABLE;
     branch->needs_schema_0_6 = branch->keeps_order;
-    list_append (&branch->statements, &statement->link);
 }
 
 void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)
@@ -302,7 +273,7 @@ bool client_tx_lacks_receipt (const client_tx_t *tx)
 bool client_tx_is_busy (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (!list_is_empty (&tx->branches[i].statements))
+        if (tx->branches[i].statement.seq)
             return true;
     return client_tx_has_enlisted (tx, ENLISTED_WAITING);
 }

@@ -73,12 +73,12 @@ typedef struct enlistment {
 typedef enum client_tx_state { CLIENT_TX_MAP (CLIENT_TX_ENUM) CLIENT_TX_STATES } client_tx_state_t;
 #undef CLIENT_TX_ENUM
 
+/* A request that waits for its agent's answer.  A branch has at most one. */
 typedef struct client_statement {
-    list_t link;
-    const statement_part_t *part; /* of the transaction's running set; NULL: a step of a snapshot */
-    uint32_t seq, flags;
-    uint8_t isolation;
-    uint8_t snapshot; /* snapshot_step_t; a step has no body */
+    uint32_t seq;                 /* 0: there is none */
+    bool is_last;                 /* it also prepares the branch */
+    uint8_t snapshot;             /* snapshot_step_t; a step has no part and no body */
+    const statement_part_t *part; /* of the transaction's running set */
     blob_t *body;
 } client_statement_t;
 
@@ -129,14 +129,14 @@ typedef struct client_branch {
     bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
 
     /* Statements */
-    list_t statements;  /* the first one is running, the others wait */
-    uint64_t wanted_ms; /* when the first one was due */
+    client_statement_t statement;
+    uint64_t wanted_ms; /* when the first statement was due */
     uint64_t sent_ms;   /* when the running one was first sent to this agent */
     uint32_t seq;       /* number of the last statement that this process has sent */
     uint32_t acked;     /* number of the last statement with a reply */
     uint32_t stale;     /* copies of the first statement that were sent to an earlier incarnation */
     bool last;          /* the last statement was marked as such, so the branch may be prepared */
-    bool sent;          /* the first statement in the queue was sent at least once */
+    bool sent;          /* the running statement was sent at least once */
     bool not_ready;     /* the agent or the directory says that the branch cannot begin yet */
     bool refused;       /* the agent does not serve the resource manager, so another one is looked for */
 
@@ -278,9 +278,6 @@ bool client_tx_is_over (const client_tx_t *tx);
 /* Changes the state.  Asserts that the table allows this, and that the new state's invariant holds. */
 void client_tx_move (client_tx_t *tx, client_tx_state_t to);
 
-/* Takes a statement out of its queue, and frees the statement. */
-void client_tx_drop_statement (client_statement_t *statement);
-
 /* Returns the branch that this process has begun at this resource manager, or NULL. */
 client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm);
 
@@ -297,8 +294,8 @@ client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
 /* Removes the branches that the receipt of this call has added, which moves the others in memory. */
 void client_tx_remove_call (client_tx_t *tx, uint64_t call);
 
-/* Appends a statement from calloc to the branch's queue, which then owns it. */
-void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement);
+/* Gives a branch its next statement, and takes the reference to the body. */
+void client_tx_start (const client_tx_t *tx, client_branch_t *branch, client_statement_t statement);
 
 /* Notes that the transaction has held a branch since since_ms.  The agents prefer the first statements of
  * such a transaction, because it keeps others waiting. */

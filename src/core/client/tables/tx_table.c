@@ -101,10 +101,8 @@ client_tx_t *tx_table_next_part (const tx_table_t *self, const gtrid_t *gtrid, c
 void tx_table_remove (tx_table_t *self, client_tx_t *tx)
 {
     ASSERT (!tx->snapshot);
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        LIST_EACH (&tx->branches[i].statements, link)
-            client_tx_drop_statement (CONTAINER (link, client_statement_t, link));
-    }
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        blob_destroy (&tx->branches[i].statement.body);
 
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     hash_remove (&self->by_handle, &tx->node);
