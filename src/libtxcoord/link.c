@@ -152,6 +152,15 @@ void link_visit_changes (link_t *self, const client_t *core, link_change_fn *vis
     }
 }
 
+bool link_must_connect (const link_t *self, const client_t *core, uint64_t now_ms)
+{
+    MAGIC_CHECK (self, LINK_MAGIC);
+    for (uint64_t number = 1; client_endpoint (core, number); number++)
+        if (client_link (core, number).wanted_ms > now_ms && !self->agents[number].since_ms)
+            return true;
+    return false;
+}
+
 static const char *s_nth (const void *core, uint32_t i)
 {
     return client_coordinator_nth (core, i);

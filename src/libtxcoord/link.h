@@ -36,6 +36,9 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message);
 typedef void link_change_fn (void *arg, uint64_t agent, uint64_t connection, bool is_drained);
 void link_visit_changes (link_t *self, const client_t *core, link_change_fn *visit, void *arg);
 
+/* True if a request waits for a connection to an agent, and link_visit_changes has not seen that yet. */
+bool link_must_connect (const link_t *self, const client_t *core, uint64_t now_ms);
+
 /* Closes the routes to former coordinators, and the blocked ones, which the next request opens again.  Must
  * not be called while messages are received. */
 void link_close_others (link_t *self, const client_t *core);

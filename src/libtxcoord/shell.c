@@ -117,6 +117,10 @@ void shell_begin (shell_t *self, client_event_t *event, client_call_t *call, uin
     event->now_ms = shell_now_ms();
     event->operation = (uint64_t) (uintptr_t) call;
     client_step (self->core, event, tx, &self->update);
+
+    /* A request that waits for a connection sends nothing, but only a turn of the shell opens its link. */
+    if (self->update.n_messages == 0 && link_must_connect (self->link, self->core, event->now_ms))
+        self->unsent++;
     s_carry_out (self);
 }
 

@@ -124,6 +124,12 @@ void link_visit_changes (link_t *self, const client_t *core, link_change_fn *vis
     (void) self, (void) core, (void) visit, (void) arg;
 }
 
+bool link_must_connect (const link_t *self, const client_t *core, uint64_t now_ms)
+{
+    (void) self, (void) core, (void) now_ms;
+    return false;
+}
+
 void link_close_others (link_t *self, const client_t *session)
 {
     (void) self, (void) session;
