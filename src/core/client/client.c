@@ -234,10 +234,10 @@ static void s_link (client_parts_t *self, const client_event_t *event)
     }
 }
 
-static void s_end_backlog (client_parts_t *self, uint64_t route)
+static void s_end_backlog (client_parts_t *self, uint64_t route, const char *rm)
 {
     TX_TABLE_EACH (self->table, tx) {
-        if (client_links_state (self->links, route).is_full || client_links_has_backlog (self->links, route))
+        if (client_links_state (self->links, route).is_full || client_links_has_backlog (self->links, rm))
             return;
         s_resume (self, tx, route, false);
     }
@@ -288,8 +288,8 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_EXEC_REPLY:
         s_advance (self, exec_reply (self, message));
-        if (client_links_heard (self->links, message->route))
-            s_end_backlog (self, message->route);
+        if (client_links_heard (self->links, message->route, message->rm))
+            s_end_backlog (self, message->route, message->rm);
         return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:

@@ -200,6 +200,8 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
         repeated->route = branch->route = exec->route;
         if (repeated->state == STATEMENT_DONE)
             branch_reply (self, branch, repeated);
+        else if (branch->state != WAITING && exec->exec.is_reminder && exec->token == 0)
+            open_refuse (self, exec, TXC_PENDING, "the statement has a connection");
         else if (branch->state == WAITING && !branch->permit->is_holder)
             s_promote (self, branch, exec);
         return;

@@ -326,7 +326,9 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
 
     const client_statement_t *statement = &branch->statement;
     size_t size = is_reminder ? 0 : blob_size (statement->body);
-    bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch);
+
+    /* Only the answer to a reminder tells that a slow statement no longer counts for the backlog. */
+    bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch) && s_takes_reminders (self, branch);
     if (!client_links_admit (self->links, branch, size, is_newcomer)) {
         if (!branch->sent && !branch->ref.token)
             branch->route = 0; /* No agent knows the branch, so a rollback need not wait for this one. */
@@ -476,6 +478,11 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     const client_statement_t *statement = &branch->statement;
     if (message->exec_reply.seq != statement->seq || !branch->sent)
         return NULL;
+
+    if (message->exec_reply.code == TXC_PENDING) {
+        branch->statement.has_connection = true;
+        return NULL;
+    }
 
     branch->not_ready = message->exec_reply.code == TXC_ENOTREADY;
     if (branch->not_ready && message->error)

@@ -22,20 +22,25 @@ typedef struct link {
     uint64_t wanted_ms;  /* until when a request is known to wait for the connection */
     uint64_t heard_ms, repeated_ms;
 
-    /* The bytes of the first statements without an answer, as of counted_ms, and of those sent since. */
-    size_t backlog;
-    uint64_t counted_ms;
-
     /* The leader has heard this incarnation of the agent from since_ms to alive_ms, while the link was down.
      */
     uint64_t incarnation, since_ms, alive_ms;
 } link_t;
+
+/* The bytes of the first statements that may wait for a connection to one database, as of counted_ms, and of
+ * those sent since. */
+typedef struct backlog {
+    char rm[RM_NAME_MAX + 1];
+    size_t bytes;
+    uint64_t counted_ms;
+} backlog_t;
 
 struct client_links {
     client_context_t *context;
     client_directory_t *directory;
     const tx_table_t *table;
     link_t links[CLIENT_ROUTES_MAX + 1]; /* by route */
+    buffer_t backlogs;                   /* backlog_t */
 };
 
 client_links_t *client_links_new (client_context_t *context, client_directory_t *directory,
@@ -53,6 +58,8 @@ client_links_t *client_links_new (client_context_t *context, client_directory_t 
 
 void client_links_destroy (client_links_t **self_p)
 {
+    if (*self_p)
+        free ((*self_p)->backlogs.bytes);
     free (*self_p);
     *self_p = NULL;
 }
@@ -95,49 +102,71 @@ client_link_t client_links_state (const client_links_t *self, uint64_t route)
                                (link->connection != 0 || route == ROUTE_LEADER) && s_is_full (self, link)};
 }
 
-static size_t s_count_backlog (const client_links_t *self, uint64_t route)
+static backlog_t *s_backlog (const client_links_t *self, const char *rm)
+{
+    backlog_t *all = ARRAY_OF (backlog_t, self->backlogs);
+    for (uint32_t i = 0; i < ARRAY_COUNT (backlog_t, self->backlogs); i++)
+        if (strcmp (all[i].rm, rm) == 0)
+            return &all[i];
+    return NULL;
+}
+
+/* Without memory to count a statement, the agent may have to refuse one, which is then sent again. */
+static void s_add_to_backlog (client_links_t *self, const char *rm, size_t size)
+{
+    if (!s_backlog (self, rm) && buffer_reserve (&self->backlogs, sizeof (backlog_t))) {
+        backlog_t added = {0};
+        copy_text (added.rm, sizeof added.rm, rm);
+        buffer_add (&self->backlogs, &added, sizeof added);
+    }
+
+    backlog_t *backlog = s_backlog (self, rm);
+    if (backlog)
+        backlog->bytes += QUEUED_BYTES + size;
+}
+
+static size_t s_count_backlog (const client_links_t *self, const char *rm)
 {
     size_t bytes = 0;
     TX_TABLE_EACH (self->table, tx) {
-        for (uint32_t i = 0; i < tx->n_branches; i++) {
-            const client_branch_t *branch = &tx->branches[i];
-            bool is_sent = branch->statement.seq && branch->delivery != DELIVERY_DUE;
-            if (is_sent && branch->route == route && !branch->ref.token)
-                bytes += QUEUED_BYTES + blob_size (branch->statement.body);
-        }
+        const client_branch_t *branch = client_tx_branch (tx, rm);
+        if (!branch || branch->ref.token || branch->statement.has_connection)
+            continue;
+        if (branch->statement.seq && branch->delivery != DELIVERY_DUE)
+            bytes += QUEUED_BYTES + blob_size (branch->statement.body);
     }
     return bytes;
 }
 
-bool client_links_has_backlog (client_links_t *self, uint64_t route)
+bool client_links_has_backlog (client_links_t *self, const char *rm)
 {
-    link_t *link = &self->links[route];
-    if (link->backlog >= BACKLOG_MAX && self->context->now_ms >= link->counted_ms + COUNT_MS) {
-        link->backlog = s_count_backlog (self, route);
-        link->counted_ms = self->context->now_ms;
+    backlog_t *backlog = s_backlog (self, rm);
+    if (backlog && backlog->bytes >= BACKLOG_MAX && self->context->now_ms >= backlog->counted_ms + COUNT_MS) {
+        backlog->bytes = s_count_backlog (self, rm);
+        backlog->counted_ms = self->context->now_ms;
     }
-    return link->backlog >= BACKLOG_MAX;
+    return backlog && backlog->bytes >= BACKLOG_MAX;
 }
 
-bool client_links_heard (client_links_t *self, uint64_t route)
+bool client_links_heard (client_links_t *self, uint64_t route, const char *rm)
 {
     if (route > CLIENT_ROUTES_MAX)
         return false;
 
-    link_t *link = &self->links[route];
-    link->heard_ms = self->context->now_ms;
-    return link->backlog >= BACKLOG_MAX && !client_links_has_backlog (self, route);
+    self->links[route].heard_ms = self->context->now_ms;
+    const backlog_t *backlog = s_backlog (self, rm);
+    return backlog && backlog->bytes >= BACKLOG_MAX && !client_links_has_backlog (self, rm);
 }
 
 bool client_links_admit (client_links_t *self, client_branch_t *branch, size_t size, bool is_newcomer)
 {
     ASSERT (branch->route >= 1 && branch->route <= CLIENT_ROUTES_MAX);
     link_t *link = &self->links[branch->route];
-    bool must_yield = is_newcomer && client_links_has_backlog (self, branch->route);
+    bool must_yield = is_newcomer && client_links_has_backlog (self, branch->ref.rm);
     if (!s_is_down (self, link) && !s_is_full (self, link) && !must_yield) {
         link->used += REQUEST_BYTES + size;
         if (is_newcomer)
-            link->backlog += QUEUED_BYTES + size;
+            s_add_to_backlog (self, branch->ref.rm, size);
         branch->awaited_route = 0;
         branch->has_news = false;
         return true;

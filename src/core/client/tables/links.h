@@ -30,12 +30,11 @@ bool client_links_report (client_links_t *self, const client_event_t *event);
 
 client_link_t client_links_state (const client_links_t *self, uint64_t route);
 
-/* True if so many first statements have no answer that the agent's queue for connections would refuse more.
- */
-bool client_links_has_backlog (client_links_t *self, uint64_t route);
+/* True if so many first statements may wait for a connection to rm that its agent would refuse more. */
+bool client_links_has_backlog (client_links_t *self, const char *rm);
 
-/* Notes that the agent has answered a statement.  True if that ends a backlog. */
-bool client_links_heard (client_links_t *self, uint64_t route);
+/* Notes that the agent has answered a statement for rm.  True if that ends a backlog. */
+bool client_links_heard (client_links_t *self, uint64_t route, const char *rm);
 
 /* True if the branch's request, with a body of this size, may be sent now.  Otherwise the branch waits for
  * its link, and its timer is set.  A newcomer is the first statement of a transaction that holds no

@@ -75,9 +75,10 @@ typedef enum client_tx_state { CLIENT_TX_MAP (CLIENT_TX_ENUM) CLIENT_TX_STATES }
 
 /* A request that waits for its agent's answer.  A branch has at most one. */
 typedef struct client_statement {
-    uint32_t seq;                 /* 0: there is none */
-    bool is_last;                 /* it also prepares the branch */
-    uint8_t snapshot;             /* snapshot_step_t; a step has no part and no body */
+    uint32_t seq;        /* 0: there is none */
+    bool is_last;        /* it also prepares the branch */
+    bool has_connection; /* a first statement has left its agent's queue, as the answer to a reminder says */
+    uint8_t snapshot;    /* snapshot_step_t; a step has no part and no body */
     const statement_part_t *part; /* of the transaction's running set */
     blob_t *body;
 } client_statement_t;

@@ -24,14 +24,19 @@ static void s_link (app_t *self, uint64_t connection, bool is_drained)
     app_step (self, event, NULL);
 }
 
-static unsigned s_exec (app_t *self)
+static unsigned s_exec_of (app_t *self, size_t size)
 {
-    static const char data[SIZE];
+    static char data[STATEMENT_MAX];
     statement_set_t *set =
         statement_set_new ((set_form_t){.codec = &statement_codec, .kind = SET_AT_COMMIT}, 1);
-    statement_set_add (set, "bank_pg", blob_new (data, sizeof data), false, NULL);
+    statement_set_add (set, "bank_pg", blob_new (data, size), false, NULL);
     statement_set_divide (set); /* A set of this kind has no options, so its body is the data. */
     return app_start (self, (client_event_t){.op = OP_EXEC, .set = set});
+}
+
+static unsigned s_exec (app_t *self)
+{
+    return s_exec_of (self, SIZE);
 }
 
 static void s_reply (app_t *self, int code)
@@ -78,6 +83,46 @@ static void statements_wait_for_a_connection_and_for_room (void **state)
     s_link (self, 1, true);
     assert_int_equal (s_count_bodies (self), 3);
     assert_int_equal (app_last (self, MSG_EXEC)->gtrid.n, client_gtrid (self->session, self->tx).n);
+}
+
+/* Begins transactions with one statement each, until one waits for the end of a backlog. */
+static void s_fill_backlog (app_t *self)
+{
+    for (unsigned n = 0; s_count_bodies (self) == n; n++) {
+        s_link (self, 1, true);
+        app_begin (self, (client_event_t){0});
+        s_exec_of (self, STATEMENT_MAX);
+    }
+    app_forget_sent (self);
+}
+
+static void a_statement_that_runs_is_no_backlog (void **state)
+{
+    app_t *self = *state;
+    uint64_t first = self->tx;
+    s_link (self, 1, false);
+    s_exec_of (self, STATEMENT_MAX);
+    app_forget_sent (self);
+    s_fill_backlog (self);
+    s_pass (self, 1);
+    assert_int_equal (s_count_bodies (self), 0);
+
+    self->tx = first;
+    s_reply (self, TXC_PENDING);
+    s_pass (self, 1);
+    assert_int_equal (s_count_bodies (self), 1);
+}
+
+static void a_backlog_holds_only_its_own_database_back (void **state)
+{
+    app_t *self = *state;
+    self->entries[MY] = self->entries[PG];
+    strcpy (self->entries[MY].rm, app_rms[MY]);
+    app_send_directory (self);
+    s_fill_backlog (self);
+    app_begin (self, (client_event_t){0});
+    app_start (self, (client_event_t){.op = OP_EXEC, .set = one_statement (app_rms[MY], false)});
+    assert_int_equal (s_count_bodies (self), 1);
 }
 
 static void data_is_repeated_only_if_the_agent_lacks_it (void **state)
@@ -189,6 +234,8 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         TEST (statements_wait_for_a_connection_and_for_room),
+        TEST (a_statement_that_runs_is_no_backlog),
+        TEST (a_backlog_holds_only_its_own_database_back),
         TEST (data_is_repeated_only_if_the_agent_lacks_it),
         TEST (an_agent_of_0_6_gets_no_reminder),
         TEST (a_cut_link_fails_a_statement_and_is_named),
