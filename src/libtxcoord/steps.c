@@ -113,11 +113,8 @@ static void s_take_answer (txc_tx_t *self, int rc)
         return;
     }
 
-    if (!self->gtrid[0]) { /* A batch gets its id only when it begins. */
-        gtrid_t gtrid = tx_facts (self).gtrid;
-        if (!gtrid_is_none (&gtrid))
-            gtrid_format (&gtrid, self->gtrid);
-    }
+    if (self->at_commit && !gtrid_is_none (&self->at_commit->batch))
+        gtrid_format (&self->at_commit->batch, self->gtrid);
     if (rc == TXC_ROLLED_BACK && self->role != TX_CALLEE)
         tx_report_rollback (self);
     enlist_release (self);

@@ -194,6 +194,7 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
         return;
     }
 
+    caller->call.set->batch = report->gtrid;
     caller->report = *report;
     caller->report.failed_statement = has_failed ? failed : -1;
     caller->error = answer->error;

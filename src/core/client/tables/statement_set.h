@@ -18,6 +18,7 @@
 #ifndef CORE_CLIENT_TABLES_STATEMENT_SET_H
 #define CORE_CLIENT_TABLES_STATEMENT_SET_H
 
+#include "base/id.h"
 #include "core/protocol/body.h"
 
 typedef enum set_kind {
@@ -62,6 +63,8 @@ typedef struct statement_set {
     encoded_statement_t *all;
     size_t size;      /* of all bodies, in bytes */
     rows_t **results; /* one for each statement, which the caller may take; NULL without wants_results */
+    gtrid_t
+        batch; /* the transaction of the batch that has run the set, once its commit has completed; or none */
 
     int n_parts;
     statement_part_t *parts;
