@@ -163,7 +163,8 @@ static void s_check_poller (loop_t *self)
     if (poller->polls && (poller->version != link_version (self->shell.link) || next_ms < poller->until))
         s_end_poll (poller);
 
-    bool has_work = self->n_armed > 0 || next_ms < self->background_until;
+    bool has_work = self->n_armed > 0 || (next_ms < self->background_until && !self->is_beginning);
+    self->is_beginning = false;
     if (!self->polling && self->background_sleeps && has_work) {
         pthread_cond_signal (&self->background_wake);
         self->background_sleeps = false;
@@ -350,6 +351,7 @@ void loop_begin (loop_t *self, client_event_t *event, client_call_t *call)
 {
     loop_lock (self);
     shell_begin (&self->shell, event, call, NULL);
+    self->is_beginning = call != NULL;
     loop_unlock (self);
 }
 

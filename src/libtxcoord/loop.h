@@ -88,6 +88,7 @@ typedef struct loop {
 
     /* The background thread */
     bool background_sleeps, stopping;
+    bool is_beginning; /* the thread with the lock will wait next, so its timers need not wake this one */
     uint64_t background_until; /* how long it sleeps */
     pthread_cond_t background_wake;
     pthread_t background_thread;
@@ -100,7 +101,8 @@ int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error);
 /* Stops the background thread and frees everything.  No other thread may be inside. */
 void loop_fini (loop_t *self);
 
-/* Begins a call, and returns.  event->operation and event->now_ms are filled in. */
+/* Begins a call, and returns.  Unless call is NULL or done, loop_wait or loop_arm must follow.
+ * event->operation and event->now_ms are filled in. */
 void loop_begin (loop_t *self, client_event_t *event, client_call_t *call);
 
 /* Initializes and begins a call, and waits until it is done.  *tx as in client_step. */
