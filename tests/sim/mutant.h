@@ -43,6 +43,8 @@
     X (LIST_ALL_AT_ONCE, "the parts of an ordered list are sent together")                                           \
     X (LIST_BLAMES_BY_PART, "a failed statement is counted within its part")                                         \
     X (LIST_PREPARES_ANY_KIND, "a list prepares its branches although no commit follows")                            \
+    X (LIST_PREPARES_ONLY_BRANCH, "a commit's statements prepare its only branch")                                   \
+    X (BATCH_REPEATS_IN_PARALLEL, "a caller that runs again visits its databases at once")                           \
     X (BATCH_REPEATS_UNKNOWN, "callers run again after an unknown outcome")                                          \
     X (BATCH_NEVER_REPEATS, "a caller fails with another one's statement")                                           \
     X (BATCH_REPEATS_LASTING, "a write that was not rolled back runs again")                                         \

@@ -149,12 +149,15 @@ static void s_check_run (sim_t *sim, const sim_client_t *client, sim_caller_t *s
 {
     if (message->exec.isolation != self->isolation)
         sim_violation (sim, "batch-mixed", "%s runs a caller with another one's options", client->proc.name);
+    if (message->exec.last && self->set->n_rms == 1)
+        sim_violation (sim, "needless-prepare", "%s prepares the only branch of a batch", client->proc.name);
     if (self->tx && self->tx != tx) {
         sim_check_told (sim, client->proc.name, self->tx, TXC_ROLLED_BACK, SIM_PROMISE_DECISION);
         if (sim->calm && self->tx->lasting == self->statements[2].id)
             sim_violation (sim, "statement-twice", "%s repeats a write that was not rolled back",
                            client->proc.name);
         sim->stats->repeated_callers++;
+        self->is_repeated = true;
     }
     self->tx = tx;
 }
@@ -184,9 +187,16 @@ void sim_batches_sent (sim_t *sim, sim_client_t *client, const msg_t *message)
         *issued = (sim_issued_t){.statement = statements[i], .done = true, .ok = true};
         copy_text (issued->rm, sizeof issued->rm, message->rm);
 
-        for (uint32_t k = 0; k < SIM_CALLERS; k++)
-            if (client->callers[k].statements[0].id == statements[i].id)
-                s_check_run (sim, client, &client->callers[k], tx, message);
+        for (sim_caller_t *caller = client->callers; caller < client->callers + SIM_CALLERS; caller++) {
+            if (caller->statements[0].id == statements[i].id)
+                s_check_run (sim, client, caller, tx, message);
+
+            /* The callers of a failed batch must not deadlock each other. */
+            bool is_second_part = caller->statements[1].id == statements[i].id && caller->set->n_rms > 1;
+            if (is_second_part && caller->is_repeated && !sim_sql_has_run (tx, caller->statements[0].id))
+                sim_violation (sim, "statement-early", "%s repeats a caller in two databases at once",
+                               client->proc.name);
+        }
     }
 }
 

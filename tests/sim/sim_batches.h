@@ -24,7 +24,8 @@ typedef struct sim_caller {
     statement_set_t *set;
     sim_statement_t statements[3];
     bool is_refused; /* the library has refused other work of it */
-    sim_tx_t *tx;    /* the latest one with its statements, or NULL */
+    bool is_repeated;
+    sim_tx_t *tx; /* the latest one with its statements, or NULL */
 } sim_caller_t;
 
 /* The application's session is open. */

@@ -110,7 +110,7 @@ blob_t *sim_sql_answer (const sim_statement_t *statement)
 
 /* --- the database ---------------------------------------------------------------------------- */
 
-static bool s_has_run (const sim_tx_t *tx, uint64_t id)
+bool sim_sql_has_run (const sim_tx_t *tx, uint64_t id)
 {
     SIM_EACH_BRANCH (branch, tx)
         for (uint32_t i = 0; i < branch->n_statements; i++)
@@ -144,7 +144,7 @@ static bool s_apply (sim_t *sim, const sim_request_t *request, sim_branch_t *bra
 
     ASSERT (branch->n_statements < SIM_STATEMENTS_MAX);
     sim_check_statement (sim, branch, statement, request->incarnation);
-    if (statement->after && !s_has_run (branch->tx, statement->after))
+    if (statement->after && !sim_sql_has_run (branch->tx, statement->after))
         sim_violation (sim, "statement-early", "%s runs a statement before an earlier one of its list",
                        sim_branch_name (branch));
     if (branch->tx->snapshot.rms && MUTANT (SNAPSHOT_TAKES_ANEW))

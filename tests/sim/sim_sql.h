@@ -31,6 +31,9 @@ bool sim_sql_has_rows (const rows_t *result, const sim_statement_t *statement, u
 /* Returns the whole answer to one statement. */
 blob_t *sim_sql_answer (const sim_statement_t *statement);
 
+/* True if a branch of the transaction has the statement with this id. */
+bool sim_sql_has_run (const sim_tx_t *tx, uint64_t id);
+
 /* Runs the statements or the piece of a request in an open branch.  Returns WORK_OK or WORK_ERROR. */
 uint8_t sim_sql_run (sim_t *sim, sim_request_t *request, sim_branch_t *branch);
 

@@ -46,7 +46,7 @@ typedef enum rows_progress {
     PROGRESS_FAILED
 } rows_progress_t;
 
-/* What an answer says beside its results. */
+/* The part of an answer that is not a result. */
 typedef struct rows_heading {
     rows_progress_t progress;
     int first;       /* the index of the statement to which the first result belongs */

@@ -243,7 +243,7 @@ static void s_take_failure (client_tx_t *tx, client_branch_t *branch, const stat
     branch->failure = run->error;
 }
 
-/* Notes what a request without an error has left at its branch. */
+/* Notes the state in which a request without an error leaves the branch's statement. */
 static int s_take_progress (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                             const statement_part_t *part, rows_progress_t progress)
 {
