@@ -208,11 +208,11 @@ static unsigned s_checksum (const char *text)
 /* True if the procedure has this text and this definer, which is an expression. */
 static bool s_is_current (administrator_t *self, const char *name, const char *text, const char *definer)
 {
+    const char *security = strstr (text, "SQL SECURITY INVOKER") ? "INVOKER" : "DEFINER";
     return administrator_ask (
         self,
-        S_COUNT_PROCEDURE
-        " AND ROUTINE_COMMENT = 'txcoord %08x' AND SECURITY_TYPE = 'DEFINER' AND DEFINER = %s",
-        self->schema, name, s_checksum (text), definer);
+        S_COUNT_PROCEDURE " AND ROUTINE_COMMENT = 'txcoord %08x' AND SECURITY_TYPE = '%s' AND DEFINER = %s",
+        self->schema, name, s_checksum (text), security, definer);
 }
 
 static void s_caller_row (void *arg, char **values, const unsigned long *sizes)

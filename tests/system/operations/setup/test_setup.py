@@ -377,8 +377,8 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
     with pytest.raises(Failure, match="denied|lack rights"):
         root(mark)
     root(f"DROP VIEW txcoord_database; RENAME TABLE aside TO txcoord_database; DROP PROCEDURE {schema}.txcoord_check")
-    assert re.findall(r"PROCEDURE \w+\.(\w+) \(", set_up("--dry-run").stdout) == \
-        ["txcoord_check", "txcoord_version_3"], "a later run repairs only the missing procedure, and names the version"
+    assert re.findall(r"PROCEDURE \w+\.(\w+) \(", set_up("--dry-run").stdout) == ["txcoord_check"], \
+        "a later run repairs only the missing procedure"
     set_up()
     said = bank.set_up("my", "--work=keeper", "--dry-run", database="den")
     assert not re.search(r"PROCEDURE \S+ \(", said.stdout), f"a lesser administrator keeps the procedures: {said}"
