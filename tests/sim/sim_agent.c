@@ -238,6 +238,8 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         .terminate_ms = (uint32_t) sim_between (sim, 200, 3000),
         .max_ended = sim_percent (sim, 20) && !sim->calm && !sim_stopped ? 3 : 0,
     };
+    if (sim_cut_link) /* as by default, a way around the link is found before three-phase commit gives up */
+        self->config.terminate_ms = 5000;
     copy_text (self->config.name, sizeof self->config.name, self->proc.name);
     snprintf (self->config.endpoint, sizeof self->config.endpoint, "sim://%u", index);
     for (uint32_t i = 0; i < sim->n_rms; i++) {
