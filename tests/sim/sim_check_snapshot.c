@@ -65,7 +65,11 @@ static bool s_is_lost (const sim_t *sim, const s_cut_t *cut, const sim_branch_t 
     if (s_seen (cut->sights[branch->rm->proc.index], branch) != SIM_SEEN_GONE ||
         s_is_of_clone (sim, cut, branch))
         return false;
-    if (branch->failed_over && !branch->one_phase)
+
+    /* A last resource shows its commit before the barrier, as a commit in one phase does.  If a failover
+     * loses it then, the whole transaction is rolled back, and no snapshot may show it. */
+    bool is_lost_whole = branch->one_phase || (branch->rm->last && branch->tx->logged == SIM_OUTCOME_ABORT);
+    if (branch->failed_over && !is_lost_whole)
         return branch->tx->by_hand || branch->tx->operated || branch->tx->limit;
     return branch->vanished || branch->reappeared || branch->by_hand || branch->tx->operated ||
            branch->tx->limit;
