@@ -192,8 +192,10 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
     case MSG_EXEC:
         open_exec (self->open, id, request);
         db_sessions_statement_began (self->sessions[id->rm]);
-        if (request->exec.snapshot == SNAPSHOT_RESERVE)
+        if (request->exec.snapshot == SNAPSHOT_RESERVE) {
             database_hurry (self->databases[id->rm]);
+            db_sessions_snapshot_asked (self->sessions[id->rm], &id->gtrid);
+        }
         break;
     case MSG_BRANCH_ROLLBACK:
         open_branch_rollback (self->open, id, request);
@@ -617,10 +619,8 @@ static void s_lock_waits_done (agent_t *self, const work_done_t *done)
 static void s_report_stalls (agent_t *self, uint8_t rm)
 {
     uint64_t now_ms = self->context.now_ms;
-    const buffer_t *paused = db_sessions_paused (self->sessions[rm]);
     buffer_t pairs = {0};
-    if (paused->size > 0)
-        buffer_add (&pairs, paused->bytes, paused->size);
+    db_sessions_list_stalled (self->sessions[rm], &pairs);
     open_list_stalled (self->open, rm, now_ms - earlier_ms (now_ms, STALL_MS), &pairs);
     uint32_t count;
     const lock_wait_t *waits = s_describe_waits (self, pairs.bytes, pairs.size, &count);

@@ -18,8 +18,15 @@ enum {
     PAUSE_MOST_MS = 1000,
     WAITING_PAUSE_FACTOR = 20,
     WAITING_PAUSE_MOST_MS = 200,
-    REFUSED_PAUSE_MS = 60000 /* the agent's account may not see the waits */
+    REFUSED_PAUSE_MS = 60000, /* the agent's account may not see the waits */
+    SNAPSHOT_MS = 5000        /* a snapshot that still waits asks again within this time */
 };
+
+/* A snapshot that waits for leftovers. */
+typedef struct waiting_snapshot {
+    gtrid_t gtrid;
+    uint64_t asked_ms;
+} waiting_snapshot_t;
 
 /* An enlisted branch that is open. */
 typedef struct enlisted_branch {
@@ -40,6 +47,7 @@ struct db_sessions {
     uint64_t used_ms;    /* when the database was last known to have a branch */
 
     buffer_t paused;        /* wait_pair_t */
+    buffer_t snapshots;     /* waiting_snapshot_t */
     bool anybody_stalls;    /* the last report of stalls was not empty */
     uint64_t stalls_due_ms; /* no stalls are reported before this time */
 
@@ -60,6 +68,7 @@ void db_sessions_destroy (db_sessions_t **self_p)
 {
     free ((*self_p)->open);
     free ((*self_p)->paused.bytes);
+    free ((*self_p)->snapshots.bytes);
     free (*self_p);
     *self_p = NULL;
 }
@@ -155,8 +164,8 @@ void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lo
 
 uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self)
 {
-    bool may_stall =
-        self->paused.size > 0 || admission_has_waiting_holder (self->context->admission[self->rm], self->rm);
+    bool may_stall = self->paused.size > 0 || self->snapshots.size > 0 ||
+                     admission_has_waiting_holder (self->context->admission[self->rm], self->rm);
     return may_stall || self->anybody_stalls ? self->stalls_due_ms : NEVER_MS;
 }
 
@@ -167,9 +176,37 @@ void db_sessions_set_paused (db_sessions_t *self, const buffer_t *pairs)
         buffer_add (&self->paused, pairs->bytes, pairs->size);
 }
 
-const buffer_t *db_sessions_paused (const db_sessions_t *self)
+void db_sessions_snapshot_asked (db_sessions_t *self, const gtrid_t *snapshot)
 {
-    return &self->paused;
+    if (gtrid_is_none (&self->context->rms[self->rm].leftover))
+        return;
+
+    waiting_snapshot_t *waiting = (void *) self->snapshots.bytes, asked = {*snapshot, self->context->now_ms};
+    for (size_t i = 0; i < self->snapshots.size / sizeof *waiting; i++)
+        if (gtrid_equal (&waiting[i].gtrid, snapshot)) {
+            waiting[i] = asked;
+            return;
+        }
+    buffer_add (&self->snapshots, &asked, sizeof asked);
+}
+
+void db_sessions_list_stalled (db_sessions_t *self, buffer_t *pairs)
+{
+    if (self->paused.size > 0)
+        buffer_add (pairs, self->paused.bytes, self->paused.size);
+
+    const gtrid_t *leftover = &self->context->rms[self->rm].leftover;
+    waiting_snapshot_t *waiting = (void *) self->snapshots.bytes;
+    size_t n_kept = 0;
+    for (size_t i = 0; i < self->snapshots.size / sizeof *waiting; i++) {
+        if (gtrid_is_none (leftover) || waiting[i].asked_ms + SNAPSHOT_MS < self->context->now_ms)
+            continue;
+        wait_pair_t pair = {{.gtrid = waiting[i].gtrid, .rm = self->rm},
+                            {.gtrid = *leftover, .rm = self->rm}};
+        buffer_add (pairs, &pair, sizeof pair);
+        waiting[n_kept++] = waiting[i];
+    }
+    self->snapshots.size = n_kept * sizeof *waiting;
 }
 
 void db_sessions_report_stalls (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits)

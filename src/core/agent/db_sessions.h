@@ -52,7 +52,13 @@ uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self);
 
 /* Takes the statements that wait for memory, as wait_pair_t.  They replace the former ones. */
 void db_sessions_set_paused (db_sessions_t *self, const buffer_t *pairs);
-const buffer_t *db_sessions_paused (const db_sessions_t *self);
+
+/* A snapshot has asked for a branch.  If the database has leftovers (database.h), it waits for them, and
+ * keeps its connections to other databases meanwhile. */
+void db_sessions_snapshot_asked (db_sessions_t *self, const gtrid_t *snapshot);
+
+/* Appends the waits for memory and for leftovers, as wait_pair_t. */
+void db_sessions_list_stalled (db_sessions_t *self, buffer_t *pairs);
 
 /* Sends the report of stalls to the leader.  waits must be allocated in the update. */
 void db_sessions_report_stalls (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits);
