@@ -18,12 +18,11 @@ async def follow(client):
 
 
 async def lead(client, lock, address):
+    """Runs inside of the lock's block, so a leader that was paused and replaced cannot commit."""
     async def announce(tx):
-        await tx.guard(lock)
         await tx.put_entry(LEADER, address, ephemeral=True)  # deleted when this worker's session has ended
 
     async def transfer(tx):
-        await tx.guard(lock)  # a leader that was paused and replaced cannot commit
         debit = await tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (1, 1))
         credit = await tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (1, 1))
         if debit.affected != 1 or credit.affected != 1:

@@ -137,6 +137,7 @@ class Client:
 
     async def join(self, ticket: Optional[str], **options: Any) -> "Part":
         """Joins the transaction of a caller.  options: of txcoord.Client.join."""
+        blocking.refuse_join_in_lock(options.get("unguarded", False))
         return Part(await call_in_thread(opened_client(self).join, ticket, **options))
 
     async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
@@ -209,10 +210,12 @@ class Lock:
             in_background(functools.partial(kv.release_quietly, self._lock))
 
     async def __aenter__(self) -> "Lock":
+        self._lock.__enter__()
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
+        self._lock.leave_context()
         await call_in_thread(self._lock.__exit__, kind, value, traceback)
 
     @property
@@ -227,6 +230,7 @@ class Lock:
 
     async def release(self) -> None:
         """Releases the lock; raises LockLost if it was lost before."""
+        kv.leave_own_blocks(self._lock)
         await call_in_thread(self._lock.release)
 
 
@@ -255,7 +259,7 @@ class _LockRequest:
 
     async def __aenter__(self) -> Lock:
         self._lock = await self._acquire()
-        return self._lock
+        return await self._lock.__aenter__()
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
@@ -464,7 +468,7 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
     go away again from the start, as txcoord.run does it."""
     retries = blocking.Retries(tries, options)
     while True:
-        tx = Transaction(blocking.begin_try(opened_client(client), snapshot, retries.options))
+        tx = Transaction(retries.begin(opened_client(client), snapshot))
         with retries.attempt(tx.blocking_transaction):
             async with tx:
                 await tx._take_snapshot()

@@ -35,7 +35,7 @@ class AsyncGlobalSession(AsyncSession):
         session = cast(GlobalSession, self.sync_session)
         retries = Retries(tries, session.default_options | options)
         while True:
-            tx = (await aio.call_in_thread(session.connected_client)).begin(**retries.options)
+            tx = retries.begin(await aio.call_in_thread(session.connected_client))
             block = session.must_commit(SessionBlock(tx, session, retries.options))
             with retries.attempt(tx):
                 async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:

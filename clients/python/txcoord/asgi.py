@@ -11,7 +11,7 @@ from typing import Any, Optional, Union
 
 from . import aio
 from .propagation import RECEIPT_HEADER, TICKET_HEADER, ServedCall, is_failure, serving, status_of
-from .client import Client, shared_client
+from .client import Client, refuse_join_in_lock, shared_client
 from .codes import Code
 from .errors import Error
 from .transaction import Part
@@ -47,6 +47,7 @@ class JoinMiddleware:
             if not self._covers(scope):  # The work would commit alone, while the caller rolls back.
                 raise Error(Code.EINVAL, "this path joins no transaction: add it to the paths of JoinMiddleware, or "
                             "call it without a ticket")
+            refuse_join_in_lock(self._options.get("unguarded", False))
             part = await aio.call_in_thread(self._join, ticket)
         except Error as error:
             for message in _response(status_of(error), str(error)):

@@ -17,6 +17,7 @@ from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
 from .kv import Data, Lock, Entry, Entries, Watch, acquire_with, expected_version, get_entry, put_arguments
+from .lock_blocks import LockBlock, lock_blocks
 from .native import (ClientOptions, DEFAULT_WAIT, TxOptions, count, encode, lib, make_error,
                      milliseconds, plain_error, tx_begin, tx_join)
 from .propagation import served_call
@@ -129,7 +130,7 @@ class Client:
               commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
               parallel: bool = False, batch: bool = False, read_only: bool = False,
-              independent_calls: bool = False) -> Transaction:
+              independent_calls: bool = False, unguarded: bool = False) -> Transaction:
         """Begins a transaction.  This costs no round trip.
 
         timeout: seconds from here to the decision [60].
@@ -142,6 +143,7 @@ class Client:
         independent_calls: called services may work in the same database, where no call sees the changes of another
         one (doc/guide/propagation.md).
         parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.
+        unguarded: inside of the block of a lock, the transaction commits even if that lock is no longer held.
         """
         if not read_only and (call := served_call()):
             call.refuse("a new transaction in a called service would commit even if the caller rolls back: use a "
@@ -150,12 +152,19 @@ class Client:
             isolation = Isolation.named(isolation)
         if isinstance(mode, str):
             mode = Mode.named(mode)
+        locks = guarding_locks(mode, unguarded)
         options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
                             None if name is None else encode(name, "name"),
                             None if traceparent is None else encode(traceparent, "traceparent"),
-                            batch=bool(batch), parallel=bool(parallel), read_only=bool(read_only),
+                            batch=bool(batch) and not locks, parallel=bool(parallel), read_only=bool(read_only),
                             independent_calls=bool(independent_calls))
-        return self._begin(options, Transaction)
+        transaction = self._begin(options, Transaction)
+        try:
+            transaction.guard_blocks(locks)
+        except BaseException:
+            transaction.close()
+            raise
+        return transaction
 
     def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
                  during: Optional[Callable[[], object]] = None,
@@ -194,11 +203,13 @@ class Client:
             transaction.commit()
             return results
 
-    @uninterrupted
     def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
-             isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False) -> Part:
+             isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False,
+             unguarded: bool = False) -> Part:
         """Joins the transaction of a caller (doc/guide/propagation.md).  timeout, isolation: as for begin.  Raises
-        Error with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open."""
+        Error with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open.
+        No lock can guard a part, so inside of the block of a lock this call needs `unguarded`."""
+        refuse_join_in_lock(unguarded)
         text = None if ticket is None else ticket.encode(errors="replace")
         options = TxOptions(milliseconds(timeout, "timeout"),
                             Isolation.named(isolation) if isinstance(isolation, str) else isolation,
@@ -259,7 +270,8 @@ class Client:
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> Lock:
         """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared:
-        other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
+        other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit.
+        The lock guards the transactions that begin inside of its block."""
         lock = Lock(self.shared_handle, name)
         acquire_with(lock, Wait(self.shared_handle), shared, timeout)
         return lock
@@ -319,6 +331,18 @@ class Retries:
         self._tries, self._failures = tries, 0
         self._timeout = options.get("timeout") or self.DEFAULT_TIMEOUT
         self._began = time.monotonic()
+        self._locks = [] if options.get("unguarded") else lock_blocks()
+
+    def begin(self, client: Client, snapshot: Union[Sequence[str], bool] = False) -> Transaction:
+        """Begins the transaction for one try.  It keeps the first try's guards, although their blocks may have ended.
+        """
+        if isinstance(snapshot, str) or not (snapshot or snapshot is False):
+            raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
+        if snapshot:
+            return new_snapshot(client, () if snapshot is True else snapshot, **self.options)
+        transaction = client.begin(**self.options)
+        transaction.guard_blocks(self._locks)
+        return transaction
 
     @contextlib.contextmanager
     def attempt(self, transaction: Transaction) -> Iterator[None]:
@@ -349,7 +373,7 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
     """
     retries = Retries(tries, options)
     while True:
-        transaction = begin_try(client, snapshot, retries.options)
+        transaction = retries.begin(client, snapshot)
         with retries.attempt(transaction):
             with transaction:
                 if isinstance(transaction, Snapshot):
@@ -376,10 +400,17 @@ def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Ma
     return client._begin(options, functools.partial(Snapshot, request=request))
 
 
-def begin_try(client: Client, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:
-    """Begins the transaction for one try of run."""
-    if isinstance(snapshot, bool):
-        return new_snapshot(client, (), **options) if snapshot else client.begin(**options)
-    if isinstance(snapshot, str) or not snapshot:
-        raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
-    return new_snapshot(client, snapshot, **options)
+def guarding_locks(mode: Union[Mode, str], unguarded: bool) -> list[LockBlock]:
+    """Returns the locks that guard a transaction which the caller begins now, or raises if they cannot."""
+    locks = [] if unguarded else lock_blocks()
+    if locks and (Mode.named(mode) if isinstance(mode, str) else mode) != Mode.TWO_PHASE:
+        raise plain_error(Code.EMODE, f"inside of its block, the lock {locks[-1].name} guards each transaction, which "
+                          'needs the mode "2pc": use that mode, or pass unguarded=True')
+    return locks
+
+
+def refuse_join_in_lock(unguarded: bool) -> None:
+    """Raises inside of the block of a lock.  It must run in the caller's own context."""
+    if not unguarded and (locks := lock_blocks()):
+        raise plain_error(Code.EPROTO, f"the lock {locks[-1].name} cannot guard a transaction that another program has "
+                          "begun: let the caller take the lock, or pass unguarded=True")

@@ -14,10 +14,11 @@ from typing import Optional, Protocol, Union
 
 from .codes import Code, LockState
 from .errors import Error, Forgotten
+from .lock_blocks import LockBlock, State, lock_blocks
 from .native import (ANY_VERSION, CACHED, EPHEMERAL, FOREVER, SHARED, EntryInfo, EntriesInfo, encode, lib,
                      milliseconds, text)
 from .shared_handle import SharedHandle, Wait, check
-from .uninterrupted import PerProcess, RLock, brief, finalize, uninterrupted
+from .uninterrupted import PerProcess, RLock, brief, finalize, leaves_block, uninterrupted
 
 NO_ENTRY = 0  # as the expected version: the entry must not exist
 Data = Union[str, bytes, bytearray, memoryview]
@@ -119,8 +120,9 @@ class Acquisition(Protocol):
 class Lock:
     """One acquisition of a lock; Client.lock makes one.
 
-    As a context manager it is released at the end of the block.  That raises LockLost if the lock was lost before,
-    unless another exception leaves the block.  A lock that is collected as garbage is released.  Any thread can use it.
+    As a context manager it guards each transaction that begins inside of the block, in the same thread or task, and is
+    released at the end of the block.  That raises LockLost if the lock was lost before, unless another exception leaves
+    the block.  A lock that is collected as garbage is released.  Any thread can use it.
     """
 
     def __init__(self, shared: SharedHandle, name: str) -> None:
@@ -129,6 +131,7 @@ class Lock:
         self._handles = [self._handle]  # the one thread that takes it from here frees it
         self._released = False
         self._marking = PerProcess(RLock)  # held while state uses the handle, and while _released is set
+        self._blocks: list[LockBlock] = []
         self.name = name
         self.sequencer = 0  # every later acquisition has a higher one
 
@@ -136,18 +139,30 @@ class Lock:
         return f"<txcoord.Lock {self.name} {self.sequencer}>"
 
     def __enter__(self) -> "Lock":
+        self._blocks.append(LockBlock(self._shared, self.name, self.sequencer))
         return self
 
-    @uninterrupted
+    def leave_context(self) -> None:
+        for block in self._blocks:
+            block.leave()
+
+    @leaves_block
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         if kind is None:
-            self.release()
+            self._release()
+            self._end_blocks(State.BROKEN_OFF)
         else:
             release_quietly(self)
 
+    def _end_blocks(self, state: State) -> None:
+        for block in self._blocks:
+            if block.state is state:
+                block.state = State.ENDED
+
     def __del__(self) -> None:
         if getattr(self, "_handle", None):
+            self._end_blocks(State.OPEN)  # An interrupt has skipped __exit__.
             finalize(functools.partial(lib.txc_lock_release, byref(self._handle)))
 
     @property
@@ -165,10 +180,17 @@ class Lock:
         """Waits until the state differs from seen or is LOST, for timeout seconds at most.  Returns the state."""
         return await_change(self, Wait(self._shared, self), seen, timeout)
 
-    @uninterrupted
     def release(self) -> None:
         """Releases the lock; raises LockLost if it was lost before.  After ETIMEDOUT the library goes on trying.  May
-        be called again.  In a forked child it does nothing to the parent's lock."""
+        be called again.  In a forked child it does nothing to the parent's lock.
+
+        Inside of the lock's block, it also ends the guard of later transactions.  From another thread it does not,
+        because the block still relies on the lock."""
+        leave_own_blocks(self)
+        self._release()
+
+    @uninterrupted
+    def _release(self) -> None:
         with self._marking.get():
             self._released = True
         for wait in self._shared.waits.copy():
@@ -182,6 +204,13 @@ class Lock:
 
 
 # --- for the other modules of this package
+
+
+def leave_own_blocks(lock: Lock) -> None:
+    """Ends the lock's blocks that are around the caller."""
+    for block in lock_blocks():
+        if block in lock._blocks:
+            block.state = State.ENDED
 
 
 def read_changes(watch: Watch, wait: Wait) -> Optional[Entries]:
@@ -243,7 +272,7 @@ def await_change(lock: Lock, wait: Wait, seen: LockState, timeout: Optional[floa
 def release_quietly(lock: Lock) -> None:
     """Releases the lock, and raises no error of the library."""
     with contextlib.suppress(Error):
-        lock.release()
+        lock._release()
 
 
 def is_freed(lock: Lock) -> bool:

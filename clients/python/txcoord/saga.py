@@ -40,10 +40,10 @@ from dataclasses import replace
 from typing import Any, Literal, Optional, Union, cast
 
 from .block import Block, open_blocks
-from .client import Client, run
+from .client import Client, guarding_locks, run
 from .codes import Code, CommitReturn, Isolation, Mode
 from .drivers import Rows
-from .errors import Error, Hazard, Mixed, OutcomeUnknown
+from .errors import Error, Hazard, LockLost, Mixed, OutcomeUnknown
 from .propagation import PRESENT, transaction_of
 from .retryable import is_retryable
 from .tracing import without_spans
@@ -166,11 +166,13 @@ class Saga:
                  this time
     isolation    of each step's transaction, as in Client.begin
     mode         the commit protocol of each step's transaction, as in Client.begin
+    unguarded    a worker inside of the block of a lock goes on even if that lock is lost
     """
 
     def __init__(self, name: str, steps: Sequence[Step], *, rm: str, dialect: Literal["postgresql", "mariadb", "mysql"],
                  retired: Sequence[Step] = (), tries: int = 10, pause: float = 1, timeout: float = 30,
-                 isolation: Union[Isolation, str] = "read committed", mode: Union[Mode, str] = Mode.TWO_PHASE) -> None:
+                 isolation: Union[Isolation, str] = "read committed", mode: Union[Mode, str] = Mode.TWO_PHASE,
+                 unguarded: bool = False) -> None:
         self._steps = {_checked(step.name): step for step in (*steps, *retired)}
         if not steps or len(self._steps) < len(steps) + len(retired):
             raise ValueError("a saga needs at least one step, and each step a name of its own")
@@ -187,7 +189,8 @@ class Saga:
                 self._actions[f"undoing {step.name}"] = step.undo
         self._rm, self._is_postgresql = rm, dialect == "postgresql"
         self._tries, self._pause, self._timeout = tries, pause, timeout
-        self._options: dict[str, Any] = {"isolation": isolation, "mode": mode, "timeout": timeout, "recorded": True}
+        self._options: dict[str, Any] = {"isolation": isolation, "mode": mode, "timeout": timeout, "recorded": True,
+                                         "unguarded": unguarded}
 
     def start(self, tx: Any, id: str, data: Mapping[str, Any], *, deadline: Optional[float] = None) -> bool:
         """Starts a saga if tx commits.  Returns False, and changes nothing, if a saga with this id exists.
@@ -230,10 +233,12 @@ class Saga:
         False.
 
         A step that fails is noted in the row and logged.  This method raises Error if it cannot reach the coordinator
-        or the table.  It can then be called again.
+        or the table.  It can then be called again.  Inside of the block of a lock, it raises LockLost instead of
+        running a step without that lock.
         """
+        guarding_locks(self._options["mode"], self._options["unguarded"])  # A refusal must not cost a step its tries.
         with without_spans():  # An idle worker asks several times a second.
-            record = run(client, self._claim, isolation="read committed")
+            record = run(client, self._claim, isolation="read committed", unguarded=self._options["unguarded"])
         if record is None:
             return False
         if not record.claim:
@@ -357,6 +362,9 @@ class Saga:
                 outcome = self._commit(client, tx, record)
             except Error as error:
                 tx.close()
+                if isinstance(error, LockLost) and tx.lost_block(error):  # The step is not at fault.
+                    self._change(client, record, lambda row: replace(row, failures=record.failures - 1))
+                    raise
                 self._note_failure(client, record, error)
                 return
         self._settle(client, replace(record, gtrid=tx.gtrid), outcome)
@@ -409,7 +417,7 @@ class Saga:
                 return error.code
             except OutcomeUnknown:
                 with contextlib.suppress(Error):  # The row's own branch may be the one that has not ended.
-                    run(client, renew, tries=1, timeout=self._timeout / 2, isolation="read committed")
+                    run(client, renew, tries=1, timeout=self._timeout / 2, isolation="read committed", unguarded=True)
         return Code.HAZARD
 
     def _settle(self, client: Client, record: Record, outcome: Code) -> None:
@@ -513,7 +521,7 @@ class Saga:
                 return None
             return self._release(tx, _damaged(row) if row.damage else change(row), pause)
 
-        written = run(client, write, isolation="read committed")
+        written = run(client, write, isolation="read committed", unguarded=True)  # The claim is its guard.
         if written:
             self._report(written)
 

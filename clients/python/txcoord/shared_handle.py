@@ -10,7 +10,7 @@ from typing import Any, Optional
 
 from .codes import Code
 from .errors import Error
-from .native import ClientOptions, client_new, lib, make_error, plain_error, this_thread
+from .native import ClientOptions, TxOptions, client_new, lib, make_error, plain_error, text, this_thread, tx_begin
 from .uninterrupted import PerProcess, RLock, finalize, interruptible, uninterrupted
 
 
@@ -32,6 +32,7 @@ class SharedHandle:
     def __init__(self, endpoints: bytes, options: ClientOptions) -> None:
         self.transactions: dict[int, weakref.ref[Any]] = {}  # those that are not closed, by their id()
         self.is_closed = False
+        self._cluster = ""
         self._calls: PerProcess[set[Wait]] = PerProcess(set)
         self._open_session(endpoints, options)
 
@@ -67,6 +68,18 @@ class SharedHandle:
         finally:
             self.waits.discard(wait)
             self.free_if_unused()
+
+    @uninterrupted
+    def cluster(self) -> str:
+        """Returns the id of the coordinator's cluster, with which each gtrid begins.  "": the client is closed."""
+        if not self._cluster and not self.is_closed:
+            with self.use() as client:
+                transaction = c_void_p(tx_begin(client, byref(TxOptions(parent=b""))))
+                if not transaction.value:
+                    raise make_error(lib.txc_last_error())
+                self._cluster = text(lib.txc_tx_gtrid(transaction)).partition(".")[0]
+                lib.txc_tx_destroy(byref(transaction))
+        return self._cluster
 
     def free_if_unused(self) -> None:
         if not self.is_closed or self.waits or self.transactions:

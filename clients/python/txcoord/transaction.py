@@ -15,6 +15,7 @@ from .codes import Code, Isolation
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
+from .lock_blocks import LockBlock, State
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
                      milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_at_commit, tx_exec_list)
 from .parameters import Json, Parameter, parameters
@@ -102,6 +103,7 @@ class Transaction:
         self.failed_calls: dict[object, list[str]] = {}  # the tickets of failed calls, by what was requested
         self._forbids_retry = False  # the rollback has found a failure of a call that another try would meet again
         self._at_commit: Optional[tuple[int, Results]] = None  # of execute_at_commit: how many, and their results
+        self._lock_blocks: list[LockBlock] = []  # whose locks guard the transaction
 
     @property
     def _lock(self) -> RLock:
@@ -114,6 +116,9 @@ class Transaction:
     def __enter__(self) -> "Transaction":
         self.trace.enter()
         return self
+
+    def leave_context(self) -> None:
+        self.trace.leave()
 
     @leaves_block
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
@@ -266,6 +271,10 @@ class Transaction:
         # before.
         closed = any(one.driver.is_closed() for one in self.enlisted)
         error.retryable = error.retryable and not may_be_committed(self) and not closed
+        if (block := self.lost_block(error)) and block.state is not State.OPEN:
+            error.text += ("; the transaction began inside of the lock's block, which has ended: commit inside of that "
+                           "block, or pass unguarded=True")
+            error.args = error.code, error.text
         failure = self._take_failure()
         if failure is None or isinstance(failure, Exception):
             error.__cause__ = failure
@@ -499,6 +508,23 @@ class Transaction:
             raise TypeError("guard takes a Lock, or a name and a sequencer")
         with self._lock:
             self._call(lib.txc_tx_guard, encode(lock, "lock"), number(sequencer, "sequencer"))
+
+    def guard_blocks(self, blocks: Iterable[LockBlock]) -> None:
+        """Lets the locks of these blocks guard the transaction, unless they already do."""
+        for block in blocks:
+            if block in self._lock_blocks:
+                continue
+            owner = block.shared() or self._shared  # Without its client, the lock is lost in any case.
+            if owner is not self._shared and owner.cluster() not in ("", self._shared.cluster()):
+                raise plain_error(Code.EINVAL, f"the lock {block.name} belongs to another cluster of txcoord, and so "
+                                  "cannot guard this transaction: take it with this client, or pass unguarded=True")
+            self.guard(block.name, block.sequencer)
+            self._lock_blocks.append(block)
+
+    def lost_block(self, error: Error) -> Optional[LockBlock]:
+        """Returns the block around the transaction's beginning whose lock the error reports as lost, if any."""
+        named = (block for block in self._lock_blocks if block.name in error.text.split())
+        return next(named, None) if error.cause == Code.ELOST else None
 
     @_adds_work
     @interruptible

@@ -126,3 +126,18 @@ async def test_a_cancellation_rolls_back(client, session, names):
 
     with pytest.raises(asyncio.CancelledError):
         await asyncio.create_task(session.run(work))
+
+
+@moves(1)
+async def test_the_block_of_a_lock_guards_the_session(client, session, names):
+    async def by_commit():
+        await transfer(session)
+        await session.commit()
+
+    async with client.lock("/sessions") as lock:
+        await by_commit()
+        await asyncio.get_running_loop().run_in_executor(None, asyncio.run, lock.release())
+        for work in (session.run(transfer), by_commit()):
+            with pytest.raises(txcoord.LockLost):
+                await work
+            await session.rollback()

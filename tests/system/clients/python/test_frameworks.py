@@ -1155,6 +1155,31 @@ def test_a_lock_guards_both_frameworks(cluster, client):
         assert balances(cluster, 19) == (before[0] - 5, before[1] + 5), "moved once"
 
 
+def test_the_block_of_a_lock_guards_both_frameworks(cluster, client):
+    def by_atomic(**options):
+        with atomic(client, GLOBAL, **options):
+            move(19)
+
+    def by_django_s_run(**options):
+        txcoord.django.run(client, GLOBAL, lambda: move(19), **options)
+
+    def by_commit(**options):
+        with new_session(cluster, client, **options) as session:
+            move_objects(session, 19)
+            session.commit()
+
+    def by_the_session_s_run(**options):
+        with new_session(cluster, client) as session:
+            session.run(lambda _: move_objects(session, 19), **options)
+
+    for transfer in by_atomic, by_django_s_run, by_commit, by_the_session_s_run:
+        with moves(cluster, 19, 10), pytest.raises(txcoord.RolledBack, match="/job"), client.lock("/job") as lock:
+            transfer()
+            contextvars.Context().run(lock.release)  # behind the back of the block
+            transfer(unguarded=True)
+            transfer()
+
+
 def test_a_session_that_prepares_by_itself_is_refused(cluster):
     with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="twophase"):
         GlobalSession(engines={engines(cluster)[0]: "bank_pg"}, twophase=True)

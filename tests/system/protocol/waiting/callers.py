@@ -63,9 +63,9 @@ class Call:
         lock = self.client.lock(f"/day/{self.account % 4}") if "lock" in self.features else contextlib.nullcontext()
         with lock:
             if "batch" in self.features:
-                txcoord.run(self.client, self.work_in_batch, mode=mode, batch=True)
+                txcoord.run(self.client, self.work_in_batch, mode=mode, batch=True, unguarded=mode == "3pc")
             else:
-                txcoord.run(self.client, self.work, mode=mode)
+                txcoord.run(self.client, self.work, mode=mode, unguarded=mode == "3pc")
 
 
 def call_until(stops, client, account):
