@@ -189,6 +189,62 @@ $$;
 
 -- Functions ------------------------------------------------------------------------------------------------------
 
+-- Each branch on an application's own connection has a cursor WITH HOLD that calls this function.  COMMIT runs the
+-- queries of such cursors, so it fails until txcoord.mark_enlisted_branch has closed that one.  With "ends_session",
+-- the error also ends the session, in which the application's next statement would commit by itself.
+CREATE OR REPLACE FUNCTION txcoord.refuse_commit(ends_session bool) RETURNS bool
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF ends_session THEN
+        SET LOCAL exit_on_error = on;
+    END IF;
+    RAISE 'txcoord: COMMIT is refused inside of a global transaction, which is now rolled back (TXC04): '
+          'remove that COMMIT' USING ERRCODE = 'TXC04';
+END
+$$;
+
+-- Fails if the caller may have locked a table, and then missed its current rows.  Above READ COMMITTED, a transaction
+-- whose first statement is LOCK TABLE takes its snapshot afterwards.  But the cursor that refuses a COMMIT has taken it
+-- before.  PostgreSQL tells neither when a lock was taken nor which tables another transaction has changed.
+CREATE OR REPLACE FUNCTION txcoord.check_table_locks() RETURNS void
+    LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+    AS $$
+DECLARE
+    replaced regclass;
+    locked regclass;
+    later int8;
+BEGIN
+    -- A table that the caller has created has a row type that is no older than the caller.
+    SELECT min(c.oid) FILTER (WHERE c.relfilenode NOT IN (0, pg_relation_filenode(c.oid))),
+           min(c.oid) FILTER (WHERE l.mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock'
+                              AND (SELECT age(xmin) > 0 FROM pg_type WHERE oid = c.reltype))
+    INTO replaced, locked
+    FROM pg_lock_status() l, LATERAL (SELECT * FROM pg_class WHERE oid = l.relation LIMIT 1) c
+    WHERE l.pid = pg_backend_pid() AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't';
+    IF replaced IS NOT NULL THEN
+        RAISE 'txcoord: the table % was emptied or rewritten after the snapshot of the branch: run the transaction '
+              'again', replaced USING ERRCODE = 'serialization_failure';
+    ELSIF locked IS NULL THEN
+        RETURN;
+    END IF;
+
+    -- Has any transaction committed since the snapshot?
+    IF NOT EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) xid WHERE pg_xact_status(xid) = 'committed') THEN
+        later := pg_snapshot_xmax(pg_current_snapshot())::text;
+        BEGIN
+            WHILE pg_xact_status(later::text::xid8) IS DISTINCT FROM 'committed' LOOP
+                later := later + 1;
+            END LOOP;
+        EXCEPTION WHEN invalid_parameter_value THEN -- No transaction has this id yet.
+            RETURN;
+        END;
+    END IF;
+    RAISE 'txcoord: the branch took its snapshot before it locked the table %, so it may have missed rows: lock tables '
+          'only at the level READ COMMITTED', locked USING ERRCODE = 'serialization_failure';
+END
+$$;
+
 -- Inserts the marker of the caller's branch, just before PREPARE TRANSACTION or COMMIT.  Returns true if the branch has
 -- written.  A branch that has not written gets a marker only with "always", because it will be prepared in any case.
 --
@@ -206,10 +262,24 @@ BEGIN
     IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN
         RAISE 'txcoord: the agent does not serve this database now: run the transaction again' USING ERRCODE = 'TXC01';
     END IF;
-    IF NOT wrote THEN
-        IF NOT always THEN
+
+    -- A write to a foreign table gets no transaction id here, and a COMMIT would commit it first, and by itself.
+    -- PREPARE TRANSACTION refuses such a branch, but lets one pass that has only planned the write.
+    IF one_phase OR NOT wrote THEN
+        IF (CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_foreign_table) THEN EXISTS (
+            SELECT FROM pg_catalog.pg_lock_status() l, pg_catalog.pg_foreign_table f
+            WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()
+              AND l.relation OPERATOR(pg_catalog.=) f.ftrelid
+              AND l.mode OPERATOR(pg_catalog.=) ANY ('{RowExclusiveLock,AccessExclusiveLock}')) END)
+        THEN
+            IF one_phase THEN
+                RAISE 'txcoord: a write to a foreign table cannot commit atomically: give its database an agent, and '
+                      'write there. If this branch has only locked one, use the option recorded' USING ERRCODE = 'TXC06';
+            END IF;
+            wrote := true;
+        ELSIF NOT (wrote OR always) THEN
             RETURN false;
-        ELSIF pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN
+        ELSIF NOT wrote AND pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN
             RAISE 'txcoord: a READ ONLY transaction cannot be prepared as a branch' USING ERRCODE = 'TXC02';
         END IF;
     END IF;
@@ -284,6 +354,7 @@ DECLARE
     wrote pg_catalog.bool;
     former pg_catalog.text;
     unused pg_catalog.text; -- An assignment is cheaper than PERFORM.
+    refusal pg_catalog.refcursor := 'txcoord_refusal';
 BEGIN
     -- RESET ALL empties the setting, but the branch keeps its lock.  Reading all locks is slow, so it comes second.
     IF (pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) gid) IS NOT TRUE THEN
@@ -298,6 +369,16 @@ BEGIN
         END IF;
     END IF;
     SET CONSTRAINTS ALL IMMEDIATE;
+
+    BEGIN
+        CLOSE refusal;
+        IF pg_catalog.current_setting('transaction_isolation')
+            OPERATOR(pg_catalog.=) ANY ('{repeatable read,serializable}')
+        THEN
+            PERFORM txcoord.check_table_locks();
+        END IF;
+    EXCEPTION WHEN invalid_cursor_name THEN -- The application has run CLOSE ALL.
+    END;
 
     former := pg_catalog.current_setting('role');
     unused := pg_catalog.set_config('role', owner::pg_catalog.text, true);

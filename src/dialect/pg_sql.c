@@ -15,10 +15,8 @@
 #define S_INT8 "'%" PRId64 "'"
 
 #define S_COMMITTED  "pg_catalog.current_setting('txcoord.committed', true)"
+#define S_READ_ONLY  "default_transaction_read_only"
 #define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
-#define S_CURSOR     "txcoord_refuses_commit"
-#define S_REFUSAL                                                                                            \
-    PG_SQL_RAISE (PG_SQL_STRAY_COMMIT, "txcoord refuses a COMMIT inside of a global transaction")
 
 enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
 
@@ -63,6 +61,13 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
     pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation), access,
                 connection->deferrable ? "DEFERRABLE" : "NOT DEFERRABLE");
+
+    /* The value from before the branch returns unless the branch commits or prepares. */
+    if (branch->refusal == PG_SQL_STOPS_WRITES) {
+        pg_sql_add (self, "SET " S_READ_ONLY " = on");
+        pg_sql_add (self, "COMMIT AND CHAIN");
+        pg_sql_allow_writes (self, branch);
+    }
     pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
     if (idle_ms)
@@ -73,9 +78,17 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     pg_sql_add (self, "SET txcoord.committed = '%s'", name);
 
     pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
-    if (branch->refuses_commit)
-        pg_sql_add (self, "DECLARE " S_CURSOR " CURSOR WITH HOLD FOR SELECT " S_REFUSAL);
+    if (branch->refusal != PG_SQL_COMMITS)
+        pg_sql_add (self,
+                    "DECLARE txcoord_refusal NO SCROLL CURSOR WITH HOLD FOR SELECT txcoord.refuse_commit(%s)",
+                    branch->refusal == PG_SQL_ENDS_SESSION ? "true" : "false");
     pg_sql_add (self, "SHOW role");
+}
+
+void pg_sql_allow_writes (pg_sql_t *self, const pg_sql_branch_t *branch)
+{
+    if (branch->refusal == PG_SQL_STOPS_WRITES)
+        pg_sql_add (self, "RESET " S_READ_ONLY);
 }
 
 void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch)
@@ -139,8 +152,6 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
                     branch->read_only ? "true" : "false");
     else
         pg_sql_add (self, "SELECT %s", call);
-    if (branch->refuses_commit)
-        pg_sql_add (self, "CLOSE " S_CURSOR);
 }
 
 void pg_sql_prepare (pg_sql_t *self, const char *gid)
@@ -212,7 +223,10 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
     pg_sql_add (
         self,
         "SELECT agent.rolname, " S_VERDICT ", owner.rolname,"
-        " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num')),"
+        " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num'),"
+        " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_proc WHERE proname = 'refuse_commit'"
+        " AND pronamespace = pg_catalog.to_regnamespace('txcoord')),"
+        " (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int),"
         " session_user,"
         " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
         " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,
@@ -247,17 +261,21 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
         pg_sql_failure_t failure;
     } known[] = {
         {"22P02", "TXC03", PG_SQL_IS_NOT_BRANCH}, /* from PG_SQL_RAISE */
-        {"22P02", PG_SQL_STRAY_COMMIT, PG_SQL_IS_STRAY_COMMIT},
         {"TXC01", "", PG_SQL_IS_NOT_SERVED},
         {"TXC02", "", PG_SQL_IS_READ_ONLY},
         {"TXC03", "", PG_SQL_IS_NOT_BRANCH},
+        {PG_SQL_STRAY_COMMIT, "", PG_SQL_IS_STRAY_COMMIT},
         {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
         {"3F000", "", PG_SQL_IS_NOT_SET_UP}, /* no such schema */
         {"42P01", "", PG_SQL_IS_NOT_SET_UP}, /* no such table */
         {"42883", "", PG_SQL_IS_NOT_SET_UP}, /* no such function */
         {"42501", "", PG_SQL_IS_NOT_SET_UP}, /* no privilege */
     };
-    if (!sqlstate || !text || !s_names_ours (text))
+    if (!sqlstate || !text)
+        return PG_SQL_OTHER;
+    if (strcmp (sqlstate, "25001") == 0 && strstr (text, "SET TRANSACTION"))
+        return PG_SQL_IS_TOO_LATE;
+    if (!s_names_ours (text))
         return PG_SQL_OTHER;
 
     for (size_t i = 0; i < sizeof known / sizeof *known; i++)

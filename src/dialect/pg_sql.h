@@ -43,11 +43,18 @@
  * run. The error has the SQLSTATE of a wrong cast, so the intended one is a part of the text. */
 #define PG_SQL_RAISE(sqlstate, text) "pg_catalog.concat('" sqlstate " " text "')::pg_catalog.bool"
 
-/* A part of the error of a COMMIT that a branch has refused. */
+/* The SQLSTATE of the application's own COMMIT, which a branch has refused.  The error's text has it, too. */
 #define PG_SQL_STRAY_COMMIT "TXC04"
 
-/* True if the transaction has written.  READ ONLY proves nothing, since it can be declared after a write. */
-#define PG_SQL_WROTE "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"
+/* True if the transaction has written, by the same test as in txcoord.mark.  READ ONLY proves nothing, since
+ * it can be declared after a write. */
+#define PG_SQL_WROTE                                                                                         \
+    "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"                                                \
+    " OR CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_foreign_table) THEN EXISTS ("                           \
+    "SELECT FROM pg_catalog.pg_lock_status() l, pg_catalog.pg_foreign_table f"                               \
+    " WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()"                                        \
+    " AND l.relation OPERATOR(pg_catalog.=) f.ftrelid"                                                       \
+    " AND l.mode OPERATOR(pg_catalog.=) ANY ('{RowExclusiveLock,AccessExclusiveLock}')) ELSE false END"
 
 /* True if another session holds the agent's lock in this database. */
 #define PG_SQL_IS_SERVED(lock) "NOT pg_catalog.pg_try_advisory_xact_lock_shared(" lock ")"
@@ -101,6 +108,10 @@
     " AND pg_catalog.has_function_privilege(session_user, oid, 'EXECUTE')"                                   \
     " AND pg_catalog.has_schema_privilege(session_user, pronamespace, 'USAGE'))"
 
+#define PG_SQL_TOO_LATE_TEXT                                                                                 \
+    "SET TRANSACTION comes too late, because an enlisted branch has already taken its snapshot: remove it, " \
+    "and give the global transaction the option isolation"
+
 /* A regular expression for the texts with which an enlisted branch prepares or commits. */
 #define PG_SQL_ENDS_BRANCH "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_(enlisted|serializable))"
 
@@ -116,13 +127,23 @@
 
 /* --- whole statements ---------------------------------------------------------------------------- */
 
-enum { PG_SQL_STATEMENTS = 8, PG_SQL_STATEMENT_SIZE = 2048 };
+enum { PG_SQL_STATEMENTS = 11, PG_SQL_STATEMENT_SIZE = 2560 };
 
 /* A list of statements.  Begin with n = 0; each function below appends to it. */
 typedef struct pg_sql {
     int n;
     char statements[PG_SQL_STATEMENTS][PG_SQL_STATEMENT_SIZE];
 } pg_sql_t;
+
+/* What the application's own COMMIT does in an enlisted branch: see txcoord.refuse_commit in the schema. */
+typedef enum pg_sql_refusal {
+    PG_SQL_COMMITS,      /* The schema is too old to refuse it. */
+    PG_SQL_FAILS,        /* It fails, and rolls the branch back.  The binding watches what follows. */
+    PG_SQL_ENDS_SESSION, /* It also ends the session. */
+    /* It fails, and after it or any other rollback, the session's transactions are READ ONLY until
+     * pg_sql_allow_writes.  Behind a pooler, the session's next client would get that setting. */
+    PG_SQL_STOPS_WRITES
+} pg_sql_refusal_t;
 
 /* An enlisted branch. */
 typedef struct pg_sql_branch {
@@ -136,9 +157,7 @@ typedef struct pg_sql_branch {
      * has this value, marking switches it to `owner` beyond the prepare, so that it can end the prepared
      * branch itself. */
     const char *restorable;
-    /* The branch has a cursor WITH HOLD whose query fails.  A COMMIT runs this query, and so rolls back.  The
-     * library closes the cursor after it has marked the branch. */
-    bool refuses_commit;
+    pg_sql_refusal_t refusal;
     bool keeps_order; /* see txc_rm_branch_options_t */
     bool read_only;   /* With keeps_order, marking fails if the branch has written. */
 } pg_sql_branch_t;
@@ -160,8 +179,10 @@ enum {
     PG_CHECK_AGENT,   /* the agent's recovery role; NULL: the agent's lock is not held */
     PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
     PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
-    /* Three numbers with spaces between them: the server's process id, the oid of the role that has logged
-     * in, and server_version_num.  They share a value, because a binding passes only so many values on. */
+    /* Numbers with spaces between them: the server's process id, the oid of the role that has logged in,
+     * server_version_num, 1 if the schema can refuse a COMMIT, and 1 if RESET turns
+     * default_transaction_read_only off.  They share a value, because a binding passes only so many values
+     * on. */
     PG_CHECK_PROCESS,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
@@ -175,11 +196,14 @@ enum {
 #define PG_VERDICT_SUPERUSER "superuser" /* A superuser has logged in, who was not granted that role. */
 #define PG_VERDICT_NO_SIGNAL "no signal" /* The agent lacks pg_signal_backend. */
 
-/* Begins the branch, and names its session for the agent.  No statement takes a snapshot.  The last one
+/* Begins the branch, takes its snapshot, and names its session for the agent.  The last statement
  * returns the role of SET ROLE, or "none".  idle_ms: the server ends the session if it is idle for this time
  * in the branch; 0: the session's own limit stays. */
 void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
                    uint64_t idle_ms);
+
+/* Ends the effect of PG_SQL_STOPS_WRITES.  Run it after each end of the branch but a commit or a prepare. */
+void pg_sql_allow_writes (pg_sql_t *self, const pg_sql_branch_t *branch);
 
 /* Fails with PG_SQL_IS_NOT_BRANCH unless the open transaction is the branch. */
 void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch);
@@ -217,6 +241,7 @@ typedef enum pg_sql_failure {
     PG_SQL_IS_REFUSED,      /* the agent has already answered that the branch can never commit */
     PG_SQL_IS_READ_ONLY,    /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
     PG_SQL_IS_STRAY_COMMIT, /* the application's own COMMIT has failed, and has rolled the branch back */
+    PG_SQL_IS_TOO_LATE,     /* the application's SET TRANSACTION has come after the branch's snapshot */
     PG_SQL_IS_NOT_SET_UP    /* a table, the function or a privilege of txctl setup is missing */
 } pg_sql_failure_t;
 

@@ -52,7 +52,8 @@ pkginclude_HEADERS += src/include/txcoord/txc_pg.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-pg.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-pg.la
 endif
-src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist/enlist_pg.c
+src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist/enlist_pg.c src/libtxcoord/enlist/pg_watch.c \
+	src/libtxcoord/enlist/pg_watch.h
 src_libtxcoord_libtxcoord_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_libtxcoord_pg_la_LIBADD = src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS)
 src_libtxcoord_libtxcoord_pg_la_LDFLAGS = $(library_ldflags) \

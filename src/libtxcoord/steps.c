@@ -490,7 +490,8 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
                                    .in_transaction = driver->in_transaction && driver->in_transaction (arg),
                                    .pipelines =
                                        driver->send && driver->send_pipeline && driver->receive_pipeline,
-                                   .session = session};
+                                   .session = session,
+                                   .is_writable = driver->is_writable && driver->is_writable (arg)};
     rc = txc_tx_enlist_start (self, rm, &connection);
     if (rc != TXC_OK)
         return rc;

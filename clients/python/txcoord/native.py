@@ -94,7 +94,8 @@ class EntriesInfo(ctypes.Structure):
 
 class ConnectionInfo(ctypes.Structure):
     _fields_ = [("dialect", c_int), ("in_transaction", c_int), ("isolation", c_int), ("read_only", c_int),
-                ("deferrable", c_int), ("pipelines", c_int), ("session", c_uint64)]
+                ("deferrable", c_int), ("pipelines", c_int), ("session", c_uint64), ("is_writable", c_int),
+                ("reserved", c_int)]
 
 
 class Step(ctypes.Structure):

@@ -319,7 +319,8 @@ static txc_rm_status_t s_examine_schema (txc_rm_conn_t *conn, const findings_t *
 {
     static const char sql[] =
         "SELECT string_agg(name, ', ') FROM (VALUES (1, ARRAY[" PG_RELATIONS_0_5 ", " PG_ROUTINES_0_5 "]),"
-        " (2, ARRAY[" PG_RELATIONS_0_6 ", " PG_ROUTINES_0_6 "])) added (since, names), unnest(names) name"
+        " (2, ARRAY[" PG_RELATIONS_0_6 ", " PG_ROUTINES_0_6 "]), (3, ARRAY[" PG_ROUTINES_0_7 "]))"
+        " added (since, names), unnest(names) name"
         " WHERE since <= " S_VERSION " AND to_regclass('txcoord.' || name) IS NULL AND NOT EXISTS"
         " (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord') AND proname = name)";
     PGresult *result;

@@ -147,7 +147,7 @@ static void s_tell_missing_public (administrator_t *self)
         "                         CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, proname),"
         "     has_function_privilege('public', oid, 'EXECUTE')"
         " FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')"
-        " AND proname IN (" PG_ROUTINES_0_5 ", " PG_ROUTINES_0_6 ") AND proname <> 'mark'"
+        " AND proname IN (" PG_ROUTINES ") AND proname <> 'mark'"
         ") rights (what, is_held) WHERE NOT is_held";
     /* clang-format on */
     PGresult *missing = administrator_query (self, "*t", sql, 0, NULL);

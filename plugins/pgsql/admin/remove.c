@@ -91,7 +91,7 @@ static void s_drop_objects (administrator_t *self)
     s_change_each (self,
                    "SELECT 'DROP ROUTINE ' || oid::regprocedure FROM pg_proc"
                    " WHERE pronamespace = to_regnamespace('txcoord')"
-                   " AND proname IN (" PG_ROUTINES_0_5 ", " PG_ROUTINES_0_6 ") ORDER BY 1",
+                   " AND proname IN (" PG_ROUTINES ") ORDER BY 1",
                    NULL, "");
 
     administrator_change (self, "DROP VIEW IF EXISTS txcoord.enlisted");

@@ -31,10 +31,11 @@ typedef struct s_plan {
     const txc_rm_statement_t *statements;
     const txc_rm_sink_t *sinks; /* can be NULL */
     pg_entry_t *entries[PG_PIPELINE_MAX];
-    bool is_copy; /* the only statement is a COPY from or to the client */
-    bool first;   /* BEGIN and PG_OPEN go before the statements */
-    bool ask;     /* PG_HAS_WRITTEN goes after them */
-    bool prepare; /* the marker and PREPARE TRANSACTION go after them */
+    bool is_copy;           /* the only statement is a COPY from or to the client */
+    bool first;             /* BEGIN and PG_OPEN go before the statements */
+    bool precedes_snapshot; /* the only statement must run before the branch takes its snapshot */
+    bool ask;               /* PG_HAS_WRITTEN goes after them */
+    bool prepare;           /* the marker and PREPARE TRANSACTION go after them */
 } s_plan_t;
 
 /* How the round trip went. */
@@ -69,6 +70,9 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->has_untried_sql = conn->has_savepoint = false;
     conn->is_snapshot = false;
+    conn->awaits_snapshot = options->isolation == TXC_ISOLATION_DEFAULT
+                                ? !conn->reads_committed
+                                : options->isolation > TXC_ISOLATION_READ_COMMITTED;
     conn->branch++;
     conn->phase = PG_BEGIN_PENDING;
     return TXC_RM_OK;
@@ -113,14 +117,21 @@ void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
     }
 }
 
+enum { S_NAME_SIZE = PG_AGENT_NAME + 1 + GTRID_MAX + 1 };
+
 /* For operators, the name of the session gets the gtrid without "txc-" and the cluster. */
-void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
+static void s_name_session (const txc_rm_conn_t *conn, char name[S_NAME_SIZE])
 {
     enum { PREFIX = sizeof "txc-0123456789abcdef-" - 1 };
-    char timeout[PG_NUMBER_SIZE], name[PG_AGENT_NAME + 1 + GTRID_MAX + 1];
     int size = (int) strcspn (conn->gid, ":");
     int skipped = size < PREFIX ? size : PREFIX;
-    snprintf (name, sizeof name, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
+    snprintf (name, S_NAME_SIZE, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
+}
+
+void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
+{
+    char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
+    s_name_session (conn, name);
     const char *params[] = {conn->gid, name, pg_int8 (conn->lock_timeout_ms, timeout)};
 
     pg_send_own (conn, begin, 0, NULL);
@@ -130,21 +141,39 @@ void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
         pg_send_own (conn, PG_OPEN, 2, params);
 }
 
-/* Returns the first error of BEGIN and PG_OPEN, or NULL.  The caller clears it. */
-static PGresult *s_read_open (txc_rm_conn_t *conn)
+/* Does the same with commands that take no snapshot.  Returns their number. */
+static int s_send_open_without_snapshot (txc_rm_conn_t *conn, unsigned begin)
 {
-    PGresult *begun = pg_read (conn);
-    PGresult *opened = pg_read (conn);
-    if (!pg_ok (begun)) {
-        PQclear (opened);
-        return begun;
-    }
+    char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
+    s_name_session (conn, name);
+    const char *const settings[][2] = {{"txcoord.branch", conn->gid},
+                                       {"datestyle", "ISO"},
+                                       {"extra_float_digits", "1"},
+                                       {"application_name", name},
+                                       {"lock_timeout", pg_int8 (conn->lock_timeout_ms, timeout)}};
+    int n = (int) (sizeof settings / sizeof *settings) - (conn->lock_timeout_ms ? 0 : 1);
 
-    PQclear (begun);
-    if (!pg_ok (opened))
-        return opened;
-    PQclear (opened);
-    return NULL;
+    pg_send_own (conn, begin, 0, NULL);
+    for (int i = 0; i < n; i++) {
+        char sql[PG_GID_SIZE + S_NAME_SIZE + 64];
+        snprintf (sql, sizeof sql, "SET LOCAL %s = $txc$%s$txc$", settings[i][0], settings[i][1]);
+        pg_send_sql (conn, sql, 0, NULL);
+    }
+    return 1 + n;
+}
+
+/* Returns the first error of the n commands that begin the branch, or NULL.  The caller clears it. */
+static PGresult *s_read_open (txc_rm_conn_t *conn, int n)
+{
+    PGresult *failed = NULL;
+    for (int i = 0; i < n; i++) {
+        PGresult *result = pg_read (conn);
+        if (!failed && !pg_ok (result))
+            failed = result;
+        else
+            PQclear (result);
+    }
+    return failed;
 }
 
 /* --- a statement --------------------------------------------------------- */
@@ -268,14 +297,20 @@ static void s_accept (txc_rm_conn_t *conn, const s_plan_t *plan, int i, s_outcom
         outcome->n_done++;
 }
 
+/* Returns the number of commands that it has sent. */
+static int s_send_begin (txc_rm_conn_t *conn, const s_plan_t *plan)
+{
+    /* A branch that keeps the order needs a marker, so its writes are refused only when it is marked. */
+    unsigned begin = conn->refuses_writes && !conn->keeps_order ? PG_BEGIN_READ_ONLY : PG_BEGIN;
+    begin += (unsigned) conn->isolation;
+    if (plan->precedes_snapshot)
+        return s_send_open_without_snapshot (conn, begin);
+    pg_send_open (conn, begin);
+    return 2;
+}
+
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
 {
-    if (plan->first) {
-        /* A branch that keeps the order needs a marker, so its writes are refused only when it is marked. */
-        unsigned begin = conn->refuses_writes && !conn->keeps_order ? PG_BEGIN_READ_ONLY : PG_BEGIN;
-        pg_send_open (conn, begin + (unsigned) conn->isolation);
-    }
-
     for (int i = 0; i < plan->n; i++) {
         pg_params_t params;
         s_params_init (&params, &plan->statements[i]);
@@ -319,11 +354,11 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
     PQclear (failed);
 }
 
-/* Reads what s_send sent.  The vote counts only if status is OK. */
-static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
+/* Reads what s_send_begin and s_send have sent.  The vote counts only if status is OK. */
+static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, int n_begin, txc_rm_error_t *error)
 {
     s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
-    PGresult *failed = plan->first ? s_read_open (conn) : NULL;
+    PGresult *failed = s_read_open (conn, n_begin);
 
     if (failed) {
         outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
@@ -397,11 +432,12 @@ static void s_conclude (txc_rm_conn_t *conn, s_outcome_t *outcome, txc_rm_error_
 static s_outcome_t s_attempt (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
 {
     uint32_t cleanup = plan->first ? pg_send_cleanup (conn) : 0;
+    int n_begin = plan->first ? s_send_begin (conn, plan) : 0;
     s_send (conn, plan);
     conn->phase = PG_ACTIVE;
 
     pg_read_cleanup (conn, cleanup);
-    return s_read (conn, plan, error);
+    return s_read (conn, plan, n_begin, error);
 }
 
 /* Runs the plan, and repeats it once if the server had forgotten a prepared statement. */
@@ -566,6 +602,11 @@ static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t 
          * changed, the branch is prepared in vain, which costs less than a round trip for all branches. */
         if (entry->verdict.kind == PG_WRITES)
             writes = true;
+        if (plan->n == 0 && conn->awaits_snapshot && entry->verdict.precedes_snapshot) {
+            plan->precedes_snapshot = true;
+            plan->n = 1;
+            break;
+        }
         if (entry->verdict.kind != PG_READS)
             only_reads = false;
         if (plan->first && plan->n == 0 && writes)
@@ -593,6 +634,15 @@ static s_outcome_t s_run_some (txc_rm_conn_t *conn, int n, const txc_rm_statemen
     if (!s_make_plan (conn, n, ends_branch, &plan, error))
         return (s_outcome_t){.status = TXC_RM_ERROR, .vote = TXC_RM_ERROR};
 
+    /* A query takes the snapshot now, because this statement could be a SAVEPOINT or SET TRANSACTION. */
+    if (conn->awaits_snapshot && !plan.precedes_snapshot) {
+        conn->awaits_snapshot = false;
+        s_outcome_t asked = {.status = TXC_RM_OK};
+        if (!plan.first)
+            asked = s_carry_out (conn, &(s_plan_t){.ask = true}, error);
+        if (asked.status != TXC_RM_OK)
+            return asked;
+    }
     return plan.is_copy ? s_carry_out_copy (conn, &plan, error) : s_carry_out (conn, &plan, error);
 }
 

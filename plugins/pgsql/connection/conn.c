@@ -147,11 +147,12 @@ static void s_notice (void *arg, const PGresult *notice)
         conn->is_bloated = true;
 }
 
-enum { S_STANDBY, S_PID, S_USER, S_STARTED };
+enum { S_STANDBY, S_PID, S_USER, S_STARTED, S_READS_COMMITTED };
 
 #define S_GREETING                                                                                           \
     "SELECT pg_catalog.pg_is_in_recovery(), pid, session_user,"                                              \
-    " (extract(epoch FROM backend_start) * 1000000)::int8"                                                   \
+    " (extract(epoch FROM backend_start) * 1000000)::int8,"                                                  \
+    " pg_catalog.current_setting('default_transaction_isolation') LIKE 'read %'"                             \
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
 /* A sweep must see the markers that commit while it runs.  Our queries are too small to gain from
@@ -178,7 +179,7 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
         PQclear (result);
     }
 
-    result = pg_run_in_time (conn, "1binI", S_GREETING, 0, NULL);
+    result = pg_run_in_time (conn, "1binIb", S_GREETING, 0, NULL);
     if (result == NULL)
         return pg_fail_lost (conn, error);
 
@@ -193,6 +194,7 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
         copy_text (conn->pid, sizeof conn->pid, PQgetvalue (result, 0, S_PID));
         copy_text (conn->started_us, sizeof conn->started_us, PQgetvalue (result, 0, S_STARTED));
         copy_text (conn->user, sizeof conn->user, PQgetvalue (result, 0, S_USER));
+        conn->reads_committed = pg_is_true (result, S_READS_COMMITTED);
         conn->pooled = atoi (conn->pid) != PQbackendPID (conn->pg);
     }
 

@@ -145,6 +145,7 @@ struct txc_rm_conn {
     /* The session at the server.  Its start tells it from a later session with the same pid. */
     char pid[PG_NUMBER_SIZE], started_us[PG_NUMBER_SIZE];
     char user[PG_USER_SIZE];
+    bool reads_committed;     /* its default isolation level takes a snapshot for each statement */
     char owner[PG_USER_SIZE]; /* of the last prepared branch that this connection has ended for another role,
                                  or "" */
     bool lost;                /* the connection is unusable */
@@ -169,7 +170,8 @@ struct txc_rm_conn {
     uint32_t lock_timeout_ms;
     bool is_snapshot;
     bool doomed; /* a result was refused, or data was incomplete, so the branch can only be rolled back */
-    bool has_savepoint; /* the branch has sent a SAVEPOINT */
+    bool has_savepoint;   /* the branch has sent a SAVEPOINT */
+    bool awaits_snapshot; /* the branch has one snapshot for all its statements, and has not taken it yet */
     char gid[PG_GID_SIZE];
     txc_rm_key_t key;
     bool unconfirmed; /* COMMIT was sent, and has not ended with the confirmation of the standbys */
@@ -371,7 +373,8 @@ typedef struct pg_verdict {
     const char *refused; /* the reason of a refusal, static; NULL: the statement may run */
     int params;          /* the highest of $1, $2, ... */
     bool sets_savepoint;
-    bool has_wildcard; /* an asterisk stands for all columns, which a migration can change */
+    bool precedes_snapshot; /* LOCK or SET, with which a local transaction does not take its snapshot yet */
+    bool has_wildcard;      /* an asterisk stands for all columns, which a migration can change */
     pg_copy_t copy;
 } pg_verdict_t;
 

@@ -385,6 +385,15 @@ static pg_kind_t s_kind (s_token_t first, const s_findings_t *findings)
     return PG_WRITES;
 }
 
+/* A snapshot that is taken after SET TRANSACTION READ ONLY would miss the conflicts of a later write. */
+static bool s_precedes_snapshot (s_token_t first)
+{
+    s_token_t name = s_next (first);
+    while (s_is (name, "session local"))
+        name = s_next (name);
+    return s_is (first, "lock") || (s_is (first, "set") && !s_is (name, "transaction constraints"));
+}
+
 pg_verdict_t pg_judge (const char *sql, size_t size)
 {
     ASSERT (sql[size] == '\0');
@@ -399,5 +408,6 @@ pg_verdict_t pg_judge (const char *sql, size_t size)
                           .params = findings.params,
                           .has_wildcard = findings.has_wildcard,
                           .sets_savepoint = s_is (first, "savepoint"),
+                          .precedes_snapshot = s_precedes_snapshot (first),
                           .copy = s_is (first, "copy") ? findings.copy : PG_NO_COPY};
 }

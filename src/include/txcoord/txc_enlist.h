@@ -20,8 +20,8 @@
  * statement, and commit the others.
  *
  * The application must not run COMMIT, ROLLBACK, PREPARE TRANSACTION or XA on
- * an enlisted connection.  The library notices this at the transaction's end, and
- * rolls everything else back.  The outcome is then TXC_MIXED or TXC_HAZARD.
+ * an enlisted connection.  A COMMIT fails, and in PostgreSQL it rolls the transaction
+ * back.  If work may have committed nevertheless, the outcome is TXC_MIXED or TXC_HAZARD.
  *
  * The connection must stay open until txc_tx_commit or txc_tx_rollback has
  * returned an outcome, or the transaction was destroyed.  Then the application
@@ -79,13 +79,15 @@ typedef struct txc_enlist_driver {
     int (*in_transaction) (void *arg);
     /* Describes the failure of the program's own statement, without asking the server: sets `lost`, or
      * sqlstate, native and text.  If nothing has failed, it leaves the reply as it is.  Can be NULL.
-     * It must not report a failed COMMIT after which the program has run other work. */
+     * It reports the SQLSTATEs TXC03 and TXC04 only with the meanings that txc_steps.h gives them. */
     void (*last_error) (void *arg, txc_sql_reply_t *reply);
     /* Only for PostgreSQL.  As `send` and `receive`, for n statements that go out as separate commands with
      * one Sync.  The reply is as with `several`.  These save a round trip in each commit.  Give both or none.
      */
     int (*send_pipeline) (void *arg, int n, const char *const *sqls);
     int (*receive_pipeline) (void *arg, txc_sql_reply_t *reply);
+    /* Returns `is_writable` of txc_connection_t.  Can be NULL. */
+    int (*is_writable) (void *arg);
 } txc_enlist_driver_t;
 
 /* Makes the connection that driver and arg stand for a branch of tx at the resource manager rm, and begins

@@ -16,6 +16,13 @@
  * The binding passes the codes of its driver on as they are.  Only the library decides
  * what they mean, so that all languages have the same rules (txc_enlist.h).
  *
+ * A binding that has seen the program's own SQL end a branch of PostgreSQL does not run
+ * the next step.  It replies with a text that begins with "txcoord:", and one of these
+ * values of sqlstate:
+ *
+ *     TXC04  The branch is rolled back, and nothing has committed on the connection since.
+ *     TXC03  Something may have committed.
+ *
  * txc_tx_commit, txc_tx_rollback and txc_tx_destroy cannot run a binding's steps, and
  * count its connections as lost.
  *
@@ -64,6 +71,11 @@ typedef struct txc_connection {
      * query.  The library then sees that no pooler is in between, and commits the prepared branch itself.
      * Otherwise the agent does that, which is slower. */
     uint64_t session;
+    /* Only for PostgreSQL.  1: the server has reported that default_transaction_read_only is off.  If no
+     * pooler is in between, the library then lets writes fail after the program has rolled the branch back.
+     */
+    int is_writable;
+    int reserved; /* must be 0 */
 } txc_connection_t;
 
 enum { TXC_SQL_VALUES = 8, TXC_SQL_VALUE_SIZE = 96 };

@@ -115,7 +115,7 @@ typedef struct txc_tx_options {
     const char *name; /* the purpose of the transaction: at most 32 printable ASCII characters [none] */
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
-    int refuse_commit;       /* 1: the program's own COMMIT fails on an enlisted connection of PostgreSQL */
+    int refuse_commit;       /* is ignored: the program's own COMMIT always fails on an enlisted connection */
     int batch; /* 1: txc_tx_exec_at_commit has all the work, which may share a transaction with others */
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */

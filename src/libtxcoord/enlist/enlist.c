@@ -92,7 +92,6 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
         script->connection.read_only = true;
     script->is_reusable = true;
     script->is_callee = tx->role == TX_CALLEE;
-    script->refuses_commit = tx->options.refuse_commit && connection->dialect == TXC_DIALECT_POSTGRESQL;
     session_cache_recall (tx->engine->session_cache, script);
     self->next = tx->enlisted;
     tx->enlisted = self;
@@ -149,12 +148,13 @@ int enlist_give_up (txc_tx_t *tx)
 
 static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
 {
-    /* If the application has run its own COMMIT in a branch that refuses one, the driver's last error is the
-     * only trace of that.  The next statement would overwrite it, so it is fetched below. */
-    bool may_have_refused = one->script.refuses_commit && one->script.op == SCRIPT_BEGIN;
+    /* Only the driver knows how the application has ended a branch, and the next statement would overwrite
+     * that. */
+    bool may_have_ended =
+        one->script.connection.dialect == TXC_DIALECT_POSTGRESQL && one->script.op == SCRIPT_BEGIN;
     script_start (&one->script, op, prepared);
     one->state = CONNECTION_DUE;
-    if (!may_have_refused || !one->driver.last_error)
+    if (!may_have_ended || !one->driver.last_error)
         return;
     txc_sql_reply_t error = {0};
     one->driver.last_error (one->arg, &error);
@@ -445,6 +445,8 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
         copy_text (reason.sqlstate, sizeof reason.sqlstate, cause->sqlstate);
         if (cause->text)
             copy_text (reason.text, sizeof reason.text, cause->text);
+        if (pg_sql_failure (cause->sqlstate, cause->text) == PG_SQL_IS_TOO_LATE)
+            copy_text (reason.text, sizeof reason.text, PG_SQL_TOO_LATE_TEXT);
     }
     client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     return tx_run (tx, &event, NULL);

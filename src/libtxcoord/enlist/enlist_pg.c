@@ -15,11 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <libpq-events.h>
-
 #include <txcoord/txc_pg.h>
 
-#include "dialect/pg_sql.h"
+#include "libtxcoord/enlist/pg_watch.h"
 
 /* The reply that this thread is reading, or NULL. */
 static _Thread_local txc_sql_reply_t *s_reading;
@@ -273,62 +271,20 @@ static int s_in_transaction (void *arg)
     return PQstatus (arg) == CONNECTION_OK && PQtransactionStatus (arg) != PQTRANS_IDLE;
 }
 
-static bool s_is_stray_commit (const txc_sql_reply_t *error)
+static int s_is_writable (void *arg)
 {
-    return error && strstr (error->text, PG_SQL_STRAY_COMMIT);
-}
-
-/* Only a result has the SQLSTATE, and the program frees its results.  So this handler of libpq's events keeps
- * the last error with the connection.  25P02 only says that an earlier statement has failed. */
-static int s_keep_error (PGEventId event, void *info, void *unused)
-{
-    (void) unused;
-    if (event == PGEVT_CONNDESTROY)
-        free (PQinstanceData (((PGEventConnDestroy *) info)->conn, s_keep_error));
-    if (event != PGEVT_RESULTCREATE)
-        return 1;
-
-    const PGEventResultCreate *made = info;
-    txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
-
-    /* If the branch has refused the application's own COMMIT, it is rolled back.  But a later statement would
-     * commit by itself, so the kept error proves this only while none has followed. */
-    if (s_is_stray_commit (kept) && strcmp (PQcmdStatus (made->result), "ROLLBACK") != 0)
-        *kept = (txc_sql_reply_t){0};
-    if (PQresultStatus (made->result) != PGRES_FATAL_ERROR ||
-        s_has_field (made->result, PG_DIAG_SQLSTATE, "25P02"))
-        return 1;
-
-    if (!kept) {
-        kept = calloc (1, sizeof *kept);
-        if (kept)
-            PQsetInstanceData (made->conn, s_keep_error, kept);
-    }
-
-    if (kept)
-        s_refuse (kept, PQresultErrorField (made->result, PG_DIAG_SQLSTATE),
-                  PQresultErrorField (made->result, PG_DIAG_MESSAGE_PRIMARY));
-    return 1;
+    const char *value = PQparameterStatus (arg, "default_transaction_read_only");
+    return value && strcmp (value, "off") == 0;
 }
 
 static void s_last_error (void *arg, txc_sql_reply_t *reply)
 {
-    const txc_sql_reply_t *kept = PQinstanceData (arg, s_keep_error);
-    reply->lost = PQstatus (arg) != CONNECTION_OK;
-    if (reply->lost)
-        s_copy (reply->text, sizeof reply->text, PQerrorMessage (arg));
-    else if (s_is_stray_commit (kept) && PQtransactionStatus (arg) != PQTRANS_IDLE)
-        return; /* a later statement is under way */
-    else if (kept && PQtransactionStatus (arg) != PQTRANS_INTRANS)
-        *reply = *kept;
+    pg_watch_report (arg, reply);
 }
 
-/* libpq ignores a second registration. */
 static void s_begun (void *arg)
 {
-    (void) PQregisterEventProc (arg, s_keep_error, "txcoord", NULL);
-    free (PQinstanceData (arg, s_keep_error));
-    PQsetInstanceData (arg, s_keep_error, NULL);
+    pg_watch_begin (arg);
 }
 
 int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
@@ -343,7 +299,8 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
                                                .begun = s_begun,
                                                .last_error = s_last_error,
                                                .send_pipeline = s_send_pipeline,
-                                               .receive_pipeline = s_receive_pipeline};
+                                               .receive_pipeline = s_receive_pipeline,
+                                               .is_writable = s_is_writable};
     bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF;
     return txc_tx_enlist_cb (tx, rm, usable ? &driver : NULL, conn);
 }

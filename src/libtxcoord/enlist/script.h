@@ -43,6 +43,8 @@ typedef struct pg_session {
     uint32_t login;               /* the oid of the role that has logged in */
     bool has_idle_limit;          /* the session has its own idle_in_transaction_session_timeout */
     bool is_deferrable;           /* its default_transaction_deferrable */
+    bool can_refuse_commit;       /* The schema has txcoord.refuse_commit. */
+    bool resets_to_writable;      /* RESET turns its default_transaction_read_only off. */
     uint8_t habit;                /* habit_t: whether the session's last branch has written */
     bool is_direct;               /* No pooler can pass the session on, so the library may set its role. */
     bool changes_role;            /* The application has changed the role inside a branch. */
@@ -73,8 +75,6 @@ typedef struct script {
     bool keeps_order;       /* see txc_rm_branch_options_t */
     bool is_read_only_root; /* the transaction has the option read_only, and this process has begun it */
     bool markers;           /* branches of this resource manager insert markers */
-    /* The application's own COMMIT fails in this branch; see pg_sql_branch_t. */
-    bool refuses_commit;
     uint64_t began_ms;
     uint64_t left_ms; /* of the transaction's time, at began_ms */
     pg_session_t pg;
@@ -105,8 +105,8 @@ typedef struct script {
 /* Begins a script.  Afterwards either self->over is set, or self->step must be run. */
 void script_start (script_t *self, uint8_t op, bool prepared);
 
-/* Takes the error of the application's last statement, after script_start.  If that error proves that the
- * branch is rolled back, the script is over. */
+/* Takes the driver's last_error, after script_start for an open branch.  If it tells how the application has
+ * ended the branch, it counts as the reply to the first step. */
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error);
 
 /* Reads the reply in self->step.  Afterwards the same holds as after script_start. */

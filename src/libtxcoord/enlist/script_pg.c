@@ -2,8 +2,7 @@
 /*
  * script_pg.c - the scripts of an enlisted PostgreSQL connection.
  *
- * The branch begins without a query, because the first query fixes the snapshot and the
- * isolation level.  So the session is checked before BEGIN.
+ * The session is checked before BEGIN, and the result is kept for its next branches.
  *
  * Behind a pooler, each transaction can have another session.  So the check only gives
  * early errors, and the statement that marks tests the agent's lock again.
@@ -14,9 +13,12 @@
  *
  * A serializable branch is prepared even if it has only read, and is then validated.
  *
- * The application's own SQL can end the branch.  The statement that marks notices this,
- * and so does a test before each rollback.  The setting txcoord.committed then tells more:
- * the branch sets it to its own name, and only a commit or a prepare makes this value stay.
+ * The branch refuses the application's own COMMIT (pg_sql_refusal_t).  But that COMMIT
+ * ends the branch, and so does a ROLLBACK, or a COMMIT after CLOSE ALL.  The statement that
+ * marks notices this, and so does a test before each rollback.  The setting txcoord.committed
+ * then tells more: the branch sets it to its own name, and only a commit or a prepare makes
+ * this value stay.  The server cannot tell whether later statements have committed, so
+ * only the binding can prove that none has (txc_steps.h).
  */
 #include "config.h"
 
@@ -50,9 +52,10 @@ typedef enum state {
     STEP_END_READ_ONLY,
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
     STEP_ROLL_BACK,          /* follows an error, and fails if the application has committed the branch */
-    STEP_FIND_PREPARED,      /* has the application only prepared the branch? */
-    STEP_TAKE_ROLE,          /* only if the session has not kept the owner's role from the prepare */
-    STEP_FINISH,             /* ends a prepared branch */
+    STEP_CLEAN_UP,      /* follows a branch that is known to be rolled back; done.status has the result */
+    STEP_FIND_PREPARED, /* has the application only prepared the branch? */
+    STEP_TAKE_ROLE,     /* only if the session has not kept the owner's role from the prepare */
+    STEP_FINISH,        /* ends a prepared branch */
     STEP_FINISH_AND_RESTORE, /* also restores the role, unless the branch could not be ended */
     STEP_RESTORE_ROLE        /* The result of the script is already in done.status. */
 } state_t;
@@ -98,15 +101,20 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
     case STEP_TEST_AND_ROLL_BACK:
         pg_sql_test_branch (sql, branch);
         pg_sql_add (sql, "ROLLBACK");
+        pg_sql_allow_writes (sql, branch);
         break;
     case STEP_GIVE_UP:
+    case STEP_CLEAN_UP:
         pg_sql_add (sql, "ROLLBACK");
+        pg_sql_allow_writes (sql, branch);
         break;
     case STEP_ROLL_BACK: /* between two steps, a pooler could give the session to another client */
         pg_sql_add (sql, "ROLLBACK");
         pg_sql_test_not_committed (sql, branch);
+        pg_sql_allow_writes (sql, branch);
         break;
     case STEP_FIND_PREPARED:
+        pg_sql_allow_writes (sql, branch);
         pg_sql_find_prepared (sql, self->now_ms - self->began_ms + TRAVEL_MS);
         break;
     case STEP_TAKE_ROLE:
@@ -140,6 +148,16 @@ static bool s_borrows_role (const script_t *self)
     return self->pg.is_direct && !self->pg.changes_role && !s_is_owner (self);
 }
 
+/* Without a pooler, the binding has told the session's pid, and is trusted to watch the connection. */
+static pg_sql_refusal_t s_refusal (const script_t *self)
+{
+    if (!self->pg.can_refuse_commit)
+        return PG_SQL_COMMITS;
+    if (!self->pg.is_direct)
+        return PG_SQL_ENDS_SESSION;
+    return self->connection.is_writable && self->pg.resets_to_writable ? PG_SQL_STOPS_WRITES : PG_SQL_FAILS;
+}
+
 static void s_send (script_t *self, state_t state)
 {
     static const struct {
@@ -163,7 +181,7 @@ static void s_send (script_t *self, state_t state)
                                     .lock = self->lock,
                                     .login = self->pg.login,
                                     .owner = self->pg.owner,
-                                    .refuses_commit = self->refuses_commit,
+                                    .refusal = s_refusal (self),
                                     .keeps_order = self->keeps_order,
                                     .read_only = self->connection.read_only,
                                     .restorable = s_borrows_role (self) ? self->pg.role : NULL};
@@ -213,6 +231,7 @@ static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
 typedef struct process {
     uint64_t pid;
     uint32_t login, server_version;
+    bool can_refuse_commit, resets_to_writable;
 } process_t;
 
 static process_t s_read_process (const txc_sql_reply_t *reply)
@@ -221,7 +240,9 @@ static process_t s_read_process (const txc_sql_reply_t *reply)
     char *next;
     process.pid = strtoull (reply->values[PG_CHECK_PROCESS], &next, 10);
     process.login = (uint32_t) strtoul (next, &next, 10);
-    process.server_version = (uint32_t) strtoul (next, NULL, 10);
+    process.server_version = (uint32_t) strtoul (next, &next, 10);
+    process.can_refuse_commit = strtoul (next, &next, 10) != 0;
+    process.resets_to_writable = strtoul (next, NULL, 10) != 0;
     return process;
 }
 
@@ -285,6 +306,8 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
 
     process_t process = s_read_process (reply);
     self->pg.login = process.login;
+    self->pg.can_refuse_commit = process.can_refuse_commit;
+    self->pg.resets_to_writable = process.resets_to_writable;
 
     /* A pooler tells the driver another pid than that of the server's process. */
     self->pg.is_direct = process.pid == self->connection.session >> 32;
@@ -362,17 +385,34 @@ static void s_lose (script_t *self, const txc_sql_reply_t *reply)
         script_lose (self, reply);
 }
 
-/* If the refusal of the application's own COMMIT is still the last error, the branch is rolled back cleanly.
- * After any further statement, which has committed by itself, the script goes on to its usual test, and
- * reports a hazard. */
+static void s_clean_up (script_t *self, work_status_t status)
+{
+    self->done.status = (uint8_t) status;
+    s_send (self, STEP_CLEAN_UP);
+}
+
+static void s_ended_by_application (script_t *self)
+{
+    script_set_reason (
+        self, TXC_EREFUSED, NULL,
+        "the application's own COMMIT or ROLLBACK has rolled the enlisted branch back: remove that "
+        "statement, because only the global transaction may end a branch");
+    s_clean_up (self, WORK_ROLLED_BACK);
+}
+
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
 {
-    if (pg_sql_failure (error->sqlstate, error->text) != PG_SQL_IS_STRAY_COMMIT)
-        return;
-    script_set_reason (self, TXC_EREFUSED, NULL,
-                       "the application's own COMMIT was refused, and has rolled the enlisted branch back: "
-                       "remove that COMMIT");
-    script_end_reusable (self, WORK_ROLLED_BACK);
+    switch (pg_sql_failure (error->sqlstate, error->text)) {
+    case PG_SQL_IS_STRAY_COMMIT:
+    case PG_SQL_IS_NOT_BRANCH:
+        script_pg (self, error);
+        break;
+    case PG_SQL_IS_TOO_LATE:
+        script_set_reason (self, TXC_ERM, error, PG_SQL_TOO_LATE_TEXT);
+        break;
+    default:
+        break;
+    }
 }
 
 static void s_tested (script_t *self, const txc_sql_reply_t *reply)
@@ -646,6 +686,17 @@ static void s_validated (script_t *self, const txc_sql_reply_t *reply)
     s_end_prepared (self);
 }
 
+/* The COMMIT rolls back if the branch has failed in s_prepare_failed. */
+static void s_ended_reader (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (!script_ok (reply))
+        script_end (self, WORK_LOST);
+    else if (!s_is_done (reply) && s_refusal (self) == PG_SQL_STOPS_WRITES)
+        s_clean_up (self, WORK_OK);
+    else
+        script_end_reusable (self, WORK_OK);
+}
+
 static void s_committed (script_t *self, const txc_sql_reply_t *reply)
 {
     s_note_habit (self, reply);
@@ -711,8 +762,7 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
         s_committed (self, reply);
         break;
     case STEP_END_READ_ONLY:
-        self->is_reusable = script_ok (reply);
-        script_end (self, script_ok (reply) ? WORK_OK : WORK_LOST);
+        s_ended_reader (self, reply);
         break;
     case STEP_TEST_AND_ROLL_BACK:
         s_tested (self, reply);
@@ -733,6 +783,7 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_FINISH:
         s_finished (self, reply);
         break;
+    case STEP_CLEAN_UP:
     case STEP_RESTORE_ROLE:
         self->is_reusable = script_ok (reply) && !reply->lost;
         script_end (self, (work_status_t) self->done.status);
@@ -744,7 +795,10 @@ void script_pg (script_t *self, const txc_sql_reply_t *reply)
 {
     if (!reply)
         s_first_step (self);
-    else if (s_is_lost (reply) && self->state != STEP_RESTORE_ROLE)
+    else if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_STRAY_COMMIT &&
+             self->state != STEP_CLEAN_UP)
+        s_ended_by_application (self);
+    else if (s_is_lost (reply) && self->state != STEP_RESTORE_ROLE && self->state != STEP_CLEAN_UP)
         s_lose (self, reply);
     else
         s_handle (self, reply);

@@ -63,6 +63,7 @@ typedef struct s_misuse {
     bool commits;        /* the misuse is harmless, so the transaction commits */
     bool hazard;         /* the effect of the application's own SQL is unknown: TXC_HAZARD */
     bool retryable;      /* the library cannot tell the case from a lost session or a deadlock */
+    bool is_stopped;     /* with libpq's handle, the library sees the case, and rolls back cleanly instead */
     long pg_stays, my_stays;
     const char *says; /* a part of the reason; NULL: any */
     const char *clean_pg;
@@ -153,46 +154,77 @@ static void s_set_nonblocking (void)
 static void s_enlist_again (void)
 {
     txc_tx_t *tx = txc_tx_begin (fixture.client, NULL);
-    bool ok = fixture_pg (fixture.pg, "COMMIT") && txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
+    bool ok = fixture_pg (fixture.pg, "CLOSE ALL; COMMIT") &&
+              txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
               fixture_pg (fixture.pg, "UPDATE acct SET bal = bal WHERE id = 2") &&
               txc_tx_commit (tx) == TXC_OK;
     fixture_check ("another transaction on the same connection", ok, tx);
     txc_tx_destroy (&tx);
 }
 
+#define DEBIT "UPDATE acct SET bal = bal - 1 WHERE id = 1"
 #define OWN   "own SQL"
 #define ENDED "the application has ended the enlisted branch"
 
 static const s_misuse_t s_misuses[] = {
-    {.name = "PostgreSQL: COMMIT", .pg = "COMMIT", .pg_stays = 5, .says = OWN},
-    {.name = "PostgreSQL: COMMIT, and a statement that commits by itself",
-     .pg = "COMMIT|UPDATE acct SET bal = bal - 1 WHERE id = 1",
+    {.name = "PostgreSQL: COMMIT", .pg = "COMMIT", .is_stopped = true, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: COMMIT AND CHAIN",
+     .pg = "COMMIT AND CHAIN",
+     .is_stopped = true,
+     .hazard = true,
+     .says = OWN},
+    {.name = "PostgreSQL: COMMIT, and a further statement",
+     .pg = "COMMIT|" DEBIT,
+     .is_stopped = true,
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
+    {.name = "PostgreSQL: two transactions of its own",
+     .pg = "BEGIN|" DEBIT "|COMMIT|BEGIN|" DEBIT "|COMMIT",
+     .is_stopped = true,
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK", .pg = "ROLLBACK", .is_stopped = true, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK, and a further statement",
+     .pg = "ROLLBACK|" DEBIT,
+     .is_stopped = true,
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK AND CHAIN", .pg = "ROLLBACK AND CHAIN", .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK, and a transaction that insists on writing",
+     .pg = "ROLLBACK|BEGIN READ WRITE|" DEBIT "|COMMIT",
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
+    {.name = "PostgreSQL: CLOSE ALL does no harm", .pg = "CLOSE ALL", .commits = true},
+    {.name = "PostgreSQL: CLOSE ALL and COMMIT", .pg = "CLOSE ALL|COMMIT", .pg_stays = 5, .says = OWN},
+    {.name = "PostgreSQL: the same, and a statement that commits by itself",
+     .pg = "CLOSE ALL|COMMIT|" DEBIT,
      .pg_stays = 6,
      .says = "this part stays committed"},
-    {.name = "PostgreSQL: COMMIT AND CHAIN", .pg = "COMMIT AND CHAIN", .pg_stays = 5, .says = OWN},
-    {.name = "PostgreSQL: COMMIT, and the session is reset",
-     .pg = "COMMIT|RESET ALL",
+    {.name = "PostgreSQL: the same, and a failure in a new transaction",
+     .pg = "CLOSE ALL|COMMIT|BEGIN|SELECT 1 / 0",
+     .pg_stays = 5,
+     .says = OWN},
+    {.name = "PostgreSQL: the same, and the session is reset",
+     .pg = "CLOSE ALL|COMMIT|RESET ALL",
      .hazard = true,
      .pg_stays = 5,
      .says = OWN},
-    {.name = "PostgreSQL: COMMIT, and the session is reset by a pool",
-     .pg = "COMMIT|DISCARD ALL",
+    {.name = "PostgreSQL: the same, and the session is reset by a pool",
+     .pg = "CLOSE ALL|COMMIT|DISCARD ALL",
      .hazard = true,
      .pg_stays = 5,
      .says = OWN},
-    {.name = "PostgreSQL: ROLLBACK in a session that was reset before",
-     .pg = "ROLLBACK",
-     .hazard = true,
-     .says = OWN},
-    {.name = "PostgreSQL: COMMIT, and the connection is in another global transaction",
+    {.name = "PostgreSQL: the same, and another global transaction follows",
      .act = s_enlist_again,
      .hazard = true,
      .pg_stays = 5,
      .says = OWN},
-    {.name = "PostgreSQL: ROLLBACK", .pg = "ROLLBACK", .hazard = true, .says = OWN},
-    {.name = "PostgreSQL: ROLLBACK AND CHAIN", .pg = "ROLLBACK AND CHAIN", .hazard = true, .says = OWN},
     {.name = "PostgreSQL: a transaction of its own in place of the branch",
-     .pg = "COMMIT|BEGIN|UPDATE acct SET bal = bal - 1 WHERE id = 1",
+     .pg = "CLOSE ALL|COMMIT|BEGIN|" DEBIT,
      .pg_stays = 5,
      .says = OWN},
     {.name = "PostgreSQL: the same, with a mark of its own",
@@ -201,6 +233,10 @@ static const s_misuse_t s_misuses[] = {
      .says = OWN},
     {.name = "PostgreSQL: PREPARE TRANSACTION",
      .pg = "PREPARE TRANSACTION 'mine'",
+     .hazard = true,
+     .says = OWN},
+    {.name = "PostgreSQL: CLOSE ALL and PREPARE TRANSACTION",
+     .pg = "CLOSE ALL|PREPARE TRANSACTION 'mine'",
      .hazard = true,
      .says = "ROLLBACK PREPARED 'mine'",
      .clean_pg = "ROLLBACK PREPARED 'mine'"},
@@ -307,6 +343,7 @@ static bool s_recover (const s_misuse_t *misuse)
         fixture.my = fixture_connect_my();
     }
     ok = ok && fixture.my && fixture_is_idle();
+    ok = ok && strcmp (PQparameterStatus (fixture.pg, "default_transaction_read_only"), "off") == 0;
     /* Reset an open transaction, so that a failure of this case does not make the next one fail. */
     if (PQtransactionStatus (fixture.pg) != PQTRANS_IDLE)
         PQreset (fixture.pg);
@@ -328,6 +365,10 @@ static bool s_invites_more_harm (const s_misuse_t *misuse, const txc_tx_t *tx)
 
 static void s_try (const s_misuse_t *misuse)
 {
+    const s_misuse_t stopped = {.name = misuse->name, .pg = misuse->pg, .says = "remove that statement"};
+    if (misuse->is_stopped && !s_by_callbacks)
+        misuse = &stopped;
+
     txc_tx_t *tx = s_transfer();
     if (!tx)
         return;
@@ -418,7 +459,7 @@ static void s_told (void)
 static void s_roll_back_after_own_commit (void)
 {
     txc_tx_t *tx = s_transfer();
-    s_each ("COMMIT|RESET ALL", true);
+    s_each ("CLOSE ALL|COMMIT|RESET ALL", true);
     fixture_check ("PostgreSQL: COMMIT, the session is reset, and the application rolls back",
                    tx && txc_tx_rollback (tx) == TXC_HAZARD && fixture_moved_each (5, 0), tx);
     txc_tx_destroy (&tx);

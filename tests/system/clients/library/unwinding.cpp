@@ -67,7 +67,6 @@ static void s_pool()
 static void s_stray_commits()
 {
     txc_tx_options_t options{};
-    options.refuse_commit = 1;
     for (options.recorded = 0; options.recorded < 2; options.recorded++) {
         txcoord::run (s_client, options, s_debit);
         for (int i = 0; i < 2; i++) // The library expects a writer the first time, and then a reader.

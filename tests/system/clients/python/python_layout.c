@@ -99,6 +99,8 @@ static void s_enlisting (void)
     MEMBER (txc_connection_t, deferrable);
     MEMBER (txc_connection_t, pipelines);
     MEMBER (txc_connection_t, session);
+    MEMBER (txc_connection_t, is_writable);
+    MEMBER (txc_connection_t, reserved);
     putchar ('\n');
     STRUCT ("Step", txc_step_t);
     MEMBER (txc_step_t, reply);

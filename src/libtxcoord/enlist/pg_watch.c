@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "libtxcoord/enlist/pg_watch.h"
+
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <libpq-events.h>
+
+#include "dialect/pg_sql.h"
+
+/* ROLLBACK TO SAVEPOINT has the same command tag as ROLLBACK, so some states are ambiguous. */
+typedef enum course {
+    IN_BRANCH,
+    REFUSED,     /* A COMMIT has failed, and no statement since can have written. */
+    ROLLED_BACK, /* The tag ROLLBACK has come, and no statement since can have written. */
+    WENT_ON,     /* Other statements have followed that tag, in the branch or outside. */
+    LEFT         /* The branch has committed, or a statement outside of it may have. */
+} course_t;
+
+typedef struct watch {
+    course_t course;
+    bool has_failed; /* the last result was an error */
+    txc_sql_reply_t error;
+} watch_t;
+
+static bool s_is (const char *text, const char *other)
+{
+    return text && strcmp (text, other) == 0;
+}
+
+static void s_set_error (txc_sql_reply_t *reply, const char *sqlstate, const char *text)
+{
+    snprintf (reply->sqlstate, sizeof reply->sqlstate, "%s", sqlstate ? sqlstate : "");
+    snprintf (reply->text, sizeof reply->text, "%s", text ? text : "");
+}
+
+/* The session gets its former name back when the branch ends or fails.  The server reports that after the
+ * last result of a query. */
+static bool s_has_ended (const watch_t *self, const PGconn *conn)
+{
+    const char *name = PQparameterStatus (conn, "application_name");
+    return !self->has_failed && name && strncmp (name, "txc:", 4) != 0;
+}
+
+static bool s_begins (const char *tag)
+{
+    return s_is (tag, "BEGIN") || s_is (tag, "START TRANSACTION");
+}
+
+static course_t s_next_course (const watch_t *self, const PGconn *conn, const char *tag, const char *sqlstate)
+{
+    if (s_is (sqlstate, PG_SQL_STRAY_COMMIT))
+        return REFUSED;
+
+    bool commits = s_is (tag, "COMMIT") || s_is (tag, "PREPARE TRANSACTION");
+    bool is_harmless = commits || s_begins (tag) || s_is (tag, "ROLLBACK") || s_is (sqlstate, "25006") ||
+                       s_is (sqlstate, "25P02");
+    switch (self->course) {
+    case IN_BRANCH:
+        return commits ? LEFT : s_is (tag, "ROLLBACK") ? ROLLED_BACK : IN_BRANCH;
+    case ROLLED_BACK:
+        if (s_has_ended (self, conn))
+            return is_harmless ? REFUSED : LEFT;
+        return commits ? LEFT : is_harmless ? ROLLED_BACK : WENT_ON;
+    case WENT_ON:
+        return commits || s_begins (tag) || s_has_ended (self, conn) ? LEFT : WENT_ON;
+    case REFUSED:
+        return is_harmless ? REFUSED : LEFT;
+    default:
+        return LEFT;
+    }
+}
+
+static int s_take_event (PGEventId event, void *info, void *unused)
+{
+    (void) unused;
+    if (event == PGEVT_CONNDESTROY)
+        free (PQinstanceData (((PGEventConnDestroy *) info)->conn, s_take_event));
+    if (event != PGEVT_RESULTCREATE)
+        return 1;
+
+    const PGEventResultCreate *made = info;
+    watch_t *self = PQinstanceData (made->conn, s_take_event);
+    const char *sqlstate = PQresultErrorField (made->result, PG_DIAG_SQLSTATE);
+    bool has_failed = PQresultStatus (made->result) == PGRES_FATAL_ERROR;
+
+    /* An error without a SQLSTATE is libpq's own.  After a refusal, it says that the session has ended. */
+    if (!self || (has_failed && !sqlstate && self->course == REFUSED))
+        return 1;
+    self->course = s_next_course (self, made->conn, PQcmdStatus (made->result), sqlstate);
+    self->has_failed = has_failed;
+
+    /* 25P02 only says that an earlier statement has failed. */
+    if (has_failed && !s_is (sqlstate, "25P02"))
+        s_set_error (&self->error, sqlstate, PQresultErrorField (made->result, PG_DIAG_MESSAGE_PRIMARY));
+    return 1;
+}
+
+/* libpq ignores a second registration. */
+void pg_watch_begin (PGconn *conn)
+{
+    (void) PQregisterEventProc (conn, s_take_event, "txcoord", NULL);
+    free (PQinstanceData (conn, s_take_event));
+    watch_t *self = calloc (1, sizeof *self);
+    if (!PQsetInstanceData (conn, s_take_event, self))
+        free (self);
+}
+
+void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply)
+{
+    static const watch_t nothing;
+    const watch_t *self = PQinstanceData (conn, s_take_event);
+    if (!self)
+        self = &nothing;
+
+    PGTransactionStatusType status = PQtransactionStatus (conn);
+    bool has_ended = status == PQTRANS_IDLE || (status == PQTRANS_UNKNOWN && s_has_ended (self, conn));
+    bool is_clean = self->course == REFUSED || (self->course == ROLLED_BACK && has_ended);
+    bool has_left = self->course == LEFT || (self->course == WENT_ON && has_ended);
+
+    /* In a sound transaction, the library's own test tells more. */
+    if (is_clean && status != PQTRANS_ACTIVE)
+        s_set_error (reply, PG_SQL_STRAY_COMMIT, "txcoord: the program has rolled the branch back");
+    else if (has_left && status != PQTRANS_INTRANS)
+        s_set_error (reply, "TXC03", PG_SQL_NOT_BRANCH);
+    else if (PQstatus (conn) != CONNECTION_OK) {
+        reply->lost = true;
+        s_set_error (reply, NULL, PQerrorMessage (conn));
+    } else if (status != PQTRANS_INTRANS && !s_is (self->error.sqlstate, PG_SQL_STRAY_COMMIT))
+        *reply = self->error;
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pg_watch.h - follows the results of a program's own statements on an enlisted connection of libpq.
+ *
+ * Only a result has the SQLSTATE and the command tag, and the program frees its results.  So a handler of
+ * libpq's events keeps the last error with the connection, and how the program may have ended the branch.
+ */
+#ifndef LIBTXCOORD_ENLIST_PG_WATCH_H
+#define LIBTXCOORD_ENLIST_PG_WATCH_H
+
+#include <libpq-fe.h>
+
+#include <txcoord/txc_steps.h>
+
+/* Call this when a branch has begun.  The connection owns what is kept, and PQfinish frees it. */
+void pg_watch_begin (PGconn *conn);
+
+/* Does what `last_error` of txc_enlist_driver_t must do. */
+void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply);
+
+#endif
