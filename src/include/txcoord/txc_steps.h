@@ -157,9 +157,9 @@ int txc_tx_step (txc_tx_t *tx, txc_step_t **steps);
 int txc_tx_step_wait (txc_tx_t *tx, txc_step_t **steps);
 
 /* Ask this after the last commit or rollback, or after a failed enlist.  Returns 1 if the connection for rm
- * is lost, may still have a transaction, or was rolled back so late that the agent may be ending its session.
- * Then close the connection after txc_tx_destroy, and do not return it to a pool.
- * Returns 0 if the connection is as it was before, or if none was enlisted. */
+ * is lost, leads to a server that the agent does not serve, may still have a transaction, or was rolled back
+ * so late that the agent may be ending its session. Then close the connection after txc_tx_destroy, and do
+ * not return it to a pool. Returns 0 if the connection is as it was before, or if none was enlisted. */
 int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
 
 /* Does the same as txc_client_outcome, for a binding that has lost its handle.  The binding promises that the

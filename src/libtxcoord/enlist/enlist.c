@@ -136,6 +136,12 @@ int enlist_succeed (txc_tx_t *tx)
 int enlist_give_up (txc_tx_t *tx)
 {
     script_t *script = &tx->enlisted->script;
+    /* The agent has not come to this connection's server, which may be a former primary.  A pool would give
+     * the connection to each further try. */
+    bool has_waited_in_vain = tx->error.code == TXC_ERMFAIL || tx->error.code == TXC_ETIMEDOUT;
+    if (script->done.error.code == TXC_ENOTREADY && has_waited_in_vain)
+        script->is_reusable = false;
+
     /* A part of the work is missing, so the report leaves only a rollback.  If the core itself has refused
      * the branch, it ignores the report. */
     script->done.error = tx->error;

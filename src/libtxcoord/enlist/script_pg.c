@@ -383,6 +383,13 @@ static void s_lose (script_t *self, const txc_sql_reply_t *reply)
         s_end_hazard (self);
     else
         script_lose (self, reply);
+
+    /* Some drivers drop the error with which the server has ended a session. */
+    char *text = self->done.error.text;
+    bool was_open = self->op != SCRIPT_BEGIN && !self->prepared && !self->gone;
+    if (was_open && s_refusal (self) == PG_SQL_ENDS_SESSION)
+        copy_text (text + strlen (text), sizeof self->done.error.text - strlen (text),
+                   "; a COMMIT by the program also ends it");
 }
 
 static void s_clean_up (script_t *self, work_status_t status)

@@ -212,7 +212,7 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
     for (int way = 0; way < WAYS; way++) {
         app_t app;
         s_begin_for (&app, way);
-        assert_int_equal (app.round_trips, way == ONE_BY_ONE ? 8 : 3 - way);
+        assert_int_equal (app.round_trips, way == ONE_BY_ONE ? 9 : 3 - way);
         s_sql (&app, DEBIT);
         assert_int_equal (s_prepare (&app), WORK_OK);
         assert_int_equal (app.round_trips, round_trips[way]);
@@ -233,8 +233,8 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
     }
 }
 
-/* Seven to begin, the application's statement, the marker, PREPARE, COMMIT PREPARED, and the role. */
-static void test_an_enlisted_transfer_costs_twelve_statements (void **state)
+/* Eight to begin, the application's statement, the marker, PREPARE, COMMIT PREPARED, and the role. */
+static void test_an_enlisted_transfer_costs_thirteen_statements (void **state)
 {
     (void) state;
     for (int several = 0; several < 2; several++) {
@@ -243,7 +243,7 @@ static void test_an_enlisted_transfer_costs_twelve_statements (void **state)
         s_debit (&app);
         app.statements = 0;
         s_debit (&app);
-        assert_int_equal (app.statements, 12);
+        assert_int_equal (app.statements, 13);
         PQfinish (app.pg);
     }
 }
@@ -265,7 +265,7 @@ static void test_a_connection_is_not_checked_again_in_another_thread (void **sta
     app.statements = 0;
     assert_int_equal (pthread_create (&thread, NULL, s_debit_in_thread, &app), 0);
     assert_int_equal (pthread_join (thread, NULL), 0);
-    assert_int_equal (app.statements, 12);
+    assert_int_equal (app.statements, 13);
     PQfinish (app.pg);
 }
 
@@ -392,10 +392,10 @@ static void test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_
         work_status_t status;
         heur_t heur;
     } cases[] = {
-        {{"COMMIT"}, "995", WORK_HEURISTIC, HEUR_MIXED},
-        {{"COMMIT AND CHAIN", DEBIT}, "995", WORK_HEURISTIC, HEUR_MIXED},
-        {{"COMMIT", "RESET ALL"}, "995", WORK_HEURISTIC, HEUR_HAZARD},
-        {{"PREPARE TRANSACTION 'mine'"}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
+        {{"CLOSE ALL", "COMMIT"}, "995", WORK_HEURISTIC, HEUR_MIXED},
+        {{"CLOSE ALL", "COMMIT AND CHAIN", DEBIT}, "995", WORK_HEURISTIC, HEUR_MIXED},
+        {{"CLOSE ALL", "COMMIT", "RESET ALL"}, "995", WORK_HEURISTIC, HEUR_HAZARD},
+        {{"CLOSE ALL", "PREPARE TRANSACTION 'mine'"}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
         {{"ROLLBACK", "BEGIN", DEBIT}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
         {{"ROLLBACK", "BEGIN", "SELECT FROM txcoord.identity, txcoord.enlisted"},
          "1000",
@@ -432,7 +432,7 @@ static void test_the_applications_own_commit_is_told_also_with_the_longest_gid (
     app.gtrid = "txc-00000000000000aa.ffffffffffffffff.ffffffffffffffffp";
     app.bqual = "a_name_with_thirty_one_letters_.ffffffffffffffff";
     s_begin (&app);
-    s_sql (&app, DEBIT "; COMMIT AND CHAIN");
+    s_sql (&app, DEBIT "; CLOSE ALL; COMMIT AND CHAIN");
     assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_HEURISTIC);
     assert_int_equal (app.script.done.heur, HEUR_MIXED);
     PQfinish (app.pg);
@@ -655,18 +655,37 @@ static void test_an_idle_session_outlives_its_transaction_by_ten_seconds (void *
     PQfinish (app.pg);
 }
 
-static void test_the_beginning_takes_no_snapshot (void **state)
+static void test_a_branch_fails_if_it_may_have_missed_the_rows_of_a_locked_table (void **state)
 {
     (void) state;
-    for (int i = 0; i < 2; i++) {
+    static const char update[] = "UPDATE acct SET bal = 7";
+    static const struct {
+        txc_isolation_t isolation;
+        const char *other, *own, *says; /* says: NULL if the branch commits */
+    } cases[] = {
+        {TXC_ISOLATION_REPEATABLE_READ, update, "LOCK acct IN SHARE MODE",
+         "only at the level READ COMMITTED"},
+        {TXC_ISOLATION_REPEATABLE_READ, update, "SAVEPOINT a; LOCK acct; RELEASE a",
+         "locked the table public.acct"},
+        {TXC_ISOLATION_REPEATABLE_READ, "CLUSTER acct USING acct_pkey", "LOCK acct IN ACCESS SHARE MODE",
+         "rewritten"},
+        {TXC_ISOLATION_REPEATABLE_READ, update, "CREATE TEMPORARY TABLE mine (i int) ON COMMIT DROP", NULL},
+        {TXC_ISOLATION_REPEATABLE_READ, update, "SELECT FROM acct", NULL},
+        {TXC_ISOLATION_READ_COMMITTED, update, "LOCK acct", NULL},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         app_t app;
-        s_connect (&app, i);
-        admin ("UPDATE acct SET bal = 1000", NULL);
+        s_connect (&app, true);
+        app.connection.isolation = cases[i].isolation;
         s_begin (&app);
-        s_sql (&app, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ");
-        admin ("UPDATE acct SET bal = 7", NULL);
-        assert_string_equal (s_sql (&app, "SELECT max(bal) FROM acct"), "7");
-        assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
+        admin (cases[i].other, NULL);
+        s_sql (&app, cases[i].own);
+        assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false),
+                          cases[i].says ? WORK_ROLLED_BACK : WORK_OK);
+        if (cases[i].says) {
+            assert_string_equal (app.script.done.error.sqlstate, "40001");
+            assert_non_null (strstr (app.script.done.error.text, cases[i].says));
+        }
         PQfinish (app.pg);
     }
 }
@@ -747,7 +766,7 @@ static void test_a_session_with_another_transaction_is_not_taken_for_the_branch 
     app_t app;
     s_begin_for (&app, IN_TWO_TEXTS);
     s_sql (&app, "SELECT pg_advisory_lock(5)");
-    s_sql (&app, "COMMIT AND CHAIN");
+    s_sql (&app, "CLOSE ALL; COMMIT AND CHAIN");
     assert_int_equal (s_sessions (RM_KEY).n, 0);
     assert_status (s_end_session (&app.id), TXC_RM_OK);
     assert_string_equal (app.id.error.text, "");
@@ -910,7 +929,7 @@ static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock
 const struct CMUnitTest pgsql_enlisted_tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     TEST (test_an_enlisted_branch_is_prepared_with_its_marker),
-    TEST (test_an_enlisted_transfer_costs_twelve_statements),
+    TEST (test_an_enlisted_transfer_costs_thirteen_statements),
     TEST (test_a_connection_is_not_checked_again_in_another_thread),
     TEST (test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused),
     TEST (test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker),
@@ -929,7 +948,7 @@ const struct CMUnitTest pgsql_enlisted_tests[] = {
     TEST (test_another_database_is_told_from_an_agent_that_is_away),
     TEST (test_a_transaction_of_the_application_is_neither_taken_nor_ended),
     TEST (test_an_idle_session_outlives_its_transaction_by_ten_seconds),
-    TEST (test_the_beginning_takes_no_snapshot),
+    TEST (test_a_branch_fails_if_it_may_have_missed_the_rows_of_a_locked_table),
     TEST (test_a_branch_begins_with_the_defaults_of_its_driver),
     TEST (test_the_agent_finds_and_ends_the_session_of_an_open_branch),
     TEST (test_a_session_with_another_transaction_is_not_taken_for_the_branch),

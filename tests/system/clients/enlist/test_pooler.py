@@ -139,10 +139,11 @@ def last_session(cluster, pooler):
 
 def test_the_next_user_of_a_session_does_not_hide_a_commit_as_sql(apart):
     with pytest.raises(txcoord.Mixed), last_session(*apart) as (pg, start_rival):
-        pg.execute("COMMIT")
-        pg.execute("SELECT 1")
+        for sql in b"CLOSE ALL", b"COMMIT":
+            pg.pgconn.exec_(sql)
+        pg.pgconn.exec_(b"BEGIN")
         start_rival()
-        pg.execute("DO $$ BEGIN RAISE SQLSTATE '40001'; END $$")
+        pg.pgconn.exec_(b"DO $$ BEGIN RAISE SQLSTATE '40001'; END $$")
 
 
 def test_a_commit_does_not_queue_behind_those_that_wait_for_its_lock(apart):

@@ -433,8 +433,32 @@ def test_txgate_is_killed_after_any_request(shop):
 # --- a program that breaks the rules
 
 
+@pytest.mark.parametrize("end", ["commit", "rollback", "delete"])
+def test_a_commit_by_the_program_ends_its_session_and_nothing_stays(shop, end):
+    with moves(shop, 8, 0), Own(shop).transfer(8) as own:
+        for sql in "COMMIT", "UPDATE acct SET bal = bal - 1 WHERE id = 8":
+            assert "error" in reply(own.connections["bank_pg"], [sql])
+        if end == "delete":
+            ok(request(shop.gate, "DELETE", own.tx.path))
+        else:
+            answer = getattr(own, end)().body
+            assert (answer["state"], answer["reusable"]) == ("rolled_back", ["bank_my"])
+            assert end == "rollback" or "COMMIT" in answer["detail"]
+
+
+@pytest.mark.parametrize("sqlstate, state", [("TXC04", "rolled_back"), ("TXC03", "hazard")])
+def test_the_program_tells_how_its_branch_has_ended(shop, sqlstate, state):
+    with moves(shop, 8, 0), Own(shop).transfer(8) as own:
+        own.connections["bank_pg"].close()
+        answer = own.commit(until=".")
+        replies = {"bank_my": reply(own.connections["bank_my"], answer.body["steps"]["bank_my"]),
+                   "bank_pg": {"error": "txcoord: seen by the driver", "sqlstate": sqlstate}}
+        own.claim(answer, replies)
+        assert {"state": state, "retry": "no"}.items() <= own.outcome().items()
+
+
 @pytest.mark.parametrize("end", ["commit", "rollback"])
-@pytest.mark.parametrize("sql, state", [("COMMIT", "mixed"), ("ROLLBACK", "hazard")])
+@pytest.mark.parametrize("sql, state", [("CLOSE ALL; COMMIT", "mixed"), ("ROLLBACK", "hazard")])
 def test_a_branch_that_the_program_has_ended_is_not_called_rolled_back(shop, sql, state, end):
     with Own(shop).transfer(8) as own:
         own.sql("bank_pg", sql, "BEGIN")
@@ -443,7 +467,7 @@ def test_a_branch_that_the_program_has_ended_is_not_called_rolled_back(shop, sql
 
 def test_a_failed_statement_does_not_hide_the_programs_own_commit(shop):
     with Own(shop).transfer(8, rms=["bank_pg"]) as own:
-        own.sql("bank_pg", "COMMIT")
+        own.sql("bank_pg", "CLOSE ALL", "COMMIT")
         refused(own.send("PUT", "/statements/1", rm="bank_my", sql="SELECT * FROM absent"), 409, state="active")
         refused(own.rollback(), 500, state="mixed")
 
@@ -454,7 +478,7 @@ def test_the_time_out_does_not_hide_the_programs_own_commit(shop):
         return "error" in reply(own.connections["bank_my"], ["DO 1"])
 
     with Own(shop, timeout=4).transfer(8) as own:
-        own.sql("bank_pg", "COMMIT")
+        own.sql("bank_pg", "CLOSE ALL", "COMMIT")
         poll(is_ended_by_the_agent, 30, "the time-out ends the other branch")
         ok(request(shop.gate, "GET", own.tx.path))
         refused(own.rollback(), 500, state="mixed")
