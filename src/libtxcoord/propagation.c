@@ -81,14 +81,19 @@ static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_option
 
     /* A transaction is serializable only if all its parts are. */
     ticket_t parsed;
-    if (ticket_parse (ticket, &parsed) && parsed.is_serializable)
+    bool is_parsed = ticket_parse (ticket, &parsed);
+    if (is_parsed && parsed.is_serializable)
         options->isolation = TXC_ISOLATION_SERIALIZABLE;
 
     options->timeout_ms = (uint32_t) answer.number;
     options->traceparent = NULL; /* The root has begun the transaction, so its trace is not set here. */
     txc_tx_t *self = tx_new (engine, answer.tx, options, error);
-    if (self)
-        self->role = TX_CALLEE;
+    if (!self)
+        return NULL;
+
+    self->role = TX_CALLEE;
+    if (is_parsed && parsed.has_repeatable_read)
+        self->least_isolation = TXC_ISOLATION_REPEATABLE_READ;
     return self;
 }
 

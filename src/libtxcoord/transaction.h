@@ -48,6 +48,8 @@ struct txc_tx {
     txc_tx_options_t options; /* its name is `label`, which includes the traceparent */
     char label[LABEL_MAX + 1];
     char gtrid[GTRID_MAX + 1];
+    txc_isolation_t
+        least_isolation;        /* the caller's level, which raises a lower one of a callee's connection */
     char parent[GTRID_MAX + 1]; /* the text of options.parent */
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */

@@ -123,7 +123,8 @@ SHAPE (s_lock_party_t, lock_party,
 #define CORE lock_wait_t
 SHAPE (s_lock_wait_t, lock_wait,
        {SHAPE_SUB (waiter, waiter, lock_party_t), .required = true},
-       {SHAPE_SUB (blocker, blocker, lock_party_t), .required = true})
+       {SHAPE_SUB (blocker, blocker, lock_party_t), .required = true},
+       {SHAPE_BOOL (is_paused, is_paused)})
 #undef WIRE
 #undef CORE
 
@@ -155,7 +156,9 @@ SHAPE (s_session_keepalive, session_keepalive,
        {SHAPE_U64 (cluster, session_keepalive.cluster)},
        {SHAPE_U64 (low, session_keepalive.low)},
        {SHAPE_U64 (probe, session_keepalive.probe)},
-       {SHAPE_TEXT (client, session_keepalive.client, CLIENT_NAME_MAX, PRINTABLE)})
+       {SHAPE_TEXT (client, session_keepalive.client, CLIENT_NAME_MAX, PRINTABLE)},
+       {SHAPE_U64 (next, session_keepalive.next)},
+       {SHAPE_BODY (WINDOW/8)})
 #undef WIRE
 #undef CORE
 
@@ -387,7 +390,8 @@ SHAPE (s_vote_cast, vote_cast,
        {SHAPE_BOOL (marked, vote.marked)},
        {SHAPE_SUB (cast, vote.cast, epoch_t)},
        {SHAPE_BOOL (read_only, vote.read_only)},
-       {SHAPE_BOOL (has_committed, vote.has_committed)})
+       {SHAPE_BOOL (has_committed, vote.has_committed)},
+       {SHAPE_BOOL (is_absent, vote.is_absent)})
 #undef WIRE
 #undef CORE
 
@@ -842,7 +846,8 @@ SHAPE (s_deadlock, deadlock,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_U32 (statement, deadlock.statement)},
        {SHAPE_SUB (other, deadlock.other, gtrid_t), .required = true},
-       {SHAPE_BOOL (waits, deadlock.waits)})
+       {SHAPE_BOOL (waits, deadlock.waits)},
+       {SHAPE_BOOL (ends_pause, deadlock.ends_pause)})
 #undef WIRE
 #undef CORE
 

@@ -47,6 +47,7 @@
     X (BATCH_REPEATS_IN_PARALLEL, "a caller that runs again visits its databases at once")                           \
     X (BATCH_REPEATS_UNKNOWN, "callers run again after an unknown outcome")                                          \
     X (BATCH_NEVER_REPEATS, "a caller fails with another one's statement")                                           \
+    X (BATCH_FIRST_ERROR_HIDES_LASTING, "another database's error hides a write that was not rolled back")           \
     X (BATCH_REPEATS_LASTING, "a write that was not rolled back runs again")                                         \
     X (BATCH_BLAMES_BY_BATCH, "a failed statement is counted within the batch")                                      \
     X (BATCH_SWAPS_RESULTS, "a caller gets the results of the first one")                                            \
@@ -146,6 +147,7 @@
     X (WAIT_OVER_IS_ROLLED_BACK, "an application that has waited long enough is told rolled back")                   \
     X (SILENT_OWNER_IS_NO, "an enlisted branch whose owner is silent is a final no, without a look")                 \
     X (SILENT_OWNER_OVERRULED, "an enlisted branch whose owner is silent is rolled back though it is prepared")      \
+    X (OWN_REFUSAL_HIDDEN, "an earlier reason hides that the application's own COMMIT was refused")                  \
     X (OWN_COMMIT_HIDDEN, "what an application committed by its own SQL is told as rolled back")                     \
     X (OWNER_OBEYS_A_TIMER, "the application rolls a prepared branch back because the leader is silent")             \
     X (OWNER_COMMITS_EARLY, "the application commits its enlisted branches when they are prepared")                  \
@@ -290,6 +292,9 @@
     X (CALL_ROOT_FORGETS_TICKET, "a root commits without a receipt")                                                 \
     X (CALL_MIDDLE_FORGETS_TICKET, "a callee detaches without the receipt of its own callee")                        \
     X (CALL_COMMITS_UNLISTED, "a branch that the Commit does not list is committed with it")                         \
+    X (CALL_HAS_LEADERS_TIMEOUT, "a callee's branch is rolled back after the leader's default time-out")             \
+    X (CALL_HAS_AGENTS_TIMEOUT, "a callee's branch is rolled back after the agent's default time-out")               \
+    X (CLOSED_SESSION_ANSWERED_EARLY, "a program without a session is told a rollback before its branches end")      \
     X (CALL_TRUSTS_RECEIPT, "a receipt counts as its branch's vote")                                                 \
     X (CALL_ANSWERS_EARLY, "a commit returns before the callees' branches have ended")                               \
     X (CALL_ONE_PHASE, "a root with one branch of its own commits that in one phase")                                \

@@ -234,7 +234,7 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         .enlisted_ms = (uint32_t) sim_between (sim, 500, 3000),
         .scan_ms = (uint32_t) sim_between (sim, 500, 5000),
         .retry_ms = (uint32_t) sim_between (sim, 10, 100),
-        .timeout_ms = (uint32_t) sim_between (sim, 3000, 20000),
+        .timeout_ms = (uint32_t) sim_between (sim, 100, 3000), /* Every library sets its own. */
         .terminate_ms = (uint32_t) sim_between (sim, 200, 3000),
         .max_ended = sim_percent (sim, 20) && !sim->calm && !sim_stopped ? 3 : 0,
     };

@@ -59,12 +59,12 @@ static void s_end (sim_t *sim, sim_client_t *client, uint32_t index)
 
 /* --- a commit --------------------------------------------------------------------------------- */
 
-static sim_verb_t s_draw_verb (sim_t *sim, bool is_parallel)
+static sim_verb_t s_draw_verb (sim_t *sim)
 {
     uint32_t drawn = sim_below (sim, 100);
     if (drawn < 8)
         return SIM_FAILS;
-    if (drawn < 12 && !is_parallel) /* Otherwise another database's error may come first. */
+    if (drawn < 12)
         return SIM_LASTING;
 
     /* In a small pool, such a statement would keep the connection from all others. */
@@ -89,9 +89,11 @@ static bool s_plan (sim_t *sim, const sim_client_t *client, sim_caller_t *self)
     int32_t amount = (int32_t) sim_between (sim, 1, 50);
     self->statements[0] = (sim_statement_t){.writes = true, .amount = -amount};
     self->statements[1] = (sim_statement_t){.writes = true, .amount = amount};
-    self->statements[2] = (sim_statement_t){.verb = s_draw_verb (sim, form.is_parallel)};
+    self->statements[2] = (sim_statement_t){.verb = s_draw_verb (sim)};
 
     const char *rms[] = {first, sim_percent (sim, 90) ? last : first, first};
+    if (form.is_parallel && self->statements[2].verb == SIM_FAILS)
+        rms[2] = rms[1]; /* Its error can then overtake that of another caller's lasting write. */
     for (int i = 0; i < 3; i++) {
         sim_statement_t *statement = &self->statements[i];
         statement->id = ++sim->statements;

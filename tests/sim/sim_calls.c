@@ -251,6 +251,10 @@ void sim_calls_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *p
             slot->state = SIM_SLOT_OVER;
         break;
     case OP_RECEIPT:
+        if (ok && slot->was_refused && !slot->own_commit &&
+            !strstr ((const char *) blob_data (completion->body), "own COMMIT"))
+            sim_violation (sim, "wrong-answer", "%s: the receipt hides that a COMMIT was refused",
+                           self->proc.name);
         if (ok)
             s_respond (sim, slot, completion->body);
         sim_client_over (sim, self, pending->slot);

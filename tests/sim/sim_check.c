@@ -263,6 +263,18 @@ void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, cons
                        agent->proc.name, msg_name (message->type), message->epoch.round, known.round);
 }
 
+/* The question about a branch aborts no transaction that still has time, whatever the daemons' defaults are.
+ * With faults, the leader may never have heard how much time that is. */
+void sim_check_inquiry (sim_t *sim, const sim_coordinator_t *replica, const msg_t *inquiry)
+{
+    const sim_tx_t *tx = sim_tx_find (sim, &inquiry->gtrid);
+    if (!sim->calm || !tx || sim->now >= tx->has_time_until || tx->ap_rollback || tx->commit_sent)
+        return;
+    for (uint32_t i = 0; i < replica->update.n_entries; i++)
+        if (replica->update.entries[i].kind == REC_ABORT)
+            sim_violation (sim, "early-time-out", "%s is aborted before its time-out", sim_tx_name (tx));
+}
+
 /* ENDED lets the agent forget a participant of a three-phase commit, or a heuristic end.  For any other
  * branch it only withdraws an order, which the next leader can give again. */
 static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
@@ -793,8 +805,7 @@ static void s_told_committed (sim_t *sim, const char *who, sim_tx_t *tx, sim_pro
 }
 
 /* The leader answers "rolled back" only after the branches whose yes it has counted have reported their ends.
- * A later leader knows only the votes that the library repeats.  Neither waits for other branches, nor for an
- * application that is considered dead. */
+ * A later leader knows only the votes that the library repeats.  Neither waits for other branches. */
 static bool s_must_have_waited (const sim_t *sim, const sim_branch_t *branch, sim_promise_t promise)
 {
     if (promise != SIM_PROMISE_ENDED)
@@ -804,8 +815,7 @@ static bool s_must_have_waited (const sim_t *sim, const sim_branch_t *branch, si
     if (leader)
         replica_status (leader->core, &status);
     bool has_counted = branch->awaited_by.round != 0 && epoch_compare (status.epoch, branch->awaited_by) == 0;
-    return (branch->awaited || has_counted) &&
-           sim_reflog_session (sim->reflog, branch->tx->gtrid.session) == SIM_REF_OPEN;
+    return branch->awaited || has_counted;
 }
 
 /* True if the restored log lacks the Heuristic record of this commit by hand, and the sweep has deleted its
@@ -821,9 +831,9 @@ static bool s_has_lost_report (const sim_branch_t *branch)
 static void s_told_against (sim_t *sim, const char *who, sim_branch_t *branch, sim_promise_t promise)
 {
     sim_tx_t *tx = branch->tx;
-    if (branch->by_library)
+    if (branch->by_library && !(promise == SIM_PROMISE_SWEPT && tx->logged_report))
         sim_waive (sim, tx, SIM_WAIVER_OWN_COMMIT);
-    else if (branch->by_hand && !branch->marked)
+    else if (branch->by_hand && !branch->marked && !branch->by_library)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
     else if (branch->by_hand && !s_must_have_waited (sim, branch, promise))
         sim_waive (sim, tx, SIM_WAIVER_EARLY_ANSWER);

@@ -45,6 +45,9 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
 void sim_check_from_agent (sim_t *sim, const msg_t *message);
 void sim_check_from_client (sim_t *sim, const msg_t *message);
 
+/* A replica has processed an agent's INQUIRY. */
+void sim_check_inquiry (sim_t *sim, const sim_coordinator_t *replica, const msg_t *inquiry);
+
 /* An agent that knew this epoch has processed a message. */
 void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, const msg_t *message);
 

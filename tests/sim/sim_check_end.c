@@ -227,10 +227,13 @@ static bool s_has_several_rms (const sim_tx_t *tx)
     return false;
 }
 
-/* A library that lives must bring a tear into the log, if the log has its session. */
+/* A library that lives must bring a tear into the log, if the log has its session.  A leader that doubts its
+ * log records nothing, but then operators must be shown the marker from which it knows of the tear. */
 static void s_check_tear_is_logged (sim_t *sim, sim_tx_t *tx)
 {
     if (!tx->told_torn || tx->reported || tx->operator_commit)
+        return;
+    if (s_is_shown_unlogged (tx))
         return;
     bool has_died = !tx->told_torn->up || tx->told_torn->life != tx->told_torn_life;
     if (has_died || sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)

@@ -78,7 +78,8 @@ typedef struct sim_slot {
     bool has_exported;
     bool lacks_receipt;      /* it has given up waiting for a call, and has not dropped it */
     bool was_told_committed; /* by STOP_WAITING */
-    bool own_commit;         /* it knows that its own SQL, or that of a callee, has committed a branch */
+    bool was_refused; /* the library knows that the database has refused the application's own COMMIT */
+    bool own_commit;  /* it knows that its own SQL, or that of a callee, has committed a branch */
     bool may_call, has_independent_calls;
     char ticket[256];    /* of the slot's last call */
     uint32_t call_start; /* the first statement of that call */

@@ -99,6 +99,8 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
     sim_group_stepped (sim, self);
     if (sim_kv_is_checked (sim))
         sim_kv_check_step (sim, self, event->message, waiting);
+    if (event->type == EVENT_MESSAGE && event->message->type == MSG_INQUIRY)
+        sim_check_inquiry (sim, self, event->message);
     if (sim_readers)
         sim_check_pause (sim, self, event);
     self->checkpoint_wanted |= self->update.checkpoint;
@@ -319,6 +321,7 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     };
     if (sim_forgets)
         self->config.keep_ms = 6 * (uint32_t) sim_between (sim, 300, 1000);
+    self->config.timeout_ms = 100 << sim->seed % 8; /* Every library sets its own, so this must not matter. */
     /* A log that may be restored takes no checkpoint, so the replica must not ask for one. */
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP])
         self->config.keep_bytes = 0;

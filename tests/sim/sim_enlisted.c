@@ -54,11 +54,23 @@ static bool s_is_gone (const s_job_t *job)
 
 /* --- the way back ------------------------------------------------------------------ */
 
+/* False if the library has left the branch to its agent meanwhile, and so ignores the result. */
+static bool s_is_due (const s_job_t *job)
+{
+    client_work_t work[BRANCHES_MAX];
+    for (uint32_t n = client_work (job->client->core, s_slot (job)->tx, work); n-- > 0;)
+        if (strcmp (work[n].rm, job->request.rm->proc.name) == 0)
+            return true;
+    return false;
+}
+
 static void s_tell_core (sim_t *sim, s_job_t *job)
 {
     job->request.result.op = (uint8_t) job->op;
     if (job->request.result.status == WORK_HEURISTIC)
         s_slot (job)->own_commit = true;
+    if (job->request.result.error.code == TXC_EREFUSED && s_is_due (job))
+        s_slot (job)->was_refused = true;
     client_event_t event = {.op = OP_WORK_DONE,
                             .tx = s_slot (job)->tx,
                             .rm = job->request.rm->proc.name,
@@ -136,14 +148,27 @@ static bool s_ends_work (work_op_t op)
     return op == WORK_PREPARE || op == WORK_COMMIT_ONE_PHASE;
 }
 
-/* The application's own SQL commits the branch's work, without a marker.  The library notices that. */
-static bool s_commits_by_itself (sim_t *sim, s_job_t *job, sim_branch_t *branch)
+/* The application has sent its own COMMIT, which the library notices at its next step.  The database refuses
+ * that COMMIT and rolls the branch back, unless CLOSE ALL came first.  Then the work commits, without a
+ * marker. */
+static bool s_ends_by_itself (sim_t *sim, s_job_t *job, sim_branch_t *branch)
 {
-    bool is_possible = branch->rm->kind == SIM_RM_PGSQL && branch->wrote && !job->failed;
-    if (!is_possible || sim_branch_state (branch) != SIM_BRANCH_ACTIVE)
+    bool is_open = branch && sim_branch_state (branch) == SIM_BRANCH_ACTIVE;
+    if (!is_open || branch->rm->kind != SIM_RM_PGSQL || !branch->wrote || job->failed)
         return false;
-    if (!sim_strikes (sim, SIM_FAULT_OWN_COMMIT))
+    if (job->op == WORK_EXEC || job->op == WORK_COMMIT || !sim_strikes (sim, SIM_FAULT_OWN_COMMIT))
         return false;
+
+    if (sim_percent (sim, 60)) {
+        sim_trace (sim, job->client->proc.name, "has its own COMMIT of %s refused", sim_branch_name (branch));
+        job->request.work.op = WORK_END;
+        job->request.work.commit = false;
+        sim_rm_run (sim, &job->request);
+        job->request.result.status = WORK_ROLLED_BACK;
+        error_set (&job->request.result.error, TXC_EREFUSED, "the program has sent its own COMMIT");
+        return true;
+    }
+
     sim_trace (sim, job->client->proc.name, "has committed %s by its own SQL", sim_branch_name (branch));
     branch->by_hand = branch->tx->by_hand = branch->by_library = true;
     sim_rm_commit (sim, branch->server, branch);
@@ -154,7 +179,7 @@ static bool s_commits_by_itself (sim_t *sim, s_job_t *job, sim_branch_t *branch)
 static void s_run (sim_t *sim, s_job_t *job, sim_branch_t *branch)
 {
     sim_request_t *request = &job->request;
-    if (s_ends_work (job->op) && s_commits_by_itself (sim, job, branch))
+    if (s_ends_by_itself (sim, job, branch))
         return;
     bool refuses = s_ends_work (job->op) && job->failed; /* the library never prepares a failed branch */
     if (refuses)

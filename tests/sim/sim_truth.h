@@ -219,6 +219,7 @@ struct sim_tx {
     bool lease_over;          /* a leader has told an agent that its session's lease is over */
     bool one_phase_sent;      /* a BRANCH_COMMIT left a client */
     bool ap_rollback;         /* the AP rolled back */
+    uint64_t has_time_until;  /* us; until then its application still works on it, within its time-out */
     bool rollback_asked;      /* the library has sent ROLLBACK to a replica */
     bool final_no;            /* an agent's final no is out */
     bool told_committed;      /* to any client */

@@ -23,7 +23,7 @@
     X (TWO_PRIMARIES, "an answer was true only for one of two primaries")                                      \
     X (EARLY_ANSWER, "an answer left before a commit by hand was reported")                                    \
     X (OPERATOR_WORD, "an answer rests on what an operator said about a branch")                               \
-    X (OWN_COMMIT, "an application committed a branch by its own SQL, which only it knows")                    \
+    X (OWN_COMMIT, "an application overcame the refusal of its COMMIT, and no report is logged")                \
     X (MISSED_TWICE, "a commit is called a hazard: library and agent missed a branch without markers")         \
     X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or row knows it")                  \
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \

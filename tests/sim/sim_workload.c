@@ -132,7 +132,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     if (sim_readers)
         sim_reader_wake (sim);
     s_plan (sim, slot);
-    slot->failed = slot->own_commit = false;
+    slot->failed = slot->own_commit = slot->was_refused = false;
     slot->succeeded = slot->written = 0;
     slot->asked = 0;
     slot->script = (sim_script_t){0};
@@ -174,6 +174,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_tx_t *tx = sim_tx_get (sim, &slot->gtrid); /* The forger may have predicted it. */
     tx->gtrid = slot->gtrid;
     tx->planted = false;
+    tx->has_time_until = sim->now + slot->timeout_ms * SIM_MS * 9 / 10; /* Clocks drift. */
     slot->state = SIM_SLOT_EXECUTING;
     if (sim->names)
         sim_kv_add_items (sim, self, index);
@@ -442,6 +443,10 @@ static const char *s_wrong_reason (const sim_slot_t *slot, const errinfo_t *reas
 {
     if (slot->lacks_receipt && reason->code == TXC_ERM)
         return "invites another try, although a call may have committed";
+    if (slot->was_refused && !slot->lacks_receipt)
+        return reason->code == TXC_EREFUSED ? NULL : "hides that the program's own COMMIT was refused";
+    if (slot->was_refused)
+        return NULL;
     if (slot->script.is_canceled && reason->code != TXC_ECANCELED)
         return "hides the cancellation";
     if (slot->script.failure && !slot->has_exported && reason->native != slot->script.failure)

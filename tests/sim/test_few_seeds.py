@@ -26,6 +26,7 @@ RUNS = [
     "--seeds 1-150 --crowded --mode mixed",
     "--seeds 2082150473-2082150473 --crowded --mode mixed",
     "--seeds 546-546 --crowded",
+    "--seeds 1-30 --crowded --propagation --snapshots",
     "--seeds 471-471 --kv",
     "--seeds 1-20 --cut-link --mode mixed",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),

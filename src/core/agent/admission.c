@@ -144,7 +144,7 @@ permit_t *admission_request (admission_t *self, const permit_t *request)
 
 void admission_promote (admission_t *self, permit_t *permit, uint64_t since_ms)
 {
-    ASSERT (permit->granted_ms == NEVER_MS && !permit->is_holder);
+    ASSERT (permit->granted_ms == NEVER_MS);
     s_remove (permit);
     permit->is_holder = true;
     permit->since_ms = since_ms;
@@ -263,7 +263,7 @@ static permit_t *s_candidate (const admission_t *self, const usage_t *usage, con
     return NULL;
 }
 
-static bool s_is_paused (const permit_t *permit, uint64_t paused_ms)
+bool admission_is_paused (const permit_t *permit, uint64_t paused_ms)
 {
     if (permit->is_holder)
         return permit->since_ms > paused_ms;
@@ -281,7 +281,7 @@ const permit_t *admission_grant (admission_t *self, const bool *serves, uint64_t
         permit_t *first = s_candidate (self, &usage, group);
         if (!first || (oldest && oldest->since_ms <= first->since_ms))
             continue;
-        if (!s_is_paused (first, paused_ms) && s_key_allows (self, first) &&
+        if (!admission_is_paused (first, paused_ms) && s_key_allows (self, first) &&
             s_database_allows (self, &usage, first))
             oldest = first;
     }
@@ -361,14 +361,14 @@ const permit_t *admission_blocker (const admission_t *self, const permit_t *wait
     return newcomer ? newcomer : own;
 }
 
-uint64_t admission_oldest_ms (const admission_t *self, uint8_t rm)
+const permit_t *admission_oldest (const admission_t *self, uint8_t rm)
 {
     LIST_EACH (&self->granted, link) {
         const permit_t *permit = CONTAINER (link, permit_t, link);
         if (permit->id.rm == rm)
-            return permit->granted_ms;
+            return permit;
     }
-    return NEVER_MS;
+    return NULL;
 }
 
 bool admission_has_waiting_holder (const admission_t *self, uint8_t rm)

@@ -79,8 +79,11 @@ bool admission_has_room (const admission_t *self, const permit_t *request);
 /* Queues and returns a copy of the request.  admission_leave frees the copy. */
 permit_t *admission_request (admission_t *self, const permit_t *request);
 
-/* Turns a waiting newcomer into a holder, because its transaction has got a branch elsewhere, at since_ms. */
+/* Queues a waiting permit anew, as a holder whose transaction has had a branch elsewhere since since_ms. */
 void admission_promote (admission_t *self, permit_t *permit, uint64_t since_ms);
+
+/* True if a pause since paused_ms holds this permit back.  NEVER_MS: there is no pause. */
+bool admission_is_paused (const permit_t *permit, uint64_t paused_ms);
 
 /* Grants one waiting permit, and returns it.  NULL: all must go on waiting.  Unless paused_ms is NEVER_MS,
  * only the holders that are at least as old as this time are served.  `serves` tells for each resource
@@ -105,8 +108,8 @@ void admission_leave (permit_t **permit_p);
  * them.  In a deadlock all of them are stuck, so any choice leads to a cycle. */
 const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter);
 
-/* Returns when the oldest granted permit of this resource manager was granted.  NEVER_MS: there is none. */
-uint64_t admission_oldest_ms (const admission_t *self, uint8_t rm);
+/* Returns the permit of this resource manager that was granted first, or NULL. */
+const permit_t *admission_oldest (const admission_t *self, uint8_t rm);
 
 bool admission_has_waiting_holder (const admission_t *self, uint8_t rm);
 uint32_t admission_capacity (const admission_t *self);

@@ -133,7 +133,7 @@ static void s_prepare (agent_t *self, const branch_id_t *id, const msg_t *prepar
     }
 
     if (id->gtrid.mode == MODE_3PC &&
-        three_phase_prepare (self->three_phase, id, prepare, open_is_active (self->open, id)))
+        three_phase_prepare (self->three_phase, id, prepare, open_active_until_ms (self->open, id)))
         return;
     if (!open_prepare (self->open, id, prepare))
         resolve_prepare (self->resolve, id, prepare);
@@ -257,6 +257,7 @@ static void s_vote (agent_t *self, const note_t *note)
     vote->vote.vote = cast->vote;
     vote->vote.marked = cast->marked;
     vote->vote.has_committed = cast->has_committed;
+    vote->vote.is_absent = cast->is_absent;
     vote->vote.lock = cast->lock;
     vote->error = context_error (context, &cast->error);
 
@@ -604,6 +605,7 @@ static const lock_wait_t *s_describe_waits (agent_t *self, const uint8_t *pairs,
         memcpy (&pair, pairs + i * sizeof pair, sizeof pair);
         waits[i].waiter = open_lock_party (self->open, &pair.waiter);
         waits[i].blocker = open_lock_party (self->open, &pair.blocker);
+        waits[i].is_paused = open_is_paused (self->open, &pair.waiter);
     }
     return waits;
 }

@@ -13,6 +13,18 @@ bool context_serves (const context_t *self, uint8_t rm)
     return rm_state_serves (facts->rm_state);
 }
 
+const permit_t *context_oldest_permit (const context_t *self)
+{
+    const permit_t *oldest = NULL;
+    for (uint8_t rm = 0; rm < self->config.n_rms; rm++) {
+        const permit_t *permit =
+            context_serves (self, rm) ? admission_oldest (self->admission[rm], rm) : NULL;
+        if (permit && (!oldest || permit->granted_ms < oldest->granted_ms))
+            oldest = permit;
+    }
+    return oldest;
+}
+
 basis_t context_basis (const context_t *self, uint8_t rm)
 {
     return (basis_t){.epoch = self->epoch, .era = self->rms[rm].era, .lock = self->rms[rm].lock};

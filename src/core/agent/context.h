@@ -121,6 +121,7 @@ typedef struct branch_vote {
     uint8_t vote; /* vote_t */
     bool marked;
     bool has_committed;   /* see VoteCast in txcoord.proto */
+    bool is_absent;       /* the same */
     uint64_t lock;        /* the agent's lock under which the database has answered */
     uint64_t deadline_ms; /* when the transaction times out; 0: this incarnation is not running the branch */
     errinfo_t error;      /* the reason for a no */
@@ -179,6 +180,10 @@ typedef struct context {
 /* True if the leader has chosen this agent for the resource manager, whose database does not reject the
  * log. */
 bool context_serves (const context_t *self, uint8_t rm);
+
+/* Returns the permit that was granted first, or NULL.  The branches of a database that the agent does not
+ * serve cannot end, so they do not count. */
+const permit_t *context_oldest_permit (const context_t *self);
 
 /* Returns the present basis of the resource manager. */
 basis_t context_basis (const context_t *self, uint8_t rm);

@@ -667,7 +667,7 @@ static void s_update_leftovers (database_t *self, const scan_t *scan)
 static bool s_has_branches (const database_t *self, const scan_t *scan)
 {
     return scan->n_prepared > 0 || scan->n_open > 0 ||
-           admission_oldest_ms (self->context->admission[self->rm], self->rm) != NEVER_MS;
+           admission_oldest (self->context->admission[self->rm], self->rm) != NULL;
 }
 
 /* The scans of many idle databases would add up, so each of them waits longer, unless its next scan is
@@ -916,7 +916,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->up = facts->attached && context->stop_state < STOP_LEAVING;
     entry->lock = facts->attached && context->stop_state < STOP_STOPPED ? facts->lock : 0;
     bool has_left = context->stop_state >= STOP_LEAVING && context_serves (context, self->rm);
-    if (has_left && admission_oldest_ms (context->admission[self->rm], self->rm) == NEVER_MS)
+    if (has_left && !admission_oldest (context->admission[self->rm], self->rm))
         entry->left = context->config.incarnation;
 
     entry->cursor = self->cursor;

@@ -262,7 +262,7 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
 static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)
 {
     return scan->n_open > 0 || scan->n_prepared > 0 ||
-           admission_oldest_ms (self->context->admission[self->rm], self->rm) != NEVER_MS;
+           admission_oldest (self->context->admission[self->rm], self->rm) != NULL;
 }
 
 void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)

@@ -48,11 +48,13 @@ typedef struct verdict {
     uint64_t client_route;   /* the application that waits to hear of the commit; 0: none does */
     msg_phase2_t order;      /* the first one that has named this application, */
     uint64_t ordered_ms;     /* and when it came */
+    uint64_t doubt_ms;       /* branch_view_t.doubt_ms */
 } verdict_t;
 
 /* The facts that the leader needs to answer a query about the branch. */
 typedef struct doubt {
-    uint64_t began_ms, deadline_ms;
+    uint64_t began_ms;
+    uint64_t deadline_ms;   /* 0: this agent has not run the branch, and so does not know it */
     epoch_t epoch;          /* under which this agent began the branch; round 0: it did not */
     uint64_t swept_slot;    /* of the cursor, when the branch was last seen as prepared */
     bool is_unverified;     /* no scan has been able to read the marker */
@@ -199,9 +201,7 @@ static branch_t *s_add (resolve_t *self, const branch_id_t *id)
     branch->id = *id;
     branch->number = ++context->numbers;
     branch->since_ms = context->now_ms;
-    branch->doubt = (doubt_t){.began_ms = context->now_ms,
-                              .deadline_ms = context->now_ms + context->config.timeout_ms,
-                              .swept_slot = context->rms[id->rm].swept_slot};
+    branch->doubt = (doubt_t){.began_ms = context->now_ms, .swept_slot = context->rms[id->rm].swept_slot};
 
     hash_add (&self->branches, &branch->node, gtrid_hash (&id->gtrid));
     list_append (&self->all, &branch->link);
@@ -299,7 +299,8 @@ static void s_answer_prepare (resolve_t *self, const branch_t *branch, answer_t 
     else if (prepare->prepare.last_resource && !is_last)
         context_drop (self->context, prepare, "the branch may have committed while this was a last resource");
     else
-        s_vote (self, branch, prepare, is_last ? VOTE_NO : VOTE_NO_NOT_FINAL, lock, missing);
+        s_vote (self, branch, prepare, is_last ? VOTE_NO : VOTE_NO_NOT_FINAL, lock, missing)->is_absent =
+            answer == ANSWER_NEVER;
 }
 
 static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_t answer)
@@ -794,7 +795,6 @@ void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found
     if (!branch) {
         branch = s_add (self, id);
         branch->doubt.began_ms -= earlier_ms (found->age_ms, context->now_ms);
-        branch->doubt.deadline_ms = branch->doubt.began_ms + context->config.timeout_ms;
         branch->doubt.is_unverified = true;
         branch->since_ms = branch->doubt.began_ms;
         s_move (self, branch, PREPARED);
@@ -967,6 +967,9 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
 
     branch->verdict.outcome = commit ? VOTE_YES : VOTE_NO;
     branch->verdict.end_session_ms = context->now_ms + context->config.enlisted_ms;
+
+    uint64_t last_open_ms = branch->doubt.open_until_ms ? branch->doubt.open_until_ms - STUCK_MS : 0;
+    branch->verdict.doubt_ms = context->now_ms - later_ms (branch->since_ms, last_open_ms);
     branch->since_ms = context->now_ms;
 
     if (branch->request && branch->request->type == MSG_PREPARE)
@@ -1062,7 +1065,7 @@ static void s_inquire (resolve_t *self, branch_t *branch)
 
     /* The leader aborts the transaction of an old branch, which a stranger must not bring about. */
     inquiry->inquiry.age_ms = doubt->is_unverified ? 0 : context->now_ms - doubt->began_ms;
-    inquiry->inquiry.timeout_ms = (uint32_t) (doubt->deadline_ms - doubt->began_ms);
+    inquiry->inquiry.timeout_ms = doubt->deadline_ms ? (uint32_t) (doubt->deadline_ms - doubt->began_ms) : 0;
     inquiry->inquiry.swept_slot = doubt->swept_slot;
     inquiry->inquiry.young = doubt->epoch.round != 0 && epoch_compare (doubt->epoch, context->epoch) == 0;
     inquiry->inquiry.finished = branch->state == HEURISTIC;
@@ -1214,6 +1217,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
     if (s_is_decided (branch)) {
         view->state = branch->verdict.outcome == VOTE_YES ? "committing" : "rolling back";
         view->phase = BRANCH_ENDING;
+        view->doubt_ms = branch->verdict.doubt_ms;
         view->vote = VOTE_YES;
     }
 

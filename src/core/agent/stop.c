@@ -48,17 +48,6 @@ void stop_begin (stop_t *self, uint32_t limit_ms)
     s_move (self, STOP_DRAINING, self->began_ms + limit_ms);
 }
 
-/* Returns when the oldest branch got its permit, or NEVER_MS.  The branches of a database that the agent does
- * not serve cannot end, so they do not count. */
-static uint64_t s_oldest_ms (const context_t *context)
-{
-    uint64_t oldest_ms = NEVER_MS;
-    for (uint8_t rm = 0; rm < context->config.n_rms; rm++)
-        if (context_serves (context, rm))
-            oldest_ms = earlier_ms (oldest_ms, admission_oldest_ms (context->admission[rm], rm));
-    return oldest_ms;
-}
-
 static bool s_serves_any (const context_t *context)
 {
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++)
@@ -78,7 +67,8 @@ static void s_set_pause (stop_t *self, uint64_t oldest_ms)
 static void s_wait_for_branches (stop_t *self, bool has_open_branches, bool has_leader)
 {
     context_t *context = self->context;
-    uint64_t oldest_ms = s_oldest_ms (context);
+    const permit_t *oldest = context_oldest_permit (context);
+    uint64_t oldest_ms = oldest ? oldest->granted_ms : NEVER_MS;
     bool is_late = context->now_ms >= self->until_ms;
 
     /* The stop always waits for open branches.  oldest_ms also covers the prepared ones, which can end only

@@ -26,6 +26,7 @@ typedef struct branch_view {
     uint64_t route;  /* to the application, while the branch takes statements; otherwise 0 */
     uint64_t age_ms;
     uint64_t waits_ms; /* for how long it has been in this state */
+    uint64_t doubt_ms; /* BRANCH_ENDING: for how long it had waited for its decision before */
     const char *rm;
     const char *state;    /* for example "active", "prepared" or "committing" */
     const char *waits;    /* the reason why the branch waits */
@@ -44,7 +45,7 @@ typedef struct branch_view {
 static inline bool branch_view_is_stuck (const branch_view_t *view)
 {
     bool has_voted = view->phase != BRANCH_ACTIVE && view->phase != BRANCH_PREPARING;
-    bool is_overdue = has_voted && !view->is_open && view->waits_ms >= STUCK_MS;
+    bool is_overdue = has_voted && !view->is_open && view->doubt_ms + view->waits_ms >= STUCK_MS;
     return view->quarantined || is_overdue;
 }
 

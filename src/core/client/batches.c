@@ -15,8 +15,6 @@
 /* The handle of a caller has this bit.  So has the number of a batch's operation, beside its address. */
 #define OF_BATCHES (UINT64_C (1) << 63)
 
-enum { NOT_ROLLED_BACK = 1196 }; /* MariaDB, MySQL: a statement has written to a table without transactions */
-
 typedef enum caller_state { CALLER_OPEN, CALLER_WAITS, CALLER_RUNS, CALLER_ENDED } caller_state_t;
 
 typedef struct caller {
@@ -186,8 +184,10 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
     int failed = report->failed_statement - seat->first;
     bool has_failed = failed >= 0 && failed < seat->n;
 
-    /* Every outcome but a rollback leaves it possible that the batch has committed. */
-    bool has_lasting_write = has_failed && answer->error.native == NOT_ROLLED_BACK;
+    /* Every outcome but a rollback leaves it possible that the batch has committed.  A lasting write whose
+     * statement is not known can be that of any caller. */
+    bool has_lasting_write =
+        error_is_lasting_write (&answer->error) && (has_failed || report->failed_statement < 0);
     if (batch->n > 1 && answer->code == TXC_ROLLED_BACK && !has_lasting_write) {
         caller->call.is_alone = true;
         s_wait (self, caller);
@@ -215,9 +215,20 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
     s_end (self, caller, code);
 }
 
+/* Returns the index of the statement that an agent's error names, or -1. */
+static int s_statement_of (const statement_set_t *set, const errinfo_t *error)
+{
+    for (int i = 0; set->is_grouped && i < set->n_parts; i++)
+        if (strcmp (set->rms[set->parts[i].rm], error->rm) == 0)
+            return statement_set_index (set, &set->parts[i], error->statement);
+    return -1;
+}
+
 static void s_finish (batches_t *self, batch_t *batch, const completion_t *answer)
 {
     client_report_t report = report_facts (tx_table_by_handle (self->parts->table, batch->tx));
+    if (report.failed_statement < 0 && error_is_lasting_write (&answer->error))
+        report.failed_statement = s_statement_of (batch->set, &answer->error);
     for (int i = 0; i < batch->n; i++)
         if (batch->seats[i].caller)
             s_answer (self, batch, &batch->seats[i], answer, &report);

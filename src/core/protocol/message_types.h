@@ -229,6 +229,8 @@ typedef struct lock_party {
 typedef struct lock_wait {
     lock_party_t waiter;
     lock_party_t blocker;
+    /* a stopping agent holds the waiter back until the blocker has ended */
+    bool is_paused;
 } lock_wait_t;
 
 /* PAXOS_PREVOTE */
@@ -367,6 +369,8 @@ typedef struct msg_session_keepalive {
     uint64_t probe;
     /* the process's name, for operators: at most 63 printable ASCII bytes, or empty */
     char client[CLIENT_NAME_MAX + 1];
+    /* the n of the session's next transaction; 0: a library of 0.6, which sends no body either */
+    uint64_t next;
 } msg_session_keepalive_t;
 
 /* SESSION_ALIVE */
@@ -572,6 +576,8 @@ typedef struct msg_vote {
     bool read_only;
     /* with a yes: the database has the branch's marker as committed */
     bool has_committed;
+    /* with a no: the database has neither the branch nor its marker */
+    bool is_absent;
 } msg_vote_t;
 
 /* PHASE2_COMMIT, PHASE2_ROLLBACK */
@@ -615,7 +621,7 @@ typedef struct msg_phase2_done {
 
 /* INQUIRY */
 typedef struct msg_inquiry {
-    /* of the transaction */
+    /* of the transaction; 0: the agent has not run the branch, and does not know it */
     uint32_t timeout_ms;
     /* Inquiry, Phase2: the branch has voted read-only */
     bool read_only;
@@ -735,6 +741,8 @@ typedef struct msg_deadlock {
     gtrid_t other;
     /* the branch waits for a lock; else another one waits for it */
     bool waits;
+    /* answers LockWait.is_paused: the branch begins, and nobody is rolled back */
+    bool ends_pause;
 } msg_deadlock_t;
 
 /* KV_CHANGE */

@@ -93,6 +93,13 @@ enum { DATABASE_SLOW_MS = 3000 };
 
 const char *work_name (work_op_t op);
 
+/* True if the error says that a branch has written to a table without transactions, in MariaDB or MySQL.  The
+ * rollback leaves that write, so this reason counts before all others. */
+static inline bool error_is_lasting_write (const errinfo_t *error)
+{
+    return error->native == 1196; /* ER_WARNING_NOT_COMPLETE_ROLLBACK */
+}
+
 typedef enum work_status {
     WORK_OK,
     WORK_READ_ONLY,   /* the branch wrote nothing, and is still open */

@@ -72,6 +72,8 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
 
     bool is_xa = connection->dialect != TXC_DIALECT_POSTGRESQL && connection->dialect != TXC_DIALECT_MARIADB;
     txc_isolation_t isolation = tx->options.isolation ? tx->options.isolation : connection->isolation;
+    if (!is_xa && isolation < tx->least_isolation)
+        isolation = tx->least_isolation;
     if (is_xa && isolation == TXC_ISOLATION_SERIALIZABLE)
         return tx_fail (tx, TXC_EMODE,
                         "a serializable transaction can use only PostgreSQL, MariaDB and MySQL, and no XA "

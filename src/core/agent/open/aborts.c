@@ -22,6 +22,13 @@ bool open_deadlock (open_t *self, const branch_id_t *id, const msg_t *message)
         return true;
     }
 
+    /* The stop waits for a transaction that waits for this branch, so the branch begins despite the pause. */
+    if (message->deadlock.ends_pause) {
+        if (open_is_paused (self, id))
+            admission_promote (context->admission[id->rm], branch->permit, context->paused_ms);
+        return true;
+    }
+
     char other[GTRID_MAX + 1];
     errinfo_t error;
     error_set (&error, TXC_ERM, "deadlock across databases with transaction %s: run the transaction again",

@@ -125,7 +125,7 @@ void branch_set_timer (open_t *self, branch_t *branch);
 
 void branch_move (open_t *self, branch_t *branch, state_t to);
 
-/* Notes why the branch must not commit.  The first reason counts. */
+/* Notes why the branch must not commit.  The first reason counts, except that a lasting write replaces it. */
 void branch_set_reason (open_t *self, branch_t *branch, const errinfo_t *error);
 
 /* Keeps a request until the database has answered.  A later request of the same sender replaces it. */

@@ -111,15 +111,19 @@ uint64_t open_client_route (const open_t *self, const branch_id_t *id);
 /* True if the branch is open here. */
 bool open_has (const open_t *self, const branch_id_t *id);
 
-/* True if the branch is open here, has not failed, and was not asked to prepare or to commit yet. */
-bool open_is_active (const open_t *self, const branch_id_t *id);
+/* Returns when the branch times out, if it is open here, has not failed, and was not asked to prepare or to
+ * commit yet.  Otherwise 0. */
+uint64_t open_active_until_ms (const open_t *self, const branch_id_t *id);
 
 /* True if a branch is open, apart from those that wait for a permit. */
 bool open_has_any (const open_t *self);
 
 /* Adds a wait_pair_t for each holder that has waited for a permit since stalled_ms, without a grant to any
- * other holder meanwhile. */
+ * other holder meanwhile.  A holder that a planned stop holds back waits for the oldest branch. */
 void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buffer_t *pairs);
+
+/* True if the branch waits for the end of a planned stop's pause. */
+bool open_is_paused (const open_t *self, const branch_id_t *id);
 
 /* True if a branch of this transaction is being prepared. */
 bool open_is_preparing (const open_t *self, const gtrid_t *gtrid);

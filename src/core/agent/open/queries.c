@@ -20,10 +20,10 @@ bool open_has (const open_t *self, const branch_id_t *id)
     return branch && !branch_has_ended (branch);
 }
 
-bool open_is_active (const open_t *self, const branch_id_t *id)
+uint64_t open_active_until_ms (const open_t *self, const branch_id_t *id)
 {
     const branch_t *branch = branch_find (self, id);
-    return branch && branch_is_intact (branch);
+    return branch && branch_is_intact (branch) ? branch->deadline_ms : 0;
 }
 
 bool open_has_any (const open_t *self)
@@ -34,6 +34,13 @@ bool open_has_any (const open_t *self)
     return false;
 }
 
+bool open_is_paused (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = branch_find (self, id);
+    return branch && branch->state == WAITING &&
+           admission_is_paused (branch->permit, self->context->paused_ms);
+}
+
 void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buffer_t *pairs)
 {
     LIST_EACH (&self->open, link) {
@@ -42,9 +49,9 @@ void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buf
             continue;
         if (!branch->permit->is_holder || branch->since_ms > stalled_ms)
             continue;
-        if (branch->permit->since_ms > self->context->paused_ms)
-            continue; /* The branch waits for a planned stop, whose pause ends by itself if it is stuck. */
-        const permit_t *blocker = admission_blocker (self->context->admission[rm], branch->permit);
+        const permit_t *blocker = admission_is_paused (branch->permit, self->context->paused_ms)
+                                      ? context_oldest_permit (self->context)
+                                      : admission_blocker (self->context->admission[rm], branch->permit);
         if (blocker && blocker->granted_ms <= stalled_ms)
             buffer_add (pairs, &(wait_pair_t){branch->id, blocker->id}, sizeof (wait_pair_t));
     }

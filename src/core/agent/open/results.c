@@ -162,6 +162,8 @@ void open_work_done (open_t *self, const work_done_t *done)
         break;
     default:
         ASSERT (done->op == WORK_END);
+        if (branch->error && error_is_lasting_write (&done->error))
+            branch_set_reason (self, branch, &done->error);
         branch_end (self, branch, branch->error ? ROLLED_BACK : COMMITTED);
     }
 }

@@ -66,10 +66,11 @@ void branch_move (open_t *self, branch_t *branch, state_t to)
 
 void branch_set_reason (open_t *self, branch_t *branch, const errinfo_t *error)
 {
-    if (branch->error)
+    if (branch->error && (error_is_lasting_write (branch->error) || !error_is_lasting_write (error)))
         return;
 
-    branch->error = mem_alloc (sizeof *error);
+    if (!branch->error)
+        branch->error = mem_alloc (sizeof *error);
     *branch->error = *error;
     if (error->code == TXC_OK)
         error_set (branch->error, TXC_ERM, "%s", error->text[0] ? error->text : txc_strerror (TXC_ERM));

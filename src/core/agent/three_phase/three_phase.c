@@ -156,7 +156,7 @@ void three_phase_describe (const three_phase_t *self, uint8_t rm, rm_entry_t *en
 
 /* The row is committed before the branch is prepared.  So an agent that finds a prepared branch also finds
  * the participants with which it can end that branch. */
-static void s_join (three_phase_t *self, const branch_id_t *id, const msg_t *prepare)
+static void s_join (three_phase_t *self, const branch_id_t *id, const msg_t *prepare, uint64_t deadline_ms)
 {
     context_t *context = self->context;
     agent_participant_t *participant = participants_add (&self->participants, id, prepare->body);
@@ -166,23 +166,24 @@ static void s_join (three_phase_t *self, const branch_id_t *id, const msg_t *pre
         return;
     }
 
-    participant->deadline_ms = context->now_ms + context->config.timeout_ms;
+    participant->deadline_ms = deadline_ms;
     participant_write (&self->participants, participant, PARTICIPANT_JOINING,
                        (row_state_t){.elected = NUMBER_FIRST}, prepare);
     s_wake_later (self, participant);
 }
 
-bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare, bool is_active)
+bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare,
+                          uint64_t active_until_ms)
 {
     context_t *context = self->context;
     const agent_participant_t *participant = participants_find (&self->participants, id);
-    if (!participant && !is_active)
+    if (!participant && !active_until_ms)
         return false;
 
     if (!context->rms[id->rm].has_rows)
         context_drop (context, prepare, "the agent has not read the database's rows yet");
     else if (!participant)
-        s_join (self, id, prepare);
+        s_join (self, id, prepare, active_until_ms);
     else if (!participant_has_row (participant))
         context_drop (context, prepare, "the participant's row is still being inserted");
     else if (participant->final)
@@ -200,7 +201,7 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
     context_t *context = self->context;
     ASSERT (cast->vote == VOTE_YES || cast->vote == VOTE_READ_ONLY);
 
-    if (three_phase_prepare (self, id, prepare, false))
+    if (three_phase_prepare (self, id, prepare, 0))
         return;
 
     /* A leader that has all yes votes from its own epoch skips the election, and sends PreCommit under

@@ -44,9 +44,11 @@ void three_phase_describe (const three_phase_t *self, uint8_t rm, rm_entry_t *en
 
 /* --- the leader --- */
 
-/* Handles a PREPARE, or returns false if the branch must be asked.  is_active: the branch is open at this
- * agent, and can be prepared.  Then the row is inserted first, and the request comes back as a note. */
-bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare, bool is_active);
+/* Handles a PREPARE, or returns false if the branch must be asked.  Unless active_until_ms is 0, the branch
+ * is open at this agent, and can be prepared until then.  The row is then inserted first, and the request
+ * comes back as a note. */
+bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare,
+                          uint64_t active_until_ms);
 
 /* The branch is prepared or read-only.  Votes yes if this agent has inserted the row. */
 void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *prepare,

@@ -239,6 +239,7 @@ static void s_one_phase_ended (client_parts_t *self, client_tx_t *tx, const msg_
 static void s_canceled (client_tx_t *tx, client_branch_t *branch, const msg_t *message)
 {
     if (message->branch_ended.code != TXC_PENDING) {
+        client_tx_note_lasting_write (tx, message->error);
         branch->phase = BRANCH_ENDED; /* also if the agent does not know the branch */
         return;
     }

@@ -78,6 +78,7 @@ void join_export (client_parts_t *self, const client_event_t *event)
         ticket.seal = session_seal (client_sessions_find (self->sessions, tx->gtrid.session), &tx->gtrid);
 
     ticket.is_serializable = tx->isolation == ISOLATION_SERIALIZABLE;
+    ticket.has_repeatable_read = tx->isolation == ISOLATION_REPEATABLE_READ;
     ticket.call = context_secret_number (self->context);
     ticket.left_ms = client_tx_left_ms (tx, self->context->now_ms);
 
@@ -131,6 +132,8 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event)
     uint64_t most_ms = event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms;
     tx->joined = ticket;
     tx->isolation = ticket->is_serializable ? ISOLATION_SERIALIZABLE : event->isolation;
+    if (ticket->has_repeatable_read && tx->isolation < ISOLATION_REPEATABLE_READ)
+        tx->isolation = ISOLATION_REPEATABLE_READ;
     tx->read_only = event->read_only;
     tx->has_independent_calls = ticket->has_independent_calls;
     tx->part = context_secret_number (self->context);

@@ -651,6 +651,10 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
         client_tx_set_reason (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
                               "an enlisted branch could not begin");
 
+    /* The program has sent its own COMMIT or ROLLBACK.  Another try would do that again. */
+    if (done->status == WORK_ROLLED_BACK && done->error.code == TXC_EREFUSED && done->op != WORK_EXEC)
+        client_tx_set_final_reason (tx, &done->error);
+
     if (done->error.code == TXC_OK)
         return;
 

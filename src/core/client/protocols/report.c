@@ -16,12 +16,12 @@ static bool s_is_commit (client_request_t request)
 }
 
 /* Returns why the transaction is rolled back.  After a failed statement, the first reason may be only a
- * consequence of it.  But a cancellation, or the reason of a transaction that has called services, can forbid
- * another try, and so stays. */
+ * consequence of it.  But a cancellation, a final reason, or the reason of a transaction that has called
+ * services, can forbid another try, and so stays. */
 static errinfo_t s_reason (const client_tx_t *tx)
 {
     const errinfo_t *failure = client_tx_failure (tx);
-    bool must_stay = tx->exported || tx->error.code == TXC_ECANCELED;
+    bool must_stay = tx->exported || tx->error.code == TXC_ECANCELED || tx->is_reason_final;
     errinfo_t reason = failure && !must_stay ? *failure : tx->error;
     client_tx_classify (tx, &reason);
     return reason;

@@ -156,6 +156,25 @@ uint64_t session_low_water_for_agents (const session_t *self)
     return oldest ? oldest->gtrid.n : self->next_n;
 }
 
+/* Tells the leader which transactions still have time.  An agent cannot know that of a prepared branch that
+ * it has only found.  Without memory, the keepalive says nothing of this. */
+static void s_list_in_time (const session_t *self, msg_t *keepalive)
+{
+    uint64_t low = keepalive->session_keepalive.low;
+    size_t size = (self->next_n - low + 7) / 8;
+    keepalive->body = size > 0 ? blob_new (NULL, size) : NULL;
+    keepalive->session_keepalive.next = size > 0 && !keepalive->body ? low : self->next_n;
+    if (!keepalive->body)
+        return;
+
+    uint8_t *bits = memset (blob_edit (keepalive->body), 0, size);
+    LIST_EACH (&self->transactions, link) {
+        const client_tx_t *tx = CONTAINER (link, client_tx_t, session_link);
+        if (tx->gtrid.n >= low && tx->deadline_ms > self->context->now_ms)
+            bits[(tx->gtrid.n - low) / 8] |= (uint8_t) (1u << (tx->gtrid.n - low) % 8);
+    }
+}
+
 /* Sends SESSION_OPEN until the session is open, then KEEPALIVE, and CLOSE until it is closed. */
 static void s_request (session_t *self)
 {
@@ -182,6 +201,7 @@ static void s_request (session_t *self)
         message->session_keepalive.probe = self->probe;
         memcpy (message->session_keepalive.client, self->context->config.client,
                 sizeof message->session_keepalive.client);
+        s_list_in_time (self, message);
     }
 
     uint64_t wait = context_backoff (self->context, self->retry.tries++);

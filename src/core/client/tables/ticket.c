@@ -64,6 +64,8 @@ blob_t *ticket_format (const ticket_t *self)
     line_t line;
     s_put_head (&line, s_ticket, &self->gtrid, self->call);
     s_put_number (&line, self->seal);
+    if (self->has_repeatable_read)
+        line.text[line.size++] = '0';
     s_put_number (&line, self->left_ms);
     s_put_number (&line, self->n_rms);
     for (uint64_t i = 0; i < self->n_rms; i++)
@@ -177,6 +179,7 @@ bool ticket_parse (const char *text, ticket_t *self)
 {
     reader_t reader = s_get_head (text, s_ticket, &self->gtrid, &self->call);
     self->seal = s_get_number (&reader, 0, UINT64_MAX);
+    self->has_repeatable_read = *reader.at == '0';
     self->left_ms = s_get_number (&reader, 1, UINT32_MAX);
     self->n_rms = s_get_number (&reader, 0, BRANCHES_MAX);
     for (uint64_t i = 0; i < self->n_rms; i++)

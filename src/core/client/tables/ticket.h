@@ -10,6 +10,8 @@
  *   txc-ticket-3  GTRID CALL SEAL MS N { RM }*N [ independent ] [ serializable ]
  *   txc-receipt-3 GTRID CALL N { RM TOKEN VOUCHER }*N OUTCOME [ -CODE NATIVE SQLSTATE RM TEXT | readers ]
  *
+ * With REPEATABLE READ, MS begins with a 0.  The library of 0.6 would refuse a further word.
+ *
  * A receipt has the error unless OUTCOME is 0.  Only the receipt for a serializable ticket can say "readers",
  * because the library of 0.5 knows neither word.  An empty word is written as "?".
  */
@@ -29,6 +31,7 @@ typedef struct ticket {
     char rms[BRANCHES_MAX][RM_NAME_MAX + 1]; /* these already have a branch of the transaction */
     bool has_independent_calls;              /* the option of the root */
     bool is_serializable;
+    bool has_repeatable_read; /* the caller has asked for exactly this level */
 } ticket_t;
 
 typedef struct receipt_branch {

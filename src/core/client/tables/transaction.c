@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/protocol/work.h"
 
 enum { QUEUED_MS = 50 }; /* A first statement that takes longer may be waiting for a connection. */
 
@@ -235,6 +236,26 @@ void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, co
     if (tx->error.code == TXC_OK)
         tx->error.code = code;
     client_tx_classify (tx, &tx->error);
+}
+
+void client_tx_set_final_reason (client_tx_t *tx, const errinfo_t *error)
+{
+    bool is_mixed = tx->callee_outcome != TXC_OK || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
+    if (tx->is_reason_final || is_mixed)
+        return;
+
+    tx->is_reason_final = true;
+    tx->error = *error;
+}
+
+void client_tx_note_lasting_write (client_tx_t *tx, const errinfo_t *error)
+{
+    if (!error || !error_is_lasting_write (error) || tx->is_reason_final)
+        return;
+
+    if (!error_is_lasting_write (&tx->error))
+        tx->failed_statement = -1; /* That statement has caused another error. */
+    client_tx_set_final_reason (tx, error);
 }
 
 void client_tx_classify (const client_tx_t *tx, errinfo_t *error)

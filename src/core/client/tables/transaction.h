@@ -262,7 +262,8 @@ typedef struct client_tx {
     int outcome;     /* the final answer of leader or agent; the library may still have to end branches */
     int code;        /* the answer to the application */
     errinfo_t error; /* why the transaction did not commit */
-    errinfo_t waits; /* why the answer is delayed, as the leader or an agent has said */
+    bool is_reason_final; /* `error` forbids another try, so no other reason of a rollback replaces it */
+    errinfo_t waits;      /* why the answer is delayed, as the leader or an agent has said */
 } client_tx_t;
 
 /* True if a branch of the transaction is in this state. */
@@ -304,6 +305,13 @@ void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms);
 
 /* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text);
+
+/* Makes this error, which forbids another try, the reason of the rollback.  An earlier reason stays only if
+ * it is final, too, or explains a mixed outcome. */
+void client_tx_set_final_reason (client_tx_t *tx, const errinfo_t *error);
+
+/* Takes an agent's error as the final reason if it tells of a lasting write.  error can be NULL. */
+void client_tx_note_lasting_write (client_tx_t *tx, const errinfo_t *error);
 
 /* Corrects the code of an error of this transaction.  A refused write is retryable, as a sign of a failover.
  * But in a read-only transaction each try fails, so there it becomes TXC_EREFUSED. */

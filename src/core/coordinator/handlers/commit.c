@@ -21,7 +21,7 @@
 
 /* Handles a commit request for a transaction that is already rolled back.  This leader does not know how the
  * branches have ended, so it asks them.  Returns false if the client does not need to know. */
-static bool s_roll_back_again (leadership_t *self, const msg_t *message)
+static bool s_roll_back_again (leadership_t *self, const msg_t *message, const errinfo_t *reason)
 {
     if ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body)
         return false;
@@ -36,13 +36,7 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
     if (message->body && !message->denied) /* The reason could name entries that the client may not read. */
         kv_records_set_reason (self, gtx, message->body, false);
 
-    /* The Abort record has no reason.  Without one, the program could not know that another try is safe. */
-    errinfo_t error;
-    error_set (&error, TXC_EBRANCH,
-               "the transaction was rolled back before this request: by a former leader, by an operator, or "
-               "because a called service's branch was prepared for longer than agent/branch_timeout");
-    gtx_set_reason (gtx, &error);
-
+    gtx_set_reason (gtx, reason);
     phase2_rolled_back (self, gtx);
     return true;
 }
@@ -134,9 +128,17 @@ static bool s_answer_repeated (leadership_t *self, const msg_t *message)
 
     decision_t decision;
     bool decided = state_recall (self->state, &message->gtrid, &decision);
-    if (decided && (decision.commit || !s_roll_back_again (self, message)))
+    if (!decided)
+        return false;
+
+    /* The Abort record has no reason.  Without one, the program could not know that another try is safe. */
+    errinfo_t reason;
+    error_set (&reason, TXC_EBRANCH,
+               "the transaction was rolled back before this request: by a former leader, by an operator, or "
+               "because its time-out, or the limit of its key (timeout= in the keyring), has passed");
+    if (decision.commit || !s_roll_back_again (self, message, &reason))
         replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
-    return decided;
+    return true;
 }
 
 /* True if the branches of this commit request can decide without the group. */
@@ -204,8 +206,11 @@ static void s_refuse_late (leadership_t *self, const msg_t *message, absence_t m
     }
 
     bool needs_record = message->commit.n_branches >= 2 || message->gtrid.recorded || message->body;
-    s_refuse (self, message, needs_record ? TXC_ROLLED_BACK : TXC_UNKNOWN,
-              "the session was closed before the transaction was decided");
+    errinfo_t reason;
+    error_set (&reason, needs_record ? TXC_ROLLED_BACK : TXC_UNKNOWN,
+               "the session was closed before the transaction was decided");
+    if (!needs_record || message->body || !s_roll_back_again (self, message, &reason))
+        s_refuse (self, message, reason.code, reason.text);
 }
 
 /* Checks that a transaction without an outcome can still get one.  If not, refuses the request. */

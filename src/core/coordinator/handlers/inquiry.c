@@ -13,6 +13,7 @@
 #include "core/coordinator/protocols/replies.h"
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
+#include "core/coordinator/tables/sessions.h"
 
 static msg_t *s_reply (leadership_t *self, const msg_t *query, msg_type_t type)
 {
@@ -160,13 +161,18 @@ static void s_answer_finished (leadership_t *self, const msg_t *query, const dec
         s_tell_ended (self, query, TXC_OK);
 }
 
-static bool s_is_overdue (const leadership_t *self, const msg_inquiry_t *inquiry)
+/* An agent knows the time-out only of a branch that it has run.  It gives no age for a branch that is open
+ * on an application's connection, or that may be a forgery. */
+static bool s_is_overdue (const leadership_t *self, const msg_t *query)
 {
-    return inquiry->age_ms > (inquiry->timeout_ms ? inquiry->timeout_ms : self->context->config.timeout_ms);
+    uint64_t age_ms = query->inquiry.age_ms;
+    if (query->inquiry.timeout_ms)
+        return age_ms > query->inquiry.timeout_ms;
+    return age_ms > 0 && sessions_is_overdue (self->sessions, &query->gtrid, age_ms);
 }
 
 /* A commit request chooses its own time-out.  It must not thereby keep a callee's rows locked for longer than
- * the cluster allows, whether it lists that branch or not. */
+ * its key allows, whether it lists that branch or not. */
 static void s_limit_voting (leadership_t *self, const msg_t *query, gtx_t *gtx)
 {
     if (gtx->state != GTX_PREPARING || gtx->gtrid.mode != MODE_2PC)
@@ -174,14 +180,14 @@ static void s_limit_voting (leadership_t *self, const msg_t *query, gtx_t *gtx)
 
     int index = gtx_find (gtx, query->rm, query->token);
     bool is_callers = index >= 0 && !gtx->branches[index].ref.voucher;
-    if (!is_callers && s_is_overdue (self, &query->inquiry))
+    if (!is_callers && s_is_overdue (self, query))
         gtx->deadline_ms = self->context->now_ms;
 }
 
 /* Nobody has asked for the commit yet.  If the transaction's time-out has passed, it is aborted now. */
 static void s_answer_open (leadership_t *self, const msg_t *query, evidence_t evidence)
 {
-    if (!s_is_overdue (self, &query->inquiry)) {
+    if (!s_is_overdue (self, query)) {
         s_reply (self, query, MSG_INQUIRY_PENDING)->inquiry_pending =
             (msg_inquiry_pending_t){.code = TXC_PENDING, .is_open = true};
         return;

@@ -106,6 +106,28 @@ static bool s_has_marker (const leadership_t *self, const branch_ref_t *branch)
     return branch->marked || !offer || offer->markers;
 }
 
+/* Answers and frees the application's request, whose place an operator's commit takes.  The operator's list
+ * has every branch that the databases still show. */
+static void s_answer_replaced (leadership_t *self, gtx_t *gtx, const resolution_t *request)
+{
+    uint32_t n_left = 0;
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (gtx->branches[i].vote != VOTE_READ_ONLY && s_has_marker (self, &gtx->branches[i].ref))
+            n_left++;
+    for (uint32_t i = 0; i < request->n_branches && n_left > 0; i++)
+        if (gtx_find (gtx, request->branches[i].rm, request->branches[i].token) >= 0)
+            n_left--;
+
+    errinfo_t error;
+    error_set (
+        &error, n_left > 0 ? TXC_MIXED : TXC_HAZARD,
+        "a branch has committed without a recorded decision, and an operator has had those committed that "
+        "were left: see txctl damage");
+    gtx_set_reason (gtx, &error);
+    replies_answer_waiting (self, gtx, error.code);
+    gtx_table_remove (self->table, gtx);
+}
+
 /* The log has no outcome, but a branch has committed.  Only a commit of the others keeps them together.  A
  * branch that somebody has rolled back has left no trace, so the outcome is recorded as a hazard.  False: the
  * log cannot take this record. */
@@ -124,7 +146,7 @@ static bool s_resolve_committed (leadership_t *self, const resolution_t *request
     if (requested && !s_waits_in_vain (self, requested))
         return false;
     if (requested)
-        phase2_unknown (self, requested);
+        s_answer_replaced (self, requested, request);
 
     gtx_t *gtx = gtx_new (gtrid, request->n_branches, request->branches, self->context->now_ms);
     gtx->by_operator = true;

@@ -9,15 +9,19 @@
 #include "core/coordinator/protocols/replies.h"
 #include "core/coordinator/tables/gtx_table.h"
 
-/* Asks the branches that were prepared how they have ended, although an Abort is recorded already: somebody
+static bool s_has_prepared (const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++)
+        if (message->rollback.branches[i].vote == VOTE_YES)
+            return true;
+    return false;
+}
+
+/* Asks the branches that were prepared how they have ended, although the rollback is final already: somebody
  * may have committed one by hand.  False: there is no such branch. */
 static bool s_roll_back_again (leadership_t *self, const msg_t *message)
 {
-    bool has_prepared = false;
-    for (uint32_t i = 0; i < message->rollback.n_branches; i++)
-        if (message->rollback.branches[i].vote == VOTE_YES)
-            has_prepared = true;
-    if (!has_prepared)
+    if (!s_has_prepared (message))
         return false;
 
     gtx_t *gtx = phase2_begin_again (self, message, message->rollback.branches, message->rollback.n_branches);
@@ -50,6 +54,20 @@ static void s_abort (leadership_t *self, const msg_t *message)
                             message->rollback.branches, message->route);
 }
 
+/* The log may have had the report that somebody has committed a prepared branch by hand.  Its marker was then
+ * swept, so no database can tell any more. */
+static void s_answer_forgotten (leadership_t *self, const msg_t *message)
+{
+    errinfo_t error;
+    error_set (&error, TXC_UNKNOWN,
+               "txcoord has not committed the transaction, but no longer knows whether somebody has "
+               "committed a prepared branch by hand: see txctl damage");
+    if (s_has_prepared (message))
+        replies_answer (self, message->route, &message->gtrid, TXC_UNKNOWN, &error);
+    else
+        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+}
+
 /* A library sends ROLLBACK only if it has never asked for the commit.  So no branch has become a participant,
  * and no forgotten or lost record can be a Commit. */
 static void s_answer_missing (leadership_t *self, const msg_t *message)
@@ -62,10 +80,15 @@ static void s_answer_missing (leadership_t *self, const msg_t *message)
         s_abort (self, message);
         break;
     case ABSENCE_FORGOTTEN:
+        s_answer_forgotten (self, message);
+        break;
     case ABSENCE_LOST:
+        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+        break;
     case ABSENCE_UNCHECKED:
     case ABSENCE_ABORTED:
-        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+        if (!s_roll_back_again (self, message))
+            replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
         break;
     case ABSENCE_PARTICIPANTS_DECIDE:
     case ABSENCE_UNREPORTED:

@@ -215,16 +215,23 @@ static void s_question (s_sweep_t *sweep, const s_row_t *row)
 
 static void s_accept_or_question (s_sweep_t *sweep, const s_rows_t *rows)
 {
+    database_check_t *database = sweep->database;
     bool must_learn = false;
-    for (size_t i = 0; i < rows->count; i++) {
-        if (rows->rows[i].verdict == VERDICT_UNEXPLAINED) {
-            s_question (sweep, &rows->rows[i]);
-            return;
-        }
-        if (rows->rows[i].verdict == VERDICT_UNLEARNED)
+    database->n_unexplained = 0;
+    for (size_t i = 0; i < rows->count && database->n_unexplained < UNEXPLAINED_MAX; i++) {
+        const s_row_t *row = &rows->rows[i];
+        if (row->verdict == VERDICT_UNLEARNED)
             must_learn = true;
+        if (row->verdict != VERDICT_UNEXPLAINED)
+            continue;
+
+        if (database->n_unexplained == 0)
+            s_question (sweep, row);
+        database->unexplained_tokens[database->n_unexplained++] = row->marker.token;
     }
-    sweep->database->check = must_learn ? CHECK_RUNNING : CHECK_PASSED;
+
+    if (database->n_unexplained == 0)
+        database->check = must_learn ? CHECK_RUNNING : CHECK_PASSED;
 }
 
 /* Handles the markers that no sweep would delete.  A commit by hand gets a Heuristic record, which makes its

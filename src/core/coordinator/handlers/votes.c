@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "core/coordinator/context.h"
+#include "core/coordinator/protocols/heuristic.h"
 #include "core/coordinator/protocols/last.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
@@ -94,6 +95,22 @@ static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg
            !s_is_held_back (self, gtx, message->rm);
 }
 
+/* A branch is gone that an earlier leader may have had prepared.  Then somebody may have ended the others by
+ * hand, too, so the answer to a rollback waits for their reports (gtx_is_awaited). */
+static void s_await_unvoted (const leadership_t *self, gtx_t *gtx)
+{
+    const state_session_t *session = state_session (self->state, gtx->gtrid.session);
+    if (!session || session->slot > self->context->lead_slot)
+        return;
+
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx_branch_t *branch = &gtx->branches[i];
+        if (branch->vote == VOTE_NONE && branch->ref.vote == VOTE_NONE &&
+            state_rm (self->state, branch->ref.rm))
+            branch->ref.vote = VOTE_YES;
+    }
+}
+
 void votes_receive (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_VOTE);
@@ -110,6 +127,8 @@ void votes_receive (leadership_t *self, const msg_t *message)
         last_vote (self, gtx, message);
         return;
     }
+    if (index >= 0 && message->vote.vote == VOTE_YES && message->vote.marked && !gtx_is_committed (gtx))
+        gtx->branches[index].ref.vote = VOTE_YES; /* Also a late yes makes a rollback wait for its branch. */
     if (index < 0 || !is_this_epoch || gtx->state != GTX_PREPARING) {
         context_reject (self->context, message, "nobody waits for this vote");
         return;
@@ -121,7 +140,12 @@ void votes_receive (leadership_t *self, const msg_t *message)
         epoch_compare (message->vote.cast, self->context->epoch) != 0) {
         /* The branch is prepared, but it has voted for an earlier leader, which may have sent PreCommit. */
         branch->ref.vote = VOTE_YES;
-        protocol->terminate (self, gtx);
+
+        /* While a marker of this transaction questions the log, the group abstains.  It goes on asking for
+         * votes, which may show that the transaction is torn. */
+        if (!heuristic_unrecorded_commit (self, gtx) ||
+            log_trust (self->trust, &gtx->gtrid) >= TRUST_UNCHECKED)
+            protocol->terminate (self, gtx);
         return;
     }
 
@@ -154,8 +178,12 @@ void votes_receive (leadership_t *self, const msg_t *message)
             /* An abort is not safe yet: the branch may have committed, and a sweep may have deleted the
              * marker. */
             branch->vote = VOTE_NONE;
+            if (message->vote.is_absent)
+                heuristic_tell_if_torn (self, gtx, branch);
             break;
         }
+        if (message->vote.is_absent)
+            s_await_unvoted (self, gtx);
         gtx_set_reason (gtx, message->error);
         protocol->give_up (self, gtx);
         break;

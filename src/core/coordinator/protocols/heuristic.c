@@ -4,6 +4,12 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/context.h"
+#include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+/* A missing branch is requested so often, for about 3 s, because its prepare may still be on its way. */
+enum { TORN_TRIES = 6 };
 
 void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur,
                         const char *text, witness_t witness)
@@ -59,6 +65,29 @@ void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *bra
 
     heuristic_propose (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,
                        message->error ? message->error->text : "", WITNESS_AGENT);
+}
+
+const gtx_branch_t *heuristic_unrecorded_commit (const leadership_t *self, const gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (gtx->branches[i].has_committed || databases_shows_commit (self->databases, &gtx->branches[i].ref))
+            return &gtx->branches[i];
+    return NULL;
+}
+
+void heuristic_tell_if_torn (leadership_t *self, gtx_t *gtx, const gtx_branch_t *opponent)
+{
+    const gtx_branch_t *committed = heuristic_unrecorded_commit (self, gtx);
+    if (!committed || gtx->state != GTX_PREPARING || opponent->retry.tries < TORN_TRIES)
+        return;
+
+    errinfo_t error;
+    error_set (&error, TXC_MIXED,
+               "%s has committed its branch without a recorded decision, and %s has refused a commit: see "
+               "txctl status",
+               committed->ref.rm, opponent->ref.rm);
+    replies_answer (self, gtx->route, &gtx->gtrid, TXC_MIXED, &error);
+    gtx_table_forget (self->table, gtx);
 }
 
 bool heuristic_is_news (const msg_t *inquiry, const decision_t *decision)

@@ -36,4 +36,12 @@ bool heuristic_is_news (const msg_t *inquiry, const decision_t *decision);
 /* Takes PHASE2_DONE.  If an operator had answered for the branch, records the agent's report instead. */
 void heuristic_seen (leadership_t *self, const msg_t *message);
 
+/* Returns a branch of this undecided transaction that has committed, or NULL. */
+const gtx_branch_t *heuristic_unrecorded_commit (const leadership_t *self, const gtx_t *gtx);
+
+/* The opponent cannot commit, but the leader may not abort, because its log could be an older copy.  If a
+ * branch has committed, no decision makes the transaction whole.  The client is then told "mixed", and gtx is
+ * freed.  Nothing is recorded, so that the marker goes on questioning the log. */
+void heuristic_tell_if_torn (leadership_t *self, gtx_t *gtx, const gtx_branch_t *opponent);
+
 #endif

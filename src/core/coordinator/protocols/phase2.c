@@ -45,12 +45,10 @@ void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
 }
 
 /* True if the client's answer must still wait.  "Rolled back" is true only when every branch that had voted
- * yes has reported its rollback.  The answer does not wait if the session is closed, or if the client wants
- * only the decision. */
-static bool s_answer_waits (const leadership_t *self, const gtx_t *gtx)
+ * yes has reported its rollback.  The answer does not wait if the client wants only the decision. */
+static bool s_answer_waits (const gtx_t *gtx)
 {
-    return gtx->answer == TXC_PENDING && gtx_is_awaited (gtx) && !gtx->decision_logged &&
-           state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN;
+    return gtx->answer == TXC_PENDING && gtx_is_awaited (gtx) && !gtx->decision_logged;
 }
 
 static void s_aborting_done (leadership_t *self, gtx_t *gtx)
@@ -70,7 +68,8 @@ static void s_aborting_done (leadership_t *self, gtx_t *gtx)
 
 static bool s_aborting_is_over (const leadership_t *self, const gtx_t *gtx)
 {
-    if (s_answer_waits (self, gtx))
+    /* The client of a closed session may be dead, so its answer waits only while the orders are repeated. */
+    if (s_answer_waits (gtx) && state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
         return false;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (orders_needed_by (self, gtx, &gtx->branches[i]) != MSG_NONE &&
@@ -96,10 +95,11 @@ void phase2_rolled_back (leadership_t *self, gtx_t *gtx)
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
     gtx->times.decided_ms = self->context->now_ms;
 
-    if (state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
+    /* `recovered` means that the client has just asked. */
+    if (gtx->recovered || state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
         s_leave_to_library (self, gtx);
 
-    if (!s_answer_waits (self, gtx))
+    if (!s_answer_waits (gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     else if (gtx_is_with_library (gtx))
         replies_tell_decision (self, gtx);
@@ -156,8 +156,9 @@ gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branc
                            uint32_t n_branches)
 {
     const state_session_t *session = state_session (self->state, request->gtrid.session);
-    bool is_open = session && !session->closed; /* the history can outlive the session */
-    if (!is_open || n_branches > BRANCHES_MAX || gtx_table_is_full (self->table))
+    if (!session) /* The history can outlive the session. */
+        return NULL;
+    if (n_branches > BRANCHES_MAX || !gtx_table_has_room_for (self->table, session->number))
         return NULL;
 
     gtx_t *gtx = gtx_new (&request->gtrid, n_branches, branches, self->context->now_ms);

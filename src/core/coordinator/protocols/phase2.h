@@ -46,8 +46,9 @@ void phase2_propose_abort (leadership_t *self, gtx_t *gtx);
 void phase2_begin_abort (leadership_t *self, const state_session_t *session, const gtrid_t *gtrid,
                          uint32_t n_branches, const branch_ref_t *branches, uint64_t route);
 
-/* An Abort is recorded, but this leader does not know how these branches have ended.  Returns a new
- * transaction for phase2_rolled_back, or NULL if the session is closed or there is no room. */
+/* An Abort or the close of the session is recorded, but this leader does not know how these branches have
+ * ended.  Returns a new transaction for phase2_rolled_back, or NULL if the log has forgotten the session or
+ * there is no room. */
 gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branch_ref_t *branches,
                            uint32_t n_branches);
 

@@ -8,6 +8,7 @@
 #include "core/coordinator/tables/log_trust.h"
 #include "core/protocol/roster.h"
 #include "core/coordinator/context.h"
+#include "core/coordinator/protocols/heuristic.h"
 #include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
@@ -462,6 +463,8 @@ static void s_on_answer (leadership_t *self, gtx_t *gtx, const msg_t *message)
         /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
         if (s_believes (self, gtx, message))
             s_learn (self, gtx, message->participant.vote);
+        else if (!message->participant.is_refusal)
+            heuristic_tell_if_torn (self, gtx, &gtx->branches[index]);
         return;
     }
 

@@ -49,6 +49,15 @@ const database_check_t *databases_known (const databases_t *self, const state_rm
     return rm && rm->number <= self->n_checks ? &self->checks[rm->number - 1] : &unchecked;
 }
 
+bool databases_shows_commit (const databases_t *self, const branch_ref_t *branch)
+{
+    const database_check_t *database = databases_known (self, state_rm (self->state, branch->rm));
+    for (uint32_t i = 0; database->check == CHECK_FAILED_MARKER && i < database->n_unexplained; i++)
+        if (database->unexplained_tokens[i] == branch->token)
+            return true;
+    return false;
+}
+
 database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm)
 {
     if (rm->number > self->n_checks) {

@@ -31,6 +31,8 @@ typedef enum check {
     CHECK_FAILED_MARKER  /* the log cannot explain one of the database's markers: RM_STATE_QUESTIONED */
 } check_t;
 
+enum { UNEXPLAINED_MAX = 64 };
+
 /* This leader's knowledge of a database, which is not in the log. */
 typedef struct database_check {
     uint8_t check;            /* check_t */
@@ -42,6 +44,8 @@ typedef struct database_check {
     errinfo_t error;          /* why the check has failed */
     gtrid_t unexplained;      /* with token: the marker of CHECK_FAILED_MARKER */
     uint64_t token;
+    uint32_t n_unexplained; /* the tokens of that marker, and of further ones like it */
+    uint64_t unexplained_tokens[UNEXPLAINED_MAX];
     uint64_t lacks_position; /* after a failed check: the log may lack values from this position on */
 
     uint64_t rival_lock;     /* of an agent that is not chosen, and seems to hold a lock, too */
@@ -59,6 +63,9 @@ void databases_destroy (databases_t **self_p);
 
 /* Returns the check of a database.  It is all 0 if rm is NULL, or was not checked yet. */
 const database_check_t *databases_known (const databases_t *self, const state_rm_t *rm);
+
+/* True if the database questions the log, and has this branch as committed without an outcome. */
+bool databases_shows_commit (const databases_t *self, const branch_ref_t *branch);
 
 /* Returns the check of a database for sweep.c, which carries it out and writes its result. */
 database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm);

@@ -79,7 +79,8 @@ static bool s_is_party (const lock_party_t *one, const lock_party_t *other)
 static uint64_t s_since (const rm_waits_t *before, const lock_wait_t *wait, uint64_t now_ms)
 {
     for (uint32_t i = 0; before && i < before->n; i++)
-        if (s_is_party (&before->waits[i].wait.waiter, &wait->waiter) &&
+        if (before->waits[i].wait.is_paused == wait->is_paused &&
+            s_is_party (&before->waits[i].wait.waiter, &wait->waiter) &&
             s_is_party (&before->waits[i].wait.blocker, &wait->blocker))
             return before->waits[i].since_ms;
     return now_ms;
@@ -189,13 +190,13 @@ static void s_connect (graph_t *self)
 }
 
 /* Tells the agent to roll back a branch of the victim.  waits: the branch waits for `other`; false: other
- * branches wait for it. */
-static void s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *party, bool waits,
-                         const gtrid_t *other)
+ * branches wait for it.  Returns the message, or NULL if the agent has no route. */
+static msg_t *s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *party, bool waits,
+                           const gtrid_t *other)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
     if (!agent || !agent->route)
-        return;
+        return NULL;
 
     msg_t *message = update_message (self->context->update, MSG_DEADLOCK, agent->route);
     message->epoch = self->context->epoch;
@@ -205,6 +206,7 @@ static void s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *p
     message->deadlock.statement = party->statement;
     message->deadlock.waits = waits;
     message->deadlock.other = *other;
+    return message;
 }
 
 /* Rolls back the victim's waiting branch, and also those of its branches that others wait for.  So the others
@@ -260,8 +262,28 @@ static bool s_existed_at_once (edge_t *const *cycle, uint32_t n, const edge_t *n
     return true;
 }
 
+/* A cycle through the pause of a stopping agent needs no victim, because that agent can let the waiter begin.
+ * False: the cycle has no such wait. */
+static bool s_end_pause (deadlock_t *self, edge_t *const *cycle, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        const lock_wait_t *wait = &cycle[i]->reported->wait;
+        if (!wait->is_paused)
+            continue;
+
+        msg_t *message = s_roll_back (self, cycle[i]->rm->rm, &wait->waiter, false, &wait->blocker.gtrid);
+        if (message)
+            message->deadlock.ends_pause = true;
+        return true;
+    }
+    return false;
+}
+
 static void s_break (deadlock_t *self, const graph_t *graph, edge_t *const *cycle, uint32_t n)
 {
+    if (s_end_pause (self, cycle, n))
+        return;
+
     const edge_t *victim = cycle[0], *newest = cycle[0];
     if (n == 1) {
         s_end_wait_for_sibling (self, victim);

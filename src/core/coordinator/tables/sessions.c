@@ -28,6 +28,14 @@ typedef struct opening {
     uint64_t nonce;
 } opening_t;
 
+/* What the latest keepalive has said of the time-outs; see SessionKeepalive in txcoord.proto. */
+typedef struct time_outs {
+    uint64_t low, next;
+    blob_t *in_time;
+    uint32_t limit_ms;         /* of the client's key; 0: none */
+    uint64_t awaited_until_ms; /* until then, the first keepalive can still come; 0: it has come */
+} time_outs_t;
+
 /* Each session of the applied state has a lease, also after its close. */
 typedef struct lease {
     hash_node_t node;
@@ -40,6 +48,7 @@ typedef struct lease {
     uint64_t proposed_low;            /* of the last proposed LowWater record */
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
+    time_outs_t time_outs;
 } lease_t;
 
 struct sessions {
@@ -80,6 +89,12 @@ static lease_t *s_add_lease (sessions_t *self, const state_session_t *session)
     return lease;
 }
 
+static void s_free_lease (lease_t *lease)
+{
+    blob_destroy (&lease->time_outs.in_time);
+    free (lease);
+}
+
 /* Frees the leases of the sessions that the state has forgotten.  This visits all leases, so it waits until
  * half of them can go. */
 static void s_free_forgotten (sessions_t *self)
@@ -91,7 +106,7 @@ static void s_free_forgotten (sessions_t *self)
         if (state_session (self->state, lease->session))
             continue;
         hash_remove (&self->leases, &lease->node);
-        free (lease);
+        s_free_lease (lease);
     }
 }
 
@@ -117,6 +132,7 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
         /* The client may count on a longer lease that an earlier leader has given. */
         lease->until_ms = self->context->now_ms + kv_session_info (self->state->kv, session->number).lease_ms;
         sessions_renew (self, session);
+        lease->time_outs.awaited_until_ms = lease->until_ms;
     }
 
     return self;
@@ -130,7 +146,7 @@ void sessions_destroy (sessions_t **self_p)
         return;
 
     HASH_EACH (&self->leases, lease_t, lease)
-        free (lease);
+        s_free_lease (lease);
 
     hash_fini (&self->leases);
     LIST_EACH (&self->openings, link)
@@ -370,8 +386,40 @@ void sessions_open_applied (sessions_t *self, const state_session_t *session, ui
     lease->route = opening.route;
     lease->peer = opening.peer;
     sessions_renew (self, session);
+    lease->time_outs.awaited_until_ms = lease->until_ms;
     if (opening.route)
         s_send_opened (self, session, opening.route);
+}
+
+/* An overtaken keepalive does no harm: a transaction that has run out of time never gets more. */
+static void s_take_time_outs (lease_t *lease, const msg_t *keepalive)
+{
+    blob_destroy (&lease->time_outs.in_time);
+    lease->time_outs = (time_outs_t){.low = keepalive->session_keepalive.low,
+                                     .next = keepalive->session_keepalive.next,
+                                     .in_time = blob_ref (keepalive->body),
+                                     .limit_ms = keepalive->grant.timeout_ms};
+}
+
+bool sessions_is_overdue (const sessions_t *self, const gtrid_t *gtrid, uint64_t age_ms)
+{
+    const lease_t *lease = s_find (self, gtrid->session);
+    const time_outs_t *told = lease ? &lease->time_outs : &(time_outs_t){0};
+    bool is_old = age_ms > self->context->config.timeout_ms;
+    if (self->context->now_ms < told->awaited_until_ms)
+        return false;
+    if (told->next == 0)
+        return is_old;
+    if (is_old && told->limit_ms && age_ms > told->limit_ms)
+        return true;
+    if (gtrid->n >= told->next) /* It has begun after the keepalive. */
+        return false;
+
+    /* Below the low-water mark, the transaction is decided, and the log will say so by itself. */
+    if (gtrid->n < told->low)
+        return is_old;
+    uint64_t i = gtrid->n - told->low;
+    return i / 8 >= blob_size (told->in_time) || !(blob_data (told->in_time)[i / 8] >> i % 8 & 1);
 }
 
 void sessions_keepalive (sessions_t *self, const msg_t *message)
@@ -385,6 +433,7 @@ void sessions_keepalive (sessions_t *self, const msg_t *message)
         lease->route = message->route;
         lease->peer = s_peer (message);
         copy_text (lease->client, sizeof lease->client, message->session_keepalive.client);
+        s_take_time_outs (lease, message);
         if (lease->state == LEASE_RUNNING)
             sessions_renew (self, session);
         sessions_take_low_water (self, session, message->session_keepalive.low, true);
@@ -466,6 +515,7 @@ void sessions_close (sessions_t *self, const msg_t *message)
 void sessions_tell_closed (sessions_t *self, const state_session_t *session)
 {
     INVARIANT (session->closed);
+    blob_destroy (&s_lease (self, session)->time_outs.in_time);
     s_send_alive (self, session, session->number, s_lease (self, session)->route);
 }
 

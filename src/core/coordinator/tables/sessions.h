@@ -57,6 +57,11 @@ void sessions_open_applied (sessions_t *self, const state_session_t *session, ui
 /* Handles SESSION_KEEPALIVE. */
 void sessions_keepalive (sessions_t *self, const msg_t *message);
 
+/* True if a prepared branch of this age has had its time.  That is the time-out of its transaction, as the
+ * client tells it, or transaction/timeout if the client does not.  The limit of the client's key cuts it
+ * short, but not below transaction/timeout. */
+bool sessions_is_overdue (const sessions_t *self, const gtrid_t *gtrid, uint64_t age_ms);
+
 /* See replica_client. */
 const char *sessions_client (const sessions_t *self, uint64_t session);
 

@@ -368,6 +368,17 @@ def test_the_time_out_of_a_root_that_hangs_frees_the_rows(call):
         assert call.is_undone()
 
 
+@pytest.mark.parametrize("asked, own, level", [
+    ("repeatable_read", "default", "repeatable read"), ("repeatable_read", "serializable", "serializable"),
+    ("default", "default", "read committed")])
+@only_postgres
+def test_a_service_has_at_least_the_isolation_level_of_its_caller(call, asked, own, level):
+    with contextlib.closing(call.caller.begin(isolation=asked)) as tx, call.joined(tx.export(), isolation=own):
+        cursor = call.connection.cursor()
+        cursor.execute("SHOW transaction_isolation")
+        assert cursor.fetchone() == (level,)
+
+
 @only_postgres
 def test_a_root_that_works_on_leaves_the_cluster_healthy(call):
     call.tx.reattach(call.serve())

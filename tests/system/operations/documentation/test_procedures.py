@@ -223,8 +223,7 @@ def template():
                           MariadbRestore, LogRestore, MachineRestore], ids=lambda kind: kind.title or
                          kind.restore)
 def test_procedure(kind, template):
-    settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12,
-                "agent": "    branch_timeout = 20s\n    drain_timeout = 1s"}
+    settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12, "agent": "    drain_timeout = 1s"}
     with Cluster(settings=settings, agents=kind.agents) as cluster:
         case = kind(cluster)
         start(cluster, case, template)

@@ -284,22 +284,21 @@ def test_a_program_is_not_told_rolled_back_after_both_branches_were_committed_by
         assert client.outcome(waiting.gtrid) != txcoord.Code.ROLLED_BACK
 
 
-@pytest.mark.slow
-def test_opposite_endings_by_hand_are_resolved_while_the_program_waits(cluster):
-    cluster.start_coordinator("--crash-at", "append.before.COMMIT")
+@pytest.mark.parametrize("mode, crash_at", [
+    ("2pc", "append.before.COMMIT"), pytest.param("3pc", "send.before.PRE_DECIDE", marks=pytest.mark.slow)])
+def test_opposite_endings_by_hand_are_told_mixed_to_the_program_that_waits(cluster, mode, crash_at):
+    cluster.start_coordinator("--crash-at", crash_at)
     cluster.wait_ready()
-    waiting = Transfer(cluster, "2pc")
+    waiting = Transfer(cluster, mode)
     poll(lambda: not cluster.processes["txcoord"].running(), 30, "the coordinator dies before it has decided")
+    cluster.processes["agent_pg"].kill()  # The participants of a three-phase commit would end the branches.
     end_in_postgres(cluster, "COMMIT")
     end_in_mariadb(cluster, "ROLLBACK")
+    cluster.start_agent("pg")
     cluster.start_coordinator()
-    problem = await_problem(cluster, f"bank_pg has committed {waiting.gtrid}")
-    poll(lambda: cluster.rms()["bank_my"]["rm_state"] == "accepted" and waiting.gtrid in cluster.txctl("list")[1], 30,
-         "the program has repeated its request")
-    assert "the commit is recorded" in follow(cluster, problem)
     code, said = waiting.outcome()
-    assert code != 0 and "rolled back" not in said.lower().replace("_", " "), said
-    await_problem(cluster, f"{waiting.gtrid} may be mixed")
+    assert code != 0 and "mixed" in said.lower() and "bank_pg has committed its branch" in said, said
+    await_problem(cluster, waiting.gtrid)
     assert "acknowledge" in follow_until_healthy(cluster)
 
 

@@ -51,9 +51,8 @@ class Site(Bank):
                     if branch["gtrid"] == gtrid]
         return int(poll(find, 30, "the agent knows the branch")[0], 16)
 
-    def restart_and_wait(self, name, branch_timeout="60s"):
-        """A restarted agent applies its branch_timeout to each prepared branch that it finds."""
-        self.settings["agent"] = f"    branch_timeout = {branch_timeout}"
+    def restart_and_wait(self, name):
+        """A restarted agent asks the leader at once about each prepared branch that it finds."""
         self.restart(name)
         self.wait_ready(30)
 
@@ -294,7 +293,7 @@ def test_a_transaction_under_a_clients_id_does_not_roll_it_back(site, shop, kind
     with shop.begin(timeout=60) as tx:
         prepare_as_guest(site, kind, name_of(kind, tx.gtrid, 7))
         await_remedy(site, kind)
-        site.restart_and_wait(f"agent_{kind}", branch_timeout="100ms")
+        site.restart_and_wait(f"agent_{kind}")
         move(tx, next(site.accounts))
     follow_remedy(site, kind)
 

@@ -264,8 +264,7 @@ def template():
 def run_case(name, age, template):
     """Returns what became of the transactions, by their fate.  Fails if one of these verdicts is a fault."""
     settings = {"lease": f"{LEASE}s", "connections": 12, "log": "    segment_size = 1M\n    checkpoint_size = 1M",
-                "group": "election = 2s",  # no replica takes over while others are copied
-                "agent": "    branch_timeout = 20s"}
+                "group": "election = 2s"}  # no replica takes over while others are copied
     kind = CASES[name]
     with Cluster(settings=settings, replicas=kind.replicas) as cluster:
         case = kind(cluster)

@@ -510,6 +510,25 @@ static void the_status_counts_active_and_prepared_branches (void **state)
     assert_int_equal (status.commits, 1);
 }
 
+static void a_lasting_write_replaces_the_reason_of_a_rollback (void **state)
+{
+    rig_t *rig = *state;
+    const errinfo_t lasting = {.code = TXC_EBRANCH, .native = 1196};
+    rig_serve (rig);
+    for (int is_at_end = 0; is_at_end <= 1; is_at_end++) {
+        branch_id_t id = rig_id (rig, MODE_2PC);
+        rig_deliver (rig, rig_exec (rig, &id, false));
+        id.token = rig_work (rig, WORK_EXEC)->id.token;
+        rig_deliver (rig, rig_about (rig, MSG_BRANCH_ROLLBACK, &id));
+
+        work_done_t exec = {.op = WORK_EXEC, .status = WORK_ERROR}, end = {.op = WORK_END, .status = WORK_OK};
+        (is_at_end ? &end : &exec)->error = lasting;
+        rig_done (rig, exec);
+        rig_done (rig, end);
+        assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->error->native, 1196);
+    }
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
@@ -545,6 +564,7 @@ int main (void)
         TEST (a_vote_that_has_waited_for_the_last_statement_counts_it),
         TEST (a_rollback_after_a_one_phase_commit_is_told_committed),
         TEST (the_status_counts_active_and_prepared_branches),
+        TEST (a_lasting_write_replaces_the_reason_of_a_rollback),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

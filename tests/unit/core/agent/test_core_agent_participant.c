@@ -425,6 +425,29 @@ static void a_terminator_repeats_an_unanswered_attempt_before_it_begins_a_new_el
     assert_true (rig_expect (rig, MSG_TERMINATE)->participant.number > answer.participant.number);
 }
 
+static void a_slow_prepare_has_the_time_of_its_transaction (void **state)
+{
+    rig_t *rig = *state;
+    rig->config.timeout_ms = 3000;
+    rig_serve (rig);
+    branch_id_t id = rig_id (rig, MODE_3PC);
+    msg_t exec = rig_exec (rig, &id, false);
+    exec.exec.timeout_ms = 60000;
+    rig_deliver (rig, exec);
+    rig_answer (rig, WORK_EXEC, WORK_OK);
+    id.token = rig_expect (rig, MSG_EXEC_REPLY)->token;
+    s_prepare (rig, &id);
+
+    for (int second = 0; second < 15; second++) {
+        rig_sync (rig);
+        rig_welcome (rig, 0);
+        rig_pass (rig, 1000);
+    }
+    assert_null (rig_take (rig, MSG_TERMINATE));
+    rig_answer (rig, WORK_PREPARE, WORK_OK);
+    assert_int_equal (rig_expect (rig, MSG_VOTE)->vote.vote, VOTE_YES);
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, rig_teardown)
@@ -449,6 +472,7 @@ int main (void)
         TEST (a_full_table_of_peers_makes_room_for_a_new_one),
         TEST (a_peer_that_nobody_asks_is_forgotten),
         TEST (a_terminator_repeats_an_unanswered_attempt_before_it_begins_a_new_election),
+        TEST (a_slow_prepare_has_the_time_of_its_transaction),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -173,6 +173,7 @@ static void an_unknown_branch_votes_as_the_database_says (void **state)
             (work_done_t){.op = WORK_SETTLE, .status = (uint8_t) cases[i].status, .marked = cases[i].marked});
         const msg_t *vote = rig_take (rig, MSG_VOTE);
         assert_int_equal (vote ? vote->vote.vote : VOTE_NONE, cases[i].vote);
+        assert_int_equal (vote && vote->vote.is_absent, cases[i].status == WORK_ABSENT);
         assert_null (rig_work (rig, WORK_END_SESSION));
     }
 }
@@ -783,6 +784,46 @@ static void an_operators_end_that_matches_the_decision_is_no_heuristic (void **s
     assert_int_equal (s_acknowledged (rig), HEUR_NONE);
 }
 
+static void only_the_agent_that_has_run_a_branch_names_a_time_out (void **state)
+{
+    rig_t *rig = *state;
+    rig->config.timeout_ms = 3000;
+    rig_serve (rig);
+    branch_id_t id = rig_prepared (rig);
+    rig_pass (rig, 2000);
+    assert_int_equal (rig_expect (rig, MSG_INQUIRY)->inquiry.timeout_ms, 3000);
+
+    rig_serve (rig);
+    rig_find (rig, &id);
+    rig_drop_messages (rig);
+    rig_pass (rig, 2000);
+    assert_int_equal (rig_expect (rig, MSG_INQUIRY)->inquiry.timeout_ms, 0);
+}
+
+static bool s_is_stuck (const rig_t *rig, const branch_id_t *id)
+{
+    branch_view_t view = rig_view (rig, id);
+    return branch_view_is_stuck (&view);
+}
+
+static void a_decision_does_not_restart_the_time_until_a_branch_is_stuck (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t waiting = rig_prepared (rig), working = rig_prepared (rig);
+    rig_pass (rig, STUCK_MS - 1000);
+    msg_t pending = rig_about (rig, MSG_INQUIRY_PENDING, &working);
+    pending.inquiry_pending = (msg_inquiry_pending_t){.code = TXC_PENDING, .is_open = true};
+    rig_deliver (rig, pending);
+
+    rig_decide (rig, &waiting, true);
+    rig_decide (rig, &working, true);
+    assert_false (s_is_stuck (rig, &waiting));
+    rig_pass (rig, 1000);
+    assert_true (s_is_stuck (rig, &waiting));
+    assert_false (s_is_stuck (rig, &working));
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
@@ -831,6 +872,8 @@ int main (void)
         TEST (an_operators_end_that_a_failover_has_undone_does_not_count),
         TEST (an_operator_cannot_end_a_branch_that_is_being_ended),
         TEST (an_operators_end_that_matches_the_decision_is_no_heuristic),
+        TEST (only_the_agent_that_has_run_a_branch_names_a_time_out),
+        TEST (a_decision_does_not_restart_the_time_until_a_branch_is_stuck),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -145,6 +145,26 @@ static void a_large_result_is_sent_once_and_never_repeated_as_empty (void **stat
     assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EBRANCH);
 }
 
+static void a_pause_lets_a_holder_begin_for_which_the_stop_waits (void **state)
+{
+    rig_t *rig = s_serve (state, 16);
+    branch_id_t oldest = rig_active (rig, MODE_2PC);
+    rig_event (rig, (agent_event_t){.type = AGENT_DRAIN, .drain_ms = 60000});
+    rig_pass (rig, 100);
+    assert_int_equal (s_burst (rig, 1, HOLDER, 0), 0);
+    rig_pass (rig, 400);
+
+    const msg_t *report = rig_expect (rig, MSG_LOCK_WAITS);
+    lock_wait_t wait = report->lock_waits.waits[0];
+    assert_true (wait.is_paused);
+    assert_int_equal (wait.blocker.token, oldest.token);
+
+    msg_t order = rig_about (rig, MSG_DEADLOCK, &(branch_id_t){wait.waiter.gtrid, wait.waiter.token, 0});
+    order.deadlock.ends_pause = true;
+    rig_deliver (rig, order);
+    assert_int_equal (s_run_all (rig), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
 
 int main (void)
@@ -158,6 +178,7 @@ int main (void)
         TEST (a_full_server_sends_the_statement_back_into_the_queue),
         TEST (a_pause_admits_only_holders_that_are_older),
         TEST (a_large_result_is_sent_once_and_never_repeated_as_empty),
+        TEST (a_pause_lets_a_holder_begin_for_which_the_stop_waits),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

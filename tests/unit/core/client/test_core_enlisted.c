@@ -1409,6 +1409,32 @@ static void an_agents_vote_travels_with_its_lock_and_marker (void **state)
     assert_true (ref->marked);
 }
 
+static void a_refused_commit_is_the_reason_also_of_a_rollback (void **state)
+{
+    app_t *app = *state;
+    const errinfo_t conflict = {.code = TXC_ERM, .sqlstate = "40001"};
+    s_enlist (app, PG);
+    app_do (app, (client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &conflict});
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
+    s_report (app, PG,
+              (work_done_t){.op = WORK_ROLLBACK, .status = WORK_ROLLED_BACK, .error.code = TXC_EREFUSED});
+    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
+    assert_int_equal (app->errors[app->end].code, TXC_EREFUSED);
+}
+
+static void a_keepalive_lists_the_transactions_that_have_time (void **state)
+{
+    app_t *app = *state;
+    app_do (app, (client_event_t){.op = OP_BEGIN, .timeout_ms = 1000});
+    app_begin (app, (client_event_t){0});
+    app_pass (app, LEASE_MS / 3);
+    const msg_t *keepalive = app_last (app, MSG_SESSION_KEEPALIVE);
+    assert_int_equal (keepalive->session_keepalive.low, 1);
+    assert_int_equal (keepalive->session_keepalive.next, 4);
+    assert_int_equal (blob_size (keepalive->body), 1);
+    assert_int_equal (blob_data (keepalive->body)[0], 1 << 0 | 1 << 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, app_setup, app_teardown)
 
 int main (void)
@@ -1498,6 +1524,8 @@ int main (void)
         TEST (an_overtaken_directory_is_ignored),
         TEST (the_answer_of_a_new_leader_refreshes_the_directory),
         TEST (an_agents_vote_travels_with_its_lock_and_marker),
+        TEST (a_refused_commit_is_the_reason_also_of_a_rollback),
+        TEST (a_keepalive_lists_the_transactions_that_have_time),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

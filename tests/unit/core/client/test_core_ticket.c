@@ -37,6 +37,20 @@ static void a_ticket_keeps_its_content (void **state)
     blob_destroy (&text);
 }
 
+static void repeatable_read_adds_no_word_to_a_ticket (void **state)
+{
+    (void) state;
+    for (int is_asked = 0; is_asked <= 1; is_asked++) {
+        ticket_t ticket = {.gtrid = s_gtrid, .left_ms = UINT32_MAX, .has_repeatable_read = is_asked}, back;
+        blob_t *text = ticket_format (&ticket);
+        assert_string_equal (strstr (s_text (text), " 0 0 "),
+                             is_asked ? " 0 0 0ffffffff 0" : " 0 0 ffffffff 0");
+        assert_true (ticket_parse (s_text (text), &back) && back.left_ms == UINT32_MAX);
+        assert_int_equal (back.has_repeatable_read, is_asked);
+        blob_destroy (&text);
+    }
+}
+
 static void the_largest_receipt_with_any_error_fits_into_a_header (void **state)
 {
     (void) state;
@@ -88,6 +102,7 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (a_ticket_keeps_its_content),
+        cmocka_unit_test (repeatable_read_adds_no_word_to_a_ticket),
         cmocka_unit_test (the_largest_receipt_with_any_error_fits_into_a_header),
         cmocka_unit_test (no_beginning_of_a_receipt_is_one),
         cmocka_unit_test (no_changed_byte_breaks_a_limit),

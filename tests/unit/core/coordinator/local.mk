@@ -7,7 +7,8 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_snapshots \
 	tests/unit/core/coordinator/test_core_presumed_abort tests/unit/core/coordinator/test_core_closed \
 	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage \
-	tests/unit/core/coordinator/test_core_barrier
+	tests/unit/core/coordinator/test_core_barrier tests/unit/core/coordinator/test_core_by_hand \
+	tests/unit/core/coordinator/test_core_time_outs
 endif
 
 tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
@@ -75,3 +76,13 @@ tests_unit_core_coordinator_test_core_barrier_SOURCES = tests/unit/core/coordina
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_barrier_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_barrier_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_by_hand_SOURCES = tests/unit/core/coordinator/test_core_by_hand.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_by_hand_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_by_hand_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_time_outs_SOURCES = tests/unit/core/coordinator/test_core_time_outs.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_time_outs_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_time_outs_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)

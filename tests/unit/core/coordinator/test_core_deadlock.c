@@ -254,6 +254,20 @@ static void the_leader_is_told_of_waits (void **state)
     assert_int_equal (world_count (w, "LOCK_WAITS"), 2);
 }
 
+static void a_cycle_through_a_pause_has_no_victim (void **state)
+{
+    world_t *w = *state;
+    lock_wait_t paused = {.waiter = s_party (MY, 2), .blocker = s_party (MY, 1), .is_paused = true};
+    s_report (w, PG, 1, 2);
+    world_forge (w, 'L',
+                 (msg_t){.type = MSG_LOCK_WAITS,
+                         .rm = "bank_my",
+                         .lock_waits = {.in_agent = true, .n_waits = 1, .waits = &paused}});
+    assert_int_equal (s_victims (w), 1);
+    assert_true (w->last[MSG_DEADLOCK].deadlock.ends_pause);
+    assert_int_equal (w->last[MSG_DEADLOCK].token, paused.waiter.token);
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
@@ -269,6 +283,7 @@ int main (void)
         TEST (a_later_statement_is_left_alone),
         TEST (the_leader_is_told_of_waits),
         TEST (the_session_of_an_owner_that_waits_is_ended),
+        TEST (a_cycle_through_a_pause_has_no_victim),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }
