@@ -464,7 +464,7 @@ BEGIN
         RAISE 'txcoord: this role may not mark a branch' USING ERRCODE = 'insufficient_privilege';
     ELSIF current_setting('transaction_isolation') <> 'serializable' THEN
         RAISE 'txcoord: the transaction is serializable, but its own SQL has lowered the isolation level: '
-              'remove that SET TRANSACTION' USING ERRCODE = 'TXC05';
+              'remove that statement' USING ERRCODE = 'TXC05';
     ELSIF wrote AND read_only THEN
         RAISE 'txcoord: the transaction was begun as read-only, but has written or locked rows' USING ERRCODE = 'TXC05';
     END IF;

@@ -51,14 +51,28 @@ static bool s_begins (const char *tag)
     return s_is (tag, "BEGIN") || s_is (tag, "START TRANSACTION");
 }
 
-static course_t s_next_course (const watch_t *self, const PGconn *conn, const char *tag, const char *sqlstate)
+/* A routine that fails may have committed before, and its error has a context. */
+static bool s_may_have_written (const PGresult *result, const char *tag)
 {
-    if (s_is (sqlstate, PG_SQL_STRAY_COMMIT))
+    static const char *const idle[] = {"BEGIN",     "START TRANSACTION", "COMMIT",     "ROLLBACK",
+                                       "SAVEPOINT", "RELEASE",           "SET",        "RESET",
+                                       "SHOW",      "CLOSE CURSOR ALL",  "DISCARD ALL"};
+    if (PQresultStatus (result) == PGRES_FATAL_ERROR)
+        return PQresultErrorField (result, PG_DIAG_CONTEXT) != NULL;
+    for (size_t i = 0; i < sizeof idle / sizeof *idle; i++)
+        if (s_is (tag, idle[i]))
+            return false;
+    return true;
+}
+
+static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult *result)
+{
+    if (s_is (PQresultErrorField (result, PG_DIAG_SQLSTATE), PG_SQL_STRAY_COMMIT))
         return REFUSED;
 
+    const char *tag = PQcmdStatus (result);
     bool commits = s_is (tag, "COMMIT") || s_is (tag, "PREPARE TRANSACTION");
-    bool is_harmless = commits || s_begins (tag) || s_is (tag, "ROLLBACK") || s_is (sqlstate, "25006") ||
-                       s_is (sqlstate, "25P02");
+    bool is_harmless = !s_may_have_written (result, tag);
     switch (self->course) {
     case IN_BRANCH:
         return commits ? LEFT : s_is (tag, "ROLLBACK") ? ROLLED_BACK : IN_BRANCH;
@@ -67,7 +81,9 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, const ch
             return is_harmless ? REFUSED : LEFT;
         return commits ? LEFT : is_harmless ? ROLLED_BACK : WENT_ON;
     case WENT_ON:
-        return commits || s_begins (tag) || s_has_ended (self, conn) ? LEFT : WENT_ON;
+        if (commits || s_begins (tag) || s_has_ended (self, conn))
+            return LEFT;
+        return s_is (tag, "ROLLBACK") ? ROLLED_BACK : WENT_ON;
     case REFUSED:
         return is_harmless ? REFUSED : LEFT;
     default:
@@ -88,10 +104,9 @@ static int s_take_event (PGEventId event, void *info, void *unused)
     const char *sqlstate = PQresultErrorField (made->result, PG_DIAG_SQLSTATE);
     bool has_failed = PQresultStatus (made->result) == PGRES_FATAL_ERROR;
 
-    /* An error without a SQLSTATE is libpq's own.  After a refusal, it says that the session has ended. */
-    if (!self || (has_failed && !sqlstate && self->course == REFUSED))
+    if (!self)
         return 1;
-    self->course = s_next_course (self, made->conn, PQcmdStatus (made->result), sqlstate);
+    self->course = s_next_course (self, made->conn, made->result);
     self->has_failed = has_failed;
 
     /* 25P02 only says that an earlier statement has failed. */

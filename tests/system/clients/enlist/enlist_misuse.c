@@ -65,7 +65,8 @@ typedef struct s_misuse {
     bool retryable;      /* the library cannot tell the case from a lost session or a deadlock */
     bool is_stopped;     /* with libpq's handle, the library sees the case, and rolls back cleanly instead */
     long pg_stays, my_stays;
-    const char *says; /* a part of the reason; NULL: any */
+    const char *says;             /* a part of the reason; NULL: any */
+    const char *says_with_handle; /* replaces `says` with libpq's handle */
     const char *clean_pg;
 } s_misuse_t;
 
@@ -240,6 +241,10 @@ static const s_misuse_t s_misuses[] = {
      .hazard = true,
      .says = "ROLLBACK PREPARED 'mine'",
      .clean_pg = "ROLLBACK PREPARED 'mine'"},
+    {.name = "PostgreSQL: SET TRANSACTION",
+     .pg = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+     .says = "failed",
+     .says_with_handle = "give the global transaction the option isolation"},
     {.name = "PostgreSQL: COMMIT in a DO block", .pg = "DO $$BEGIN COMMIT; END$$", .says = "failed"},
     {.name = "PostgreSQL: a statement that failed", .pg = "SELECT 1 / 0", .says = "failed"},
     {.name = "PostgreSQL: DISCARD ALL", .pg = "DISCARD ALL", .says = "failed"},
@@ -383,6 +388,7 @@ static void s_try (const s_misuse_t *misuse)
     bool keeps_pg = !txc_tx_must_discard (tx, "bank_pg"), keeps_my = !txc_tx_must_discard (tx, "bank_my");
     bool is_advice_right = (keeps_pg && keeps_my) == (!s_unread && fixture_is_idle());
     bool ok = s_recover (misuse) && (is_advice_right || (misuse->hazard && !keeps_my));
+    const char *says = misuse->says_with_handle && !s_by_callbacks ? misuse->says_with_handle : misuse->says;
     if (misuse->commits)
         ok = ok && outcome == TXC_OK && fixture_moved (5);
     else
@@ -390,8 +396,8 @@ static void s_try (const s_misuse_t *misuse)
              outcome == (misuse->hazard     ? TXC_HAZARD
                          : misuse->pg_stays ? TXC_MIXED
                                             : TXC_ROLLED_BACK) &&
-             s_has (tx, misuse->says ? misuse->says : "") &&
-             fixture_moved_each (misuse->pg_stays, misuse->my_stays) && !s_invites_more_harm (misuse, tx);
+             s_has (tx, says ? says : "") && fixture_moved_each (misuse->pg_stays, misuse->my_stays) &&
+             !s_invites_more_harm (misuse, tx);
     fixture_check (misuse->name, ok, tx);
     if (!ok)
         printf ("    outcome %d, keeps %d %d\n", outcome, keeps_pg, keeps_my);

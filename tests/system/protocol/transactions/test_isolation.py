@@ -439,10 +439,38 @@ def test_a_resource_manager_that_cannot_keep_the_order_is_refused_at_once(rm, se
     assert not failure.value.retryable
 
 
+@pytest.mark.parametrize("way, first", [("own", "SAVEPOINT a"), ("agents", "SAVEPOINT a"),
+                                        ("agents", "SET LOCAL work_mem = 5000|SAVEPOINT a")])
+def test_a_first_query_in_a_read_only_savepoint_is_protected(cluster, client, way, first):
+    """PostgreSQL ignores the reads of a transaction that is READ ONLY when it takes its snapshot."""
+    one, other = begin(client, way), begin(client, way)
+    for sql in *first.split("|"), "SET TRANSACTION READ ONLY", READ, "RELEASE a":
+        one.run("bank_pg", sql)
+    with one.tx, other.tx:
+        other.run("two_pg", READ)
+        other.run("bank_pg", WRITE)
+        other.tx.commit()
+        one.run("two_pg", WRITE)
+        with pytest.raises(txcoord.RolledBack, match="serialize"):
+            one.tx.commit()
+
+
+@pytest.mark.parametrize("isolation", ["repeatable read", "serializable"])
+def test_an_agent_takes_the_snapshot_after_the_first_locks(cluster, client, isolation):
+    with client.begin(isolation=isolation) as tx:
+        for sql in "SET LOCAL lock_timeout = 7000", "LOCK note":
+            tx.execute("bank_pg", sql)
+        cluster.run("bank_pg", WRITE)
+        results = tx.execute_list([("bank_pg", sql) for sql in ("LOCK entry", READ, "SHOW lock_timeout", WRITE)])
+        assert [result.scalar() for result in results[1:3]] == [51, "7s"]
+    assert amounts(cluster) == [52, 50, 50]
+
+
 def test_a_branch_cannot_lower_its_level(client):
     statements = begin(client, "own")
-    statements.run("bank_pg", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
-    with pytest.raises(txcoord.RolledBack, match="has lowered the isolation level") as failure:
+    with contextlib.suppress(psycopg2.Error):  # From version 16, the server refuses this itself.
+        statements.run("bank_pg", "RESET transaction_isolation")
+    with pytest.raises(txcoord.RolledBack, match="has lowered the isolation level|had failed") as failure:
         statements.tx.commit()
     assert not failure.value.retryable
 
