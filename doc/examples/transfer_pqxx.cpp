@@ -58,9 +58,7 @@ static void credit (txc_tx_t *tx)
 
 static void transfer (txc_client_t *client, database &bank)
 {
-    txc_tx_options_t options{};
-    options.refuse_commit = 1;
-    txcoord::transaction tx (client, options); // An exception rolls it back.
+    txcoord::transaction tx (client); // An exception rolls it back.
     txcoord::check (tx, txc_tx_enlist_pg (tx, "bank_pg", bank.handle));
     debit (bank);
     credit (tx);

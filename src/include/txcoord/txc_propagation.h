@@ -34,7 +34,7 @@ extern "C" {
 int txc_tx_export (txc_tx_t *tx, char **ticket);
 
 /* Joins the transaction of a ticket, which the coordinator checks.  options can be NULL; timeout_ms,
- * grace_ms, isolation, read_only and refuse_commit count.  The time ends no later than the caller's.  Returns
+ * grace_ms, isolation and read_only count.  The time ends no later than the caller's.  Returns
  * the service's part of the transaction, which the program must destroy, or NULL: then txc_last_error says
  * why. TXC_EINVAL: the ticket is NULL or not valid.  TXC_ENOTA: its transaction is no longer open.  Any
  * thread. */

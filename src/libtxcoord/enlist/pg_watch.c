@@ -15,6 +15,7 @@
 /* ROLLBACK TO SAVEPOINT has the same command tag as ROLLBACK, so some states are ambiguous. */
 typedef enum course {
     IN_BRANCH,
+    RENAMED,     /* The same, but the program has changed the session's name, so s_has_ended tells nothing. */
     REFUSED,     /* A COMMIT has failed, and no statement since can have written. */
     ROLLED_BACK, /* The tag ROLLBACK has come, and no statement since can have written. */
     WENT_ON,     /* Other statements have followed that tag, in the branch or outside. */
@@ -72,18 +73,25 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult
 
     const char *tag = PQcmdStatus (result);
     bool commits = s_is (tag, "COMMIT") || s_is (tag, "PREPARE TRANSACTION");
+    bool rolls_back = s_is (tag, "ROLLBACK");
     bool is_harmless = !s_may_have_written (result, tag);
     switch (self->course) {
     case IN_BRANCH:
-        return commits ? LEFT : s_is (tag, "ROLLBACK") ? ROLLED_BACK : IN_BRANCH;
+        if (commits || (rolls_back && s_has_ended (self, conn)))
+            return LEFT;
+        return rolls_back ? ROLLED_BACK : s_has_ended (self, conn) ? RENAMED : IN_BRANCH;
+    case RENAMED:
+        return commits || rolls_back ? LEFT : RENAMED;
     case ROLLED_BACK:
         if (s_has_ended (self, conn))
             return is_harmless ? REFUSED : LEFT;
-        return commits ? LEFT : is_harmless ? ROLLED_BACK : WENT_ON;
+        if (commits)
+            return LEFT;
+        return is_harmless && !s_is (tag, "SET") && !s_is (tag, "RESET") ? ROLLED_BACK : WENT_ON;
     case WENT_ON:
         if (commits || s_begins (tag) || s_has_ended (self, conn))
             return LEFT;
-        return s_is (tag, "ROLLBACK") ? ROLLED_BACK : WENT_ON;
+        return rolls_back ? ROLLED_BACK : WENT_ON;
     case REFUSED:
         return is_harmless ? REFUSED : LEFT;
     default:

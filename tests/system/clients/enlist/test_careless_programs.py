@@ -33,7 +33,7 @@ Way = collections.namedtuple("Way", "program is_pooled may_split")
 # may_split: the statements of PostgreSQL after which a part may stay, if the answer says so.
 WAYS = {
     "C": Way(careless.C, False, {DISARM, "ROLLBACK AND CHAIN", "COMMIT AND CHAIN", "RESET ALL"}),
-    "C-pooled": Way(careless.C, True, {DISARM, *ROLLBACKS}),
+    "C-pooled": Way(careless.C, True, {DISARM, *ROLLBACKS, "RESET ALL"}),
     "HTTP": Way(careless.Http, False, set()),
     "HTTP-pooled": Way(careless.Http, True, set()),
     "HTTP-watchful": Way(careless.WatchfulHttp, False, {DISARM, *ROLLBACKS}),

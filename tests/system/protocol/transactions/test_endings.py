@@ -191,10 +191,10 @@ def session_lost(cluster, api):
 
 
 def own_commit(cluster, api):
-    """the program ran COMMIT on an enlisted connection"""
+    """the program ran CLOSE ALL, and then COMMIT, on an enlisted connection"""
     connection = psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
     api.enlist(connection)
-    connection.cursor().execute("COMMIT")
+    psycopg2.extensions.cursor(connection).execute("CLOSE ALL; COMMIT")  # The package does not see this cursor.
     api.execute("bank_my", GIVE)
 
 
