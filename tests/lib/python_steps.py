@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Access to the steps that the Python package runs on enlisted connections, and to the callbacks that only C uses."""
+import contextlib
 import ctypes
 from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_void_p
 from unittest import mock
+
+import psycopg2.extensions
 
 from txcoord import native, transaction
 
@@ -33,3 +36,17 @@ def before_step(text, action):
 
     run_steps, actions = transaction.run_steps, [action]
     return mock.patch.object(transaction, "run_steps", run)
+
+
+def run_unseen(connection, sql):
+    """Runs SQL on a connection of psycopg2 or psycopg where the package cannot see it, and ignores its error."""
+    if hasattr(connection, "pgconn"):
+        connection.pgconn.exec_(sql.encode())
+        return
+    with contextlib.suppress(psycopg2.Error):
+        psycopg2.extensions.cursor(connection).execute(sql)
+
+
+def commit_unseen(connection):
+    """Commits an enlisted branch of PostgreSQL, past the refusals of both the package and the server."""
+    run_unseen(connection, "CLOSE ALL; COMMIT")

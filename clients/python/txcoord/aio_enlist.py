@@ -9,6 +9,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import csv
+import functools
 import importlib
 import select
 import threading
@@ -16,9 +17,9 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from .codes import Code, Isolation
-from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin,
-                      below_proxies, is_driver, last_reply, refuse_closed, session_of)
-from .enlist import RefusesEnd
+from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, UNREAD, Adapter, Driver, MySql, Psycopg3, Reply,
+                      after_begin, below_proxies, is_driver, last_reply, refuse_closed, session_of)
+from .enlist import RefusesEnd, renew
 from .native import ConnectionInfo, plain_error
 
 Returned = TypeVar("Returned")
@@ -68,6 +69,10 @@ class _OnLoop(Adapter):
         with contextlib.suppress(ConnectionError):
             self._wait(self._submit(self._discard()))
 
+    def renew_pool(self) -> None:
+        with contextlib.suppress(ConnectionError):
+            self._wait(self._submit(self._renew_pool()))
+
     def end(self) -> None:
         with contextlib.suppress(ConnectionError):
             self._wait(self._submit(self._end()))
@@ -86,13 +91,31 @@ class _OnLoop(Adapter):
     async def _discard(self) -> None:
         raise NotImplementedError
 
+    async def _renew_pool(self) -> None:
+        pass
+
     async def _end(self) -> None:
         pass
 
 
+class _WatchedProtocol:
+    """Stands for the object through which a connection of asyncpg, its statements and its cursors reach the server."""
+
+    # The first argument of each is the statement.
+    REQUESTS = ("query", "bind", "bind_execute", "bind_execute_many", "copy_in", "copy_out")
+
+    def __init__(self, protocol: Any, run: Callable[..., Any]) -> None:
+        self.protocol: Any = protocol.protocol if isinstance(protocol, _WatchedProtocol) else protocol
+        self._run = run
+
+    def __getattr__(self, name: str) -> Any:
+        attribute = getattr(self.protocol, name)
+        return functools.partial(self._run, attribute) if name in self.REQUESTS else attribute
+
+
 class _Asyncpg(_OnLoop):
     """asyncpg, and what its pool lends.  The branch is a Transaction of the driver, so that the application's own ones
-    are savepoints in it.  Its reset cannot be refused, because the connection accepts no attributes."""
+    are savepoints in it."""
 
     dialect = POSTGRESQL
 
@@ -100,6 +123,44 @@ class _Asyncpg(_OnLoop):
         super().__init__(connection)
         self._module = importlib.import_module("asyncpg")
         self._block: Any = None
+        self._own = getattr(connection, "_con", connection)  # The pool lends a proxy.
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        """The connection accepts no attributes, so its protocol is replaced."""
+        self._own._protocol = self._protocol = _WatchedProtocol(self._own._protocol, self._request)
+        return {}
+
+    def unhook(self) -> None:
+        if self._own._protocol is self._protocol:
+            self._own._protocol = self._protocol.protocol
+
+    async def _request(self, method: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        statement = arguments[0] if arguments else more.get("state")
+        sql = str(getattr(statement, "query", statement))
+        if self._is_returned():
+            return await method(*arguments, **more)
+
+        if self._is_reset(sql):  # The pool must be able to take its connection back.
+            self.watcher.note_reset()
+        else:
+            self.watcher.before(sql, self.is_idle(), self._module.PostgresError)
+        try:
+            return await method(*arguments, **more)
+        except self._module.PostgresError as error:
+            self.watcher.failed(error)
+            raise
+
+    def _is_reset(self, sql: str) -> bool:
+        """The driver forgets its transaction before it sends these statements."""
+        is_forgotten = self.watcher.refused is not None and self._own._top_xact is None
+        return is_forgotten and sql.removeprefix("ROLLBACK;\n") in ("ROLLBACK", self._own._reset_query)
+
+    def is_idle(self) -> bool:
+        return not (self._is_returned() or self._own.is_closed() or self._own.is_in_transaction())
+
+    async def _renew_pool(self) -> None:
+        if holder := getattr(self.connection, "_holder", None):
+            await holder._pool.expire_connections()
 
     def begin(self) -> None:
         refuse_closed(self.connection.is_closed(), False)  # this driver does not tell who has closed it
@@ -120,8 +181,7 @@ class _Asyncpg(_OnLoop):
 
     async def _execute(self, sql: str) -> str:
         """A tracer of asyncpg wraps the methods of its class, and would export the proof of the marker."""
-        own = getattr(self.connection, "_con", self.connection)  # The pool lends a proxy.
-        return str(await below_proxies(type(own).execute)(own, sql))
+        return str(await below_proxies(type(self._own).execute)(self._own, sql))
 
     async def _select(self, sql: str) -> tuple[str, ...]:
         """The first row, by COPY: asyncpg would prepare the statement, and keep it in the place of one of the
@@ -185,6 +245,22 @@ class _AdaptedAsyncpg(_Asyncpg):
     def begin(self) -> None:
         super().begin()
         self._adapter.isolation_level = "autocommit"
+        self._set_transaction(self)
+
+    def _set_transaction(self, transaction: Any) -> None:
+        """Without a transaction, the adapter would silently ignore its commit and rollback."""
+        self._adapter._transaction = transaction
+        if hasattr(self._adapter, "_started"):  # before SQLAlchemy 2.1
+            self._adapter._started = transaction is not None
+
+    async def commit(self) -> None:
+        """The adapter calls this and rollback, and the watcher refuses both."""
+        if self.watcher.refused is not None:
+            await self._execute("COMMIT")
+
+    async def rollback(self) -> None:
+        if self.watcher.refused is not None and not self._own.is_closed():
+            await self._execute("ROLLBACK")
 
     def describe(self) -> ConnectionInfo:
         info = super().describe()
@@ -194,11 +270,20 @@ class _AdaptedAsyncpg(_Asyncpg):
 
     async def _end(self) -> None:
         self._adapter.isolation_level = self._level
+        self._set_transaction(None)
         await super()._end()
 
 
 class _Psycopg(_OnLoop, Psycopg3):
     """psycopg's AsyncConnection."""
+
+    async def _wait_for_request(self, wait: Callable[..., Any], request: Any, /, *arguments: Any, **more: Any) -> Any:
+        with self._watching(request):
+            return await wait(request, *arguments, **more)
+
+    async def _renew_pool(self) -> None:
+        if drain := getattr(getattr(self.connection, "_pool", None), "drain", None):
+            await drain()
 
     async def _await_socket(self, event: int) -> None:
         loop, socket, ready = self._loop, self.connection.fileno(), asyncio.Event()
@@ -209,6 +294,8 @@ class _Psycopg(_OnLoop, Psycopg3):
             (loop.remove_reader if event == select.POLLIN else loop.remove_writer)(socket)
 
     async def _run_all(self, sqls: Sequence[str]) -> Reply:
+        if self._is_unread():
+            return UNREAD
         replies: list[Reply] = []
         try:
             while self._has_pipeline():
@@ -244,6 +331,13 @@ class _Aiomysql(_OnLoop, MySql):
     def _is_closed(self) -> bool:
         return False  # this driver does not tell who has closed it
 
+    async def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        try:
+            return await super()._in_session(request, *arguments, **more)
+        except self._module.Error as error:
+            self._note_failure(error)
+            raise
+
     async def _run(self, sql: str) -> Reply:
         try:
             async with self._new_cursor() as cursor:
@@ -261,7 +355,7 @@ class _SqlAlchemy(_OnLoop):
 
     def __init__(self, connection: Any, driver: _OnLoop) -> None:
         super().__init__(driver.connection)
-        self.dialect, self.ENDS = driver.dialect, driver.ENDS
+        self.dialect, self.ENDS, self.watcher = driver.dialect, driver.ENDS, driver.watcher
         self._driver = driver
         self._alchemist = connection
         self._guard = RefusesEnd(connection.sync_connection)
@@ -277,6 +371,18 @@ class _SqlAlchemy(_OnLoop):
 
     def hooks(self) -> dict[str, Callable[..., Any]]:
         return self._driver.hooks()
+
+    def unhook(self) -> None:
+        self._driver.unhook()
+
+    def is_idle(self) -> bool:
+        return self._driver.is_idle()
+
+    def last_error(self) -> str:
+        return self._driver.last_error()
+
+    async def _renew_pool(self) -> None:
+        renew(self._alchemist.sync_engine.pool)
 
     async def _begin(self) -> None:
         if not self._had_transaction:

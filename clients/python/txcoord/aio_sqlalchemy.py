@@ -14,7 +14,7 @@ from . import aio
 from .client import Retries
 from .kv import Acquisition
 from .propagation import served_call
-from .sqlalchemy import GlobalSession, SessionBlock
+from .sqlalchemy import GlobalSession, SessionBlock, require_isolation
 
 __all__ = ["AsyncGlobalSession"]
 
@@ -28,7 +28,8 @@ class AsyncGlobalSession(AsyncSession):
 
     async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
         """As GlobalSession.run, with a coroutine function."""
-        if served_call():
+        if call := served_call():
+            require_isolation(call, options)
             async with self.begin():
                 return await function(self)
 

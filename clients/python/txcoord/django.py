@@ -27,8 +27,9 @@ from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside
 from .propagation import CHANGE, RECEIPT_HEADER, TICKET_HEADER, ServedCall, is_failure, served_call, serving, status_of
 from .client import Client, call_now, close_shared_client, new_snapshot, refuse_deferred, shared_client
 from .client import run as run_transaction
+from .enlist import add_psycopg2_factory
 from .kv import Acquisition
-from .refusals import intercept, require_private
+from .refusals import Replacement, intercept, require_private
 from .snapshot import Snapshot
 from .transaction import Transaction
 
@@ -120,7 +121,7 @@ def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquis
         with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
             yield tx.gtrid
     else:
-        _check_isolation(outer, options)
+        _check_isolation(outer, databases, options)
         with _inner(outer, databases, guard, savepoint, durable):
             yield outer.tx.gtrid
 
@@ -172,9 +173,11 @@ def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
     return blocks.pop() if blocks else None
 
 
-def _check_isolation(outer: Block, options: Mapping[str, Any]) -> None:
+def _check_isolation(outer: Block, databases: Mapping[str, str], options: Mapping[str, Any]) -> None:
     """An inner block cannot change the isolation level.  Django's default is READ COMMITTED."""
-    if strength(options.get("isolation")) > (outer.isolation or strength("read committed")):
+    is_weaker = any(getattr(connections[alias], "isolation_level", None) == "read uncommitted" for alias in databases)
+    default = strength("read uncommitted" if is_weaker else "read committed")
+    if strength(options.get("isolation")) > (outer.isolation or default):
         outer.refuse("an inner block asks for a stronger isolation level than the outer block: "
                      "pass this level to the outer block")
 
@@ -291,17 +294,23 @@ def _in_atomic_block(connection: Any, block: Block, hooks: dict[Any, list[Any]])
         block.set_rollback_only("the program called commit, rollback or set_autocommit for the database "
                                 f"'{connection.alias}' inside of the global transaction: leave the block instead")
 
+    def refuse_connect(_name: str) -> None:
+        block.refuse(f"the program has connected again to the database '{connection.alias}', where its statements "
+                     "would commit by themselves: leave the block first")
+
     connection.txcoord_block = block
     connection.autocommit = connection.needs_rollback = False
     connection.in_atomic_block = connection.commit_on_exit = True
     # Django refuses these calls in validate_no_atomic_block.
     attempts = intercept(connection, ["validate_no_atomic_block"], note_attempt)
+    connects = intercept(connection, ["connect"], refuse_connect)
     try:
         # This block sends nothing.  Django needs it to refuse a durable block.
         with transaction.atomic(connection.alias, savepoint=False):
             yield
     finally:
         attempts.remove()
+        connects.remove()
         connection.txcoord_block = None
         connection.autocommit = True
         connection.in_atomic_block = connection.needs_rollback = False
@@ -345,14 +354,14 @@ class _RollBack(Exception):
 
 
 @contextlib.contextmanager
-def _request(announces: bool) -> Iterator[None]:
+def _request(announces: bool, **options: Any) -> Iterator[None]:
     """A block of atomic that rolls back silently after set_rollback, as Django's does.
 
     announces: the connections claim ATOMIC_REQUESTS.  Only then do the error handlers of REST framework and Graphene
-    call set_rollback.
+    call set_rollback.  options: these replace those of the settings.
     """
     databases = configured_databases()
-    block = atomic(client, databases, **getattr(settings, "TXCOORD_OPTIONS", {}))
+    block = atomic(client, databases, **{**getattr(settings, "TXCOORD_OPTIONS", {}), **options})
     with contextlib.suppress(_RollBack), block, contextlib.ExitStack() as stack:
         for connection in (connections[alias] for alias in databases if announces):
             stack.callback(setattr, connection, "settings_dict", connection.settings_dict)
@@ -430,7 +439,8 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
 
     The call fails with an exception, with set_rollback, and with a status from 400 on.  It also fails if an exception
     ends an outermost atomic block, even if the view catches it.  on_commit is refused.  required: a
-    request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join.
+    request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join;
+    they hold without a ticket, too.
     """
     def decorate(view: Function) -> Function:
         @functools.wraps(view)
@@ -446,7 +456,7 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
                 return _refusal(error)
             return _serve(ServedCall(part, request.method, chosen), request, lambda: view(request, *arguments, **more))
 
-        alone = atomic_request(view)
+        alone = _Reusable(lambda: _request(True, **options))(view)
         return _without_atomic_requests(cast(Function, joined))
 
     return decorate
@@ -557,10 +567,23 @@ def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
     return checked
 
 
+def _connecting(connect: Callable[[Any], None]) -> Callable[[Any], None]:
+    @functools.wraps(connect)
+    def call(connection: Any) -> None:
+        with outside_of_blocks(), contextlib.ExitStack() as stack:
+            if getattr(getattr(connection, "Database", None), "__name__", "") == "psycopg2":
+                parameters = connection.get_connection_params
+                stack.callback(Replacement(
+                    connection, {"get_connection_params": lambda: add_psycopg2_factory(parameters())}).remove)
+            connect(connection)
+
+    return call
+
+
 # Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its
 # execute_wrappers would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused,
 # because the connection would then stay open without its settings, such as the time zone.
 BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(BaseDatabaseWrapper._prepare_cursor)
 BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(
     BaseDatabaseWrapper.validate_no_broken_transaction)
-BaseDatabaseWrapper.connect = outside_of_blocks()(BaseDatabaseWrapper.connect)
+BaseDatabaseWrapper.connect = _connecting(BaseDatabaseWrapper.connect)

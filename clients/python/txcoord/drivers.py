@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
+import inspect
 import select
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional, Protocol
@@ -15,10 +16,12 @@ from typing import Any, NamedTuple, Optional, Protocol
 from .codes import Code, Isolation
 from .errors import server_number
 from .native import ConnectionInfo, plain_error
+from .refusals import accepts_attributes
+from .watcher import Watcher
 
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
-LIBPQ_IDLE, LIBPQ_IN_TRANSACTION = 0, 2  # states of a session
+LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_IN_TRANSACTION = range(3)  # states of a session
 STANDBY_FILE = "syncrep.c"  # from this file, PostgreSQL warns that it no longer waits for a synchronous standby
 MYSQL_LOST = (2006, 2013, 2055)  # the client libraries' errors of a connection that is gone
 
@@ -48,6 +51,8 @@ class Rows(NamedTuple):
 
 # This error is not retryable, because the program would close the connection again, and may have committed before.
 CLOSED = Reply(sqlstate="55000", text="the application closed the enlisted connection before the transaction had ended")
+UNREAD = Reply(sqlstate="55000", text="the enlisted connection was still in a COPY or a stream: end that before the "
+               "transaction")
 
 
 def refuse_closed(lost: bool, closed: bool) -> None:
@@ -112,6 +117,7 @@ class Adapter:
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
+        self.watcher = Watcher()
 
     def begin(self) -> None:
         """Raises if the connection cannot be enlisted."""
@@ -122,6 +128,9 @@ class Adapter:
     def hooks(self) -> dict[str, Callable[..., Any]]:
         """Returns replacements for the connection's methods, which apply while it is enlisted."""
         return {}
+
+    def unhook(self) -> None:
+        """Undoes what else `hooks` has changed.  It sends nothing."""
 
     def run(self, sql: str) -> Reply:
         return self.start([sql])()
@@ -153,6 +162,17 @@ class Adapter:
 
     def end(self) -> None:
         """Restores what the adapter has changed."""
+
+    def is_idle(self) -> bool:
+        """True if the driver knows that its session of PostgreSQL has no transaction."""
+        return False
+
+    def last_error(self) -> str:
+        """Returns PostgreSQL's error of the connection's last statement, if the driver keeps it."""
+        return ""
+
+    def renew_pool(self) -> None:
+        """Lets the driver's pool replace all its connections, if this one is known to come from a pool."""
 
     def is_lost(self) -> bool:
         """Only for drivers whose errors do not tell who has closed the connection."""
@@ -224,6 +244,20 @@ class Psycopg(Adapter):
             self._is_discarded = True
             self.connection.close()
 
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        return {"close": functools.partial(self._close, self.connection.close)}
+
+    def _close(self, close: Callable[[], Any]) -> Any:
+        """A closed connection no longer tells whether it had left the branch."""
+        self.watcher.before(None, self.is_idle(), Exception)
+        return close()
+
+    def is_idle(self) -> bool:
+        return not self.connection.closed and self.connection.info.transaction_status == LIBPQ_IDLE
+
+    def last_error(self) -> str:
+        return "" if self.is_closed() or self._is_discarded else str(self.connection.info.error_message or "")
+
     def is_lost(self) -> bool:
         return self._is_discarded or self.connection.closed == 2 or getattr(self.connection, "broken", False)
 
@@ -245,6 +279,8 @@ class _Psycopg2(Psycopg):
         super().__init__(connection)
         self._extensions = importlib.import_module("psycopg2.extensions")
         self._methods = self._extensions.connection  # the connection's own attributes refuse some calls
+        self._cursors = importlib.import_module("txcoord.psycopg2_cursors")
+        self._cursor_factory = connection.cursor_factory
         self._autocommit = self._has_begun = False
         self._restore = ""  # the statement that restores the session's defaults
 
@@ -256,6 +292,19 @@ class _Psycopg2(Psycopg):
         if self.connection.status != self._extensions.STATUS_READY:
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
         self._autocommit = self.connection.autocommit
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        self._cursors.watchers[id(self.connection)] = self.watcher
+        if not accepts_attributes(self.connection):
+            self.connection.cursor_factory = self._cursors.watching(self._cursor_factory or self._extensions.cursor)
+            return {}
+        cursor = self.connection.cursor
+        return super().hooks() | {"cursor": lambda *given, **more: self._cursors.watched(cursor(*given, **more))}
+
+    def unhook(self) -> None:
+        del self._cursors.watchers[id(self.connection)]
+        if not accepts_attributes(self.connection):
+            self.connection.cursor_factory = self._cursor_factory
 
     def describe(self) -> ConnectionInfo:
         # The driver's own BEGIN has the isolation level.  The library must only know if it is SERIALIZABLE.
@@ -305,7 +354,7 @@ class _Psycopg2(Psycopg):
             self._restore = "; ".join(f"SET {name} = '{value}'" for name, value in zip(names, values))
 
     def _new_cursor(self) -> Any:
-        return self.connection.cursor(cursor_factory=self._extensions.cursor)
+        return self._methods.cursor(self.connection, cursor_factory=self._extensions.cursor)
 
     def _execute(self, sql: str) -> Reply:
         with self._new_cursor() as cursor:
@@ -382,8 +431,8 @@ class _Psycopg2(Psycopg):
 
 
 class Psycopg3(Psycopg):
-    """This driver follows the server's state, so it needs no change.  The library's statements go to libpq
-    (psycopg.pq), because a cursor could send a BEGIN before them."""
+    """This driver follows the server's state, whoever has begun the transaction.  The library's statements go to
+    libpq (psycopg.pq), because a cursor could send a BEGIN before them."""
 
     SENDS = True
 
@@ -394,6 +443,57 @@ class Psycopg3(Psycopg):
         # Only its own rollback makes the driver forget its prepared statements.  After a change of a table, one could
         # fail for ever.
         self._needs_rollback = False
+        self._errors = importlib.import_module("psycopg.errors")
+        self._is_waiting = False  # the program waits for the server
+        self._had_autocommit = False
+
+    def begin(self) -> None:
+        """In autocommit mode, Django would declare its cursors WITH HOLD, and PostgreSQL cannot prepare those."""
+        super().begin()
+        self._had_autocommit = self.connection.autocommit and not self.NEEDS_LOOP
+        if self._had_autocommit:
+            self.connection.autocommit = False
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        return super().hooks() | {"wait": functools.partial(self._wait_for_request, self.connection.wait)}
+
+    def _wait_for_request(self, wait: Callable[..., Any], request: Any, /, *arguments: Any, **more: Any) -> Any:
+        with self._watching(request):
+            return wait(request, *arguments, **more)
+
+    @contextlib.contextmanager
+    def _watching(self, request: Any) -> Iterator[None]:
+        """Each cursor, however old, passes its requests to the connection's `wait`, as generators that have not begun.
+        """
+        given = request.gi_frame.f_locals if inspect.isgenerator(request) and request.gi_frame else {}
+        self.watcher.before(self._text(given.get("query", given.get("statement"))), self.is_idle(),
+                            self._errors.InternalError)
+        self._is_waiting = True
+        try:
+            yield
+        except self._errors.Error as error:
+            self.watcher.failed(error)
+            raise
+        finally:
+            self._is_waiting = False
+
+    def _text(self, query: Any) -> Optional[str]:
+        if query is None or isinstance(query, str):
+            return query
+        if hasattr(query, "as_bytes"):
+            query = query.as_bytes(self.connection)
+        if isinstance(query, bytes):
+            return query.decode("latin-1")
+        return "?".join(getattr(query, "strings", ()))  # a template string
+
+    def _is_unread(self) -> bool:
+        """True inside of a COPY or a stream.  These can hold the connection's lock until the program goes on."""
+        is_active = not self.connection.closed and self.connection.pgconn.transaction_status == LIBPQ_ACTIVE
+        return is_active and not self._is_waiting and not self._has_pipeline()
+
+    def renew_pool(self) -> None:
+        if drain := getattr(getattr(self.connection, "_pool", None), "drain", None):  # since psycopg_pool 3.3
+            drain()
 
     def describe(self) -> ConnectionInfo:
         level = self.connection.isolation_level  # 1 is READ UNCOMMITTED, which PostgreSQL treats as the next level
@@ -454,6 +554,8 @@ class Psycopg3(Psycopg):
         return CLOSED if self.is_closed() else Reply(lost=True, text=one_line(error))
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        if self._is_unread():
+            return lambda: UNREAD
         try:
             while self._has_pipeline():  # an inner block waits for the pipeline's answers, but ends early at an error
                 with contextlib.suppress(self.connection.Error), self.connection.pipeline():
@@ -482,6 +584,11 @@ class Psycopg3(Psycopg):
         if self._needs_rollback and not self.run("BEGIN").has_failed:
             with contextlib.suppress(self.connection.Error):
                 self.connection.rollback()
+        if self._had_autocommit and not self.connection.closed:
+            try:
+                self.connection.autocommit = True
+            except self.connection.Error:
+                self.discard()
 
 
 # --- MariaDB and MySQL
@@ -532,9 +639,13 @@ class MySql(Adapter):
         try:
             return request(*arguments, **more)
         except self._module.Error as error:
-            if server_number(error) in MYSQL_LOST:
-                self._begun_in = None
+            self._note_failure(error)
             raise
+
+    def _note_failure(self, error: Exception) -> None:
+        if server_number(error) in MYSQL_LOST:
+            self._begun_in = None
+        self.watcher.failed(error)
 
     def _failure(self, error: Exception) -> Reply:
         number = server_number(error)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional
 
 from .codes import Code
-from .drivers import Reply, adapter_for, below_proxies, is_driver, refuse_closed
+from .drivers import POSTGRESQL, Reply, adapter_for, below_proxies, is_driver, refuse_closed
 from .errors import Error
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
@@ -23,6 +23,15 @@ PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txc
                   "must replace the connection's rollback and commit to notice their calls, "
                   "and psycopg2 allows this only in a subclass.  Any other subclass in Python, such as DictConnection, "
                   "works too")
+
+# The replies with which the library learns that the program has ended a branch of PostgreSQL (txc_steps.h).
+_IS_ROLLED_BACK = Reply(sqlstate="TXC04", text="txcoord: the program has rolled the branch back")
+_MAY_HAVE_COMMITTED = Reply(sqlstate="TXC03", text="txcoord: the program has ended the branch")
+
+# A session that the program itself has made read-only is no reason to connect again.
+_IS_READ_ONLY_POSTGRESQL = ("SELECT (pg_catalog.pg_is_in_recovery() OR setting = 'on' AND source NOT IN ('session', "
+                            "'client'))::int FROM pg_catalog.pg_settings WHERE name = 'default_transaction_read_only'")
+_IS_READ_ONLY_MARIADB = "SELECT @@global.read_only IN (0, 'OFF') IS FALSE"
 
 
 class ReturnsLater:
@@ -59,10 +68,21 @@ def unwrap(connection: Any) -> Any:
     return below_proxies(getattr(pooled, "driver_connection", connection))
 
 
+def add_psycopg2_factory(parameters: dict[str, Any]) -> dict[str, Any]:
+    """Lets psycopg2 open a connection that shows all its calls and cursors, unless the program has its own class."""
+    parameters.setdefault("connection_factory", importlib.import_module("txcoord.psycopg2").Connection)
+    return parameters
+
+
 class Watched(NamedTuple):
     """A driver's connection whose owner, a helper for a framework, notices the framework's own commit and rollback."""
 
     connection: Any
+
+
+def renew(pool: Any) -> None:
+    """Lets a pool of SQLAlchemy replace each of its connections before it lends it again."""
+    pool._invalidate(None, _checkin=False)
 
 
 @functools.cache
@@ -97,9 +117,18 @@ class RefusesEnd:
         self._connection.invalidate()
         raise error
 
+    def _before(self, method: str) -> None:
+        if method == "_rollback_impl" and self._connection.invalidated:  # Its refusal would hide the loss.
+            return
+        if method in self.ENDS:
+            self._refuse(method)
+        elif not self._connection.in_transaction():  # Inside of one, SQLAlchemy refuses to connect again.
+            raise plain_error(Code.ERMFAIL, "the enlisted connection was lost, and the transaction's work with it")
+
     def begin(self) -> None:
+        refuse_changes_of_isolation()
         self.enlisted = _in_use[id(unwrap(self._connection))]
-        self._interception = intercept(self._connection, self.ENDS, self._refuse)
+        self._interception = intercept(self._connection, (*self.ENDS, "_revalidate_connection"), self._before)
 
     def end(self) -> None:
         self._interception.remove()
@@ -118,7 +147,6 @@ class _EndsQuietly(RefusesEnd):
         self._delay = intercept(self._connection, ("execute", "exec_driver_sql", "scalar", "begin", *self.ENDS), wait)
 
     def begin(self) -> None:
-        refuse_changes_of_isolation()
         self._had_transaction = self._connection.in_transaction()  # the program's own block, which the program ends
         super().begin()
 
@@ -204,10 +232,14 @@ class Enlisted:
             if self.NEEDS_REFUSALS and not isinstance(connection, Watched) and not isinstance(self._guard, RefusesEnd):
                 raise TypeError(PLAIN_PSYCOPG2)
             self._ends = ()  # the framework's methods are watched instead
+        self._renew_pool: Callable[[], None] = self.driver.renew_pool
+        if isinstance(self._guard, _EndsQuietly):
+            self._renew_pool = functools.partial(renew, connection.engine.pool)
         self._process = 0  # that of which the connection is, once it is enlisted
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
         self.refusal = ""  # why the transaction must not commit: the application has tried to end the branch
         self.is_discarded = False
+        self.is_misled = False  # its server is gone, or takes no branches, as a former primary
         self._replacements: list[Replacement] = []
         self._wait: Callable[[str], None] = lambda _method: None
 
@@ -233,6 +265,32 @@ class Enlisted:
         self._process = os.getpid()
         return described
 
+    def hand_over(self) -> None:
+        """The branch has begun, and the program's statements follow."""
+        self.driver.watcher.refused = self._refused_for
+
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        """Starts a step, as Adapter.start does.  If the program has ended the branch, the reply says so instead."""
+        watcher = self.driver.watcher
+        follows_program, watcher.refused = watcher.refused is not None, None
+        if not follows_program or self.driver.dialect != POSTGRESQL:
+            return self.driver.start(sqls)
+
+        has_left = watcher.has_left_branch or self.driver.is_idle()
+        # Only a branch that is still whole refuses a COMMIT, and no statement has followed the last error.
+        was_refused = (has_left or self.driver.is_lost()) and _IS_ROLLED_BACK.sqlstate in self.driver.last_error()
+        if was_refused or watcher.is_rolled_back:
+            return lambda: _IS_ROLLED_BACK
+        return (lambda: _MAY_HAVE_COMMITTED) if has_left else self.driver.start(sqls)
+
+    def _is_on_read_only_server(self) -> bool:
+        """Asks only after a refused write.  A session that was ended for that counts, too."""
+        if not self.driver.watcher.has_met_read_only:
+            return False
+        is_postgresql = self.driver.dialect == POSTGRESQL
+        reply = self.driver.run(_IS_READ_ONLY_POSTGRESQL if is_postgresql else _IS_READ_ONLY_MARIADB)
+        return reply.has_failed or [_text(value) for value in reply.values] == [b"1"]
+
     def delay_use(self, wait: Callable[[str], None]) -> None:
         """Until the release, each use of the connection first calls wait, because another thread is ending the
         branch."""
@@ -248,7 +306,9 @@ class Enlisted:
     def refused(self, method: str) -> Error:
         """Notes that the application has called a method that would end the branch, and returns the error for this
         call."""
-        reason = self.REFUSAL.format(method)
+        return self._refused_for(self.REFUSAL.format(method))
+
+    def _refused_for(self, reason: str) -> Error:
         self.refusal = self.refusal or reason
         # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try.
         handled = sys.exc_info()[1]
@@ -273,13 +333,20 @@ class Enlisted:
         process, self._process = self._process, 0
         if not process:
             return
-        self.is_discarded = discard
+        self.driver.watcher.refused = None
         is_own = process == os.getpid()  # in a forked child the session is the parent's, and nothing is sent on it
         if is_own:
             with self._kept():
-                if discard:
+                self.is_misled = self.is_misled or self._is_on_read_only_server()
+            self.is_discarded = discard or self.is_misled
+            with self._kept():
+                if self.is_misled:  # Each try would take another connection of the pool to the same server.
+                    self._renew_pool()
+            with self._kept():
+                if self.is_discarded:
                     self.driver.discard()
                 self.driver.end()
+        self.driver.unhook()
         while self._replacements:
             self._replacements.pop().remove()
         del _in_use[id(self._connection)]
@@ -294,7 +361,9 @@ def run_steps(steps: Sequence[tuple[Enlisted, Step]]) -> None:
     started = []
     for enlisted, step in sorted(steps, key=lambda pair: pair[0].driver.SENDS):
         with enlisted._kept():
-            started.append((enlisted, step, enlisted.driver.start([sql.decode() for sql in step.sqls[:step.n_sqls]])))
+            started.append((enlisted, step, enlisted.start([sql.decode() for sql in step.sqls[:step.n_sqls]])))
     for enlisted, step, finish in started:
         with enlisted._kept():
-            _fill(step.reply, finish())
+            reply = finish()
+            enlisted.driver.watcher.note_reply(reply.native, reply.sqlstate)
+            _fill(step.reply, reply)

@@ -140,6 +140,11 @@ def server_number(error: BaseException) -> int:
     return number
 
 
+def sqlstate_of(error: BaseException) -> str:
+    """The SQLSTATE of a driver's error, or "" if it has none."""
+    return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
+
+
 def is_driver_error(error: BaseException) -> bool:
     """Whether it is of a database's driver: each has a class Error, the base of the others (PEP 249)."""
     return any(kind.__name__ == "Error" for kind in type(error).__mro__)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ctypes import byref
 
 from .codes import Code
-from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
+from .errors import Error, has_no_server, is_driver_error, server_number, sqlstate_of, with_causes
 from .native import ErrorInfo, lib
 
 MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
@@ -24,10 +24,10 @@ def is_retryable(error: BaseException) -> bool:
         # SQLAlchemy sets connection_invalidated if it has found the connection lost.
         if has_no_server(one) or getattr(one, "connection_invalidated", False):
             return True
-        state = state or getattr(one, "sqlstate", None) or getattr(one, "pgcode", None) or ""
+        state = state or sqlstate_of(one)
         if is_driver_error(one):  # others' numbers are not a server's
             native = native or server_number(one)
         if is_driver_error(one) or state:  # asyncpg's have no class Error
             said = str(one)
-    info = ErrorInfo(Code.ERM, native, str(state).encode(), b"", said.encode(errors="replace"))
+    info = ErrorInfo(Code.ERM, native, state.encode(), b"", said.encode(errors="replace"))
     return bool(lib.txc_error_is_retryable(byref(info)))

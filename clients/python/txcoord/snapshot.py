@@ -19,10 +19,10 @@ from .native import (ErrorInfo, Server, SnapshotOptions, encode, lib, make_error
 from .shared_handle import SharedHandle
 from .transaction import Transaction
 from .uninterrupted import in_callers_hub, interruptible, uninterrupted
+from .watcher import MYSQL_IN_TRANSACTION
 
 # This savepoint exists for as long as the connection's transaction is the one that has the snapshot.
 _SAVEPOINT = "txcoord_snapshot"
-_MYSQL_IN_TRANSACTION = 1568
 # After TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows a table as empty.  Its file is then another one.
 _REWRITTEN = """SELECT coalesce(min(c.relname::text), '') FROM pg_catalog.pg_locks l
     JOIN pg_catalog.pg_class c ON c.oid = l.relation
@@ -60,7 +60,7 @@ class Reader(Enlisted):
     def _execute(self, sql: str) -> str:
         """Returns the first value of the result as text, or ""."""
         reply = self.driver.run(sql)
-        if reply.native == _MYSQL_IN_TRANSACTION:
+        if reply.native == MYSQL_IN_TRANSACTION:
             raise self._error(Code.EPROTO, IN_TRANSACTION)
         if reply.has_failed:
             raise self._error(Code.ERMFAIL if reply.lost or reply.native in MYSQL_LOST else Code.ERM,
@@ -100,10 +100,12 @@ class Reader(Enlisted):
     def keep(self) -> None:
         """Marks the connection's transaction, for check."""
         self._execute(f"SAVEPOINT {_SAVEPOINT}")
+        self.driver.watcher.refused = lambda _reason: self.refused("COMMIT or ROLLBACK")
 
     @in_callers_hub
     def check(self) -> None:
         """Raises RolledBack unless the connection is still in the transaction that has the snapshot."""
+        self.driver.watcher.refused = None
         table = ""
         if self.server == Server.POSTGRESQL:
             with contextlib.suppress(Error):  # The question fails after an error that the program has caught.
@@ -122,6 +124,7 @@ class Reader(Enlisted):
     @in_callers_hub
     def release(self, discard: bool = False) -> None:
         """Gives the connection back as it was.  May be called again."""
+        self.driver.watcher.refused = None
         if self._process == os.getpid():
             with self._kept():
                 if self._has_begun:
@@ -230,6 +233,9 @@ class Snapshot(Transaction):
     def _free(self) -> None:
         super()._free()  # first, because this ends a pause of commits
         self._close_readers()
+
+    def _report_abort(self) -> None:
+        """The library does not know the readers.  Their check finds a rollback."""
 
     def _close_readers(self) -> None:
         with self._lock:

@@ -28,7 +28,7 @@ from .client import Client, call_now, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
 from .drivers import Rows
-from .enlist import is_enlisted, refuse_changes_of_isolation
+from .enlist import add_psycopg2_factory, is_enlisted, refuse_changes_of_isolation, renew
 from .errors import Error, error_class
 from .kv import Acquisition
 from .refusals import Replacement, intercept, require_private
@@ -41,7 +41,7 @@ __all__ = ["GlobalSession"]
 _TESTED = "SQLAlchemy 1.4, 2.0 or 2.1"
 require_private(Session, ["_connection_for_bind"], _TESTED)
 require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception"], _TESTED)
-require_private(Pool, ["_dialect"], _TESTED)
+require_private(Pool, ["_dialect", "_invalidate"], _TESTED)
 
 Returned = TypeVar("Returned")
 
@@ -107,7 +107,8 @@ class GlobalSession(Session):
             with self.must_commit(SessionBlock(tx, self, options)):
                 return call_now(function, self)
 
-        if served_call():
+        if call := served_call():
+            require_isolation(call, options)
             with self.begin():
                 return call_now(function, self)
         options = self.default_options | options
@@ -220,6 +221,14 @@ def _already_in_transaction(rm: str) -> InvalidRequestError:
                                "that rolls back around its session needs a plain Session")
 
 
+def _renew_if_misled(pool: Pool, tx: Transaction, rm: str) -> bool:
+    """After a switchover, all connections of the pool lead to the former primary.  True if this one has done so."""
+    is_misled = any(one.is_misled for one in tx.enlisted if one.rm == rm)
+    if is_misled:
+        renew(pool)
+    return is_misled
+
+
 class _Named:
     """An engine that a block names."""
 
@@ -257,7 +266,8 @@ class SessionBlock(Block):
             reason = self.tx.rollback_reason or \
                 ("the session was rolled back or closed inside of the block, by the program or after a "
                  "failed flush")
-            raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
+            raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO,
+                                                    retryable=self.tx.is_aborted() and not may_be_committed(self.tx))
 
     # --- the beginning
 
@@ -340,6 +350,10 @@ class SessionBlock(Block):
         except connection.dialect.dbapi.Error as error:
             # This call raises, and tells the pool of a lost connection.
             connection._handle_dbapi_exception(error, None, None, None, None)
+        except Error:
+            if _renew_if_misled(connection.engine.pool, self.tx, rm):
+                connection.invalidate()
+            raise
         self._connections[connection.engine.pool] = connection
         self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
         self._watch_end(connection)
@@ -465,6 +479,8 @@ class SessionBlock(Block):
             self._commit()
         finally:
             self._wait_for(self.tx.close)  # before the connection returns to its pool
+            for branch in self.branches:
+                _renew_if_misled(branch.link.pool, self.tx, branch.rm)
 
     def _roll_back(self, error: Optional[BaseException]) -> None:
         self._wait_for(roll_back_quietly, self.tx, error)
@@ -513,6 +529,12 @@ class _SnapshotBlock(SessionBlock):
 # --- the sessions of a called service
 
 
+def require_isolation(call: ServedCall, options: Mapping[str, Any]) -> None:
+    """Refuses a session's options if they ask for a stronger level than the call has."""
+    if strength(options.get("isolation")) > strength(call.options.get("isolation")):
+        call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
+
+
 class _Kept:
     """A connection that a called service keeps for its whole request.  Each transaction of a session is a savepoint."""
 
@@ -527,7 +549,7 @@ class _Kept:
             with contextlib.closing(self.connection.connection.cursor()) as cursor:
                 cursor.execute(sql)
         except self.connection.dialect.dbapi.Error as error:
-            # After a deadlock, MariaDB has no savepoints any more.  The error that is being handled tells more.
+            # The error that is being handled tells more.
             self._call.doom(error.__context__ or error)
             raise DBAPIError.instance(sql, None, error, self.connection.dialect.dbapi.Error) from error
 
@@ -582,6 +604,7 @@ class _Kept:
 
     def _release(self) -> None:
         self._ends.remove()
+        _renew_if_misled(self.branch.link.pool, self._call.part, self.branch.rm)
         # After an error of a closed connection, SQLAlchemy would renew its whole pool.
         if any(one.is_discarded and one.rm == self.branch.rm for one in self._call.part.enlisted):
             self.connection.invalidate()
@@ -593,8 +616,7 @@ class _CallBlock(SessionBlock):
     """One transaction of a GlobalSession in a called service.  Its end leaves the branches open."""
 
     def __init__(self, call: ServedCall, session: Any) -> None:
-        if strength(session.default_options.get("isolation")) > strength(call.options.get("isolation")):
-            call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
+        require_isolation(call, session.default_options)
         super().__init__(call.part, session, call.options)
         call.part.block = functools.partial(
             call.refuse, "the sessions of a called service share their transaction: pass the session instead")
@@ -623,6 +645,7 @@ class _CallBlock(SessionBlock):
             self.enlist(named.rm, _link(connection.connection, connection.dialect))
         except BaseException as error:  # The program may ignore it, and go on without this database.
             self._call.doom(error)
+            _renew_if_misled(named.bind.pool, self.tx, named.rm)
             connection.invalidate()
             connection.close()
             raise
@@ -676,7 +699,7 @@ def _check_in_call(call: ServedCall, connection: Any, sql: str, context: Any) ->
                         "this request: use a GlobalSession")
 
 
-# --- listeners for all engines and pools of the process.  Outside of a block they do nothing.
+# --- listeners for all engines and pools of the process.  Outside of a block they refuse nothing.
 
 _WHO = "another connection of SQLAlchemy"
 _ADVICE = "use the block's session or session.connection(), and session.begin_nested() for an inner block"
@@ -691,6 +714,11 @@ def _link(pooled: Any, dialect: Any) -> Link:
 def _refuse_outsider(pooled: Any, dialect: Any) -> None:
     for block in open_blocks():
         block.refuse_outsider(_link(pooled, dialect), _WHO, _ADVICE)
+
+
+def _connects(dialect: Any, _record: Any, _arguments: Any, parameters: dict[str, Any]) -> None:
+    if dialect.driver == "psycopg2":
+        add_psycopg2_factory(parameters)
 
 
 def _begins(connection: Any) -> None:
@@ -737,6 +765,7 @@ event.listen(GlobalSession, "after_begin", _session_has_begun)
 event.listen(GlobalSession, "after_transaction_create", _session_has_transaction)
 event.listen(GlobalSession, "before_commit", _session_commits)
 event.listen(GlobalSession, "after_transaction_end", _session_has_ended, insert=True)
+event.listen(Engine, "do_connect", _connects)
 event.listen(Engine, "begin", _begins)
 event.listen(Pool, "checkout", _checks_out)
 event.listen(Engine, "before_cursor_execute", _executes)

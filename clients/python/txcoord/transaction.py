@@ -13,7 +13,7 @@ from typing import Any, Optional, TypeVar, Union, cast
 
 from .codes import Code, Isolation
 from .enlist import Enlisted, run_steps
-from .errors import Error, database_text, is_driver_error, with_causes
+from .errors import Error, database_text, is_driver_error, server_number, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
 from .lock_blocks import LockBlock, State
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
@@ -75,6 +75,11 @@ def _blocks(data: Iterable[Union[bytes, str]]) -> Iterator[bytes]:
             yield bytes(block)
             block.clear()
     yield bytes(block)
+
+
+def _is_of_framework(error: BaseException) -> bool:
+    """True for the errors with which Django and SQLAlchemy refuse to go on after a failure."""
+    return type(error).__name__ in ("TransactionManagementError", "PendingRollbackError")
 
 
 class Transaction:
@@ -154,6 +159,7 @@ class Transaction:
             cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
         with self._lock:
             if self._handle.value:
+                self._report_abort()
                 if cause and self.enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
                 if error is not None:
@@ -167,6 +173,17 @@ class Transaction:
                 self._forbids_retry = info.code == Code.ECALL
                 self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
+    def is_aborted(self) -> bool:
+        """True if MariaDB or MySQL has rolled an enlisted branch back, as after a deadlock.  Another try can help."""
+        return any(one.driver.watcher.abort for one in self.enlisted)
+
+    def _report_abort(self) -> None:
+        """Makes such a rollback the transaction's reason, before its consequences.  The caller holds the lock."""
+        for one in self.enlisted:
+            if (abort := one.driver.watcher.abort) and one.is_held and self._handle.value and self.outcome is None:
+                cause = ErrorInfo(Code.ERM, server_number(abort), b"", b"", database_text(abort).encode())
+                lib.txc_tx_enlist_failed(self._handle, one.rm.encode(), byref(cause))
+
     def _note_rollback(self, code: int) -> None:
         """Notes the result of txc_tx_rollback.
 
@@ -177,10 +194,15 @@ class Transaction:
 
     def mark(self, error: BaseException) -> None:
         """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the
-        transaction may be committed.  A driver's error is retryable if an enlisted connection was lost."""
+        transaction may be committed.  A driver's error is retryable if an enlisted connection was lost.  So is
+        that of a framework, after the server has rolled a branch back."""
         if may_be_committed(self) or self._forbids_retry:
             setattr(error, MARK, False)
+        elif any(isinstance(one, Error) for one in with_causes(error)):  # This one knows whether another try helps.
+            return
         elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self.enlisted):
+            setattr(error, MARK, True)
+        elif self.is_aborted() and _is_of_framework(error) and not hasattr(error, MARK):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
@@ -480,8 +502,10 @@ class Transaction:
                 raise
             self.enlisted.append(enlisted)
             if self._operate(tx_enlist_start, name, byref(described)) != Code.OK:
+                enlisted.is_misled = bool(lib.txc_tx_must_discard(self._handle, name))
                 self._release([enlisted])
                 raise self._error()
+            enlisted.hand_over()
 
     def _refuse_forked(self) -> None:
         """In a forked child, a statement on the program's connection would disturb the parent's session."""
@@ -585,6 +609,7 @@ class Transaction:
                 refusal = "the function of txcoord.run must not commit: return from it, and run commits"
                 self.set_rollback_only(refusal)
                 raise plain_error(Code.EPROTO, refusal, self.gtrid)
+            self._report_abort()
             for one in self.enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
@@ -626,6 +651,7 @@ class Transaction:
         """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the
         reason, unless another error came first.  Raises Error if commit or rollback was called before."""
         with self._lock:
+            self._report_abort()
             self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
 
     @brief

@@ -19,5 +19,6 @@ NEWEST = [requirement.partition("==")[0] for requirement in PINNED]
 def test_the_frameworks(packages, tmp_path):
     run(f"{from_conda('python=3.13')}/bin/python", "-m", "venv", tmp_path)  # Debian's is too old for Django.
     run(f"{tmp_path}/bin/pip", "install", "--quiet", "--no-compile", *packages)
-    run_tests("system/clients/python/test_frameworks.py", "system/clients/propagation/test_propagation.py",
-              "-m", "not environment", PYTHON=f"{tmp_path}/bin/python")
+    run_tests("system/clients/python/test_frameworks.py", "system/clients/python/test_python_branches.py",
+              "system/clients/propagation/test_propagation.py", "-m", "not environment",
+              PYTHON=f"{tmp_path}/bin/python")

@@ -21,7 +21,7 @@ from django.db import IntegrityError, connections, models, transaction
 from django.db.models import F
 from django.http import HttpResponse
 from django.test import Client as Browser
-from django.test import override_settings
+from django.test import RequestFactory, override_settings
 from django.urls import path
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
@@ -30,10 +30,11 @@ import txcoord
 import txcoord.django
 from cluster import Cluster, balances, poll
 from paths import PYTHONPATH, TOP
-from python_steps import before_step
+from python_steps import before_step, commit_unseen
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
 from txcoord.django import atomic, atomic_request
+from txcoord.propagation import ServedCall, serving
 from txcoord.saga import Saga, Step
 from txcoord.sqlalchemy import GlobalSession
 
@@ -64,11 +65,6 @@ def rolled_back(reason, function, *arguments):
         function(*arguments)
     error = caught.value
     assert reason in error.text and not error.retryable and error.gtrid, f"the reason: {repr(error)}"
-
-
-def is_plain_psycopg2(connection):
-    """Its own rollback is refused by the driver, and txcoord does not notice the attempt."""
-    return type(connection).__module__ == "psycopg2.extensions"
 
 
 def in_a_thread(function, *arguments):
@@ -314,8 +310,7 @@ def test_a_swallowed_end_of_django_rolls_back(cluster, client):
                         lambda alias: transaction.set_autocommit(True, alias)):
                 rolled_back("the program called", block, end, alias)
                 is_as_before()
-            if not is_plain_psycopg2(connections[alias].connection):
-                rolled_back("the program called", block, lambda alias: connections[alias].connection.rollback(), alias)
+            rolled_back("the program called", block, lambda alias: connections[alias].connection.rollback(), alias)
 
 
 def test_an_inner_block_keeps_its_isolation_level(cluster, client):
@@ -1065,8 +1060,7 @@ def test_a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
             for end, reason in ((commit_one, "one connection"), (fail_to_flush, "flush"), (fail_to_commit, "duplicate"),
                                 (go_on_after_a_rollback, "rolled back")):
                 rolled_back(reason, block, end, engine)
-            if engine.driver != "psycopg2":  # whose plain connection cannot be watched
-                rolled_back("called rollback", block, roll_the_driver_back, engine)
+            rolled_back("called rollback", block, roll_the_driver_back, engine)
             for end in ("rollback", "commit", "close"):
                 for one in (engine, engine.execution_options(logging_token="a copy")):
                     rolled_back(f"called {end}", by_hand, one, rm, end)
@@ -1178,6 +1172,46 @@ def test_the_block_of_a_lock_guards_both_frameworks(cluster, client):
             contextvars.Context().run(lock.release)  # behind the back of the block
             transfer(unguarded=True)
             transfer()
+
+
+@pytest.mark.filterwarnings("ignore")  # As after a local commit, psycopg2 cannot close the cursors.
+def test_iterators_work_in_a_block_and_around_it(cluster, client):
+    def half_read():
+        kept.extend(Account.objects.using(alias).iterator(chunk_size=2) for alias in GLOBAL)
+        assert all(map(next, kept[-2:]))
+
+    kept = []
+    with moves(cluster, 19, 20):
+        half_read()
+        for _ in range(2):
+            with atomic(client, GLOBAL):
+                move(19)
+                half_read()
+                assert all(map(next, kept[:2]))
+        assert [len(list(rows)) for rows in kept[:2]] == [ROWS - 3] * 2
+        for _ in range(2):
+            with global_session(cluster, client, 19) as session:
+                session.flush()
+                kept.append(iter(session.query(Payer).yield_per(2)))
+                assert next(kept[-1])
+    kept.clear()
+    is_as_before()
+
+
+def test_a_called_service_gets_the_level_that_it_asks_for(cluster, client):
+    def view(_request):
+        with connections["default"].cursor() as cursor:
+            cursor.execute("SHOW transaction_isolation")
+            return cursor.fetchone()
+
+    with override_settings(TXCOORD_ENDPOINT=cluster.endpoint, TXCOORD_DATABASES=GLOBAL):
+        without_a_ticket = txcoord.django.joins(required=False, isolation="repeatable read")(view)
+        assert without_a_ticket(RequestFactory().get("/")) == ("repeatable read",)
+        txcoord.django.client.close()
+    with contextlib.closing(client.begin()) as caller, contextlib.closing(client.join(caller.export())) as part, \
+            serving(ServedCall(part, "POST", {})), new_session(cluster, client) as session, \
+            pytest.raises(txcoord.Error, match="asks for an isolation level"):
+        session.run(lambda _: None, isolation="serializable")
 
 
 def test_a_session_that_prepares_by_itself_is_refused(cluster):
@@ -1500,7 +1534,7 @@ def commits_only_the_debit(cluster, error):
 def test_an_exception_in_django_does_not_hide_a_commit_as_sql(cluster, client, own):
     def work():
         move(1)
-        connections["default"].cursor().execute("COMMIT")
+        commit_unseen(connections["default"].connection)
         raise error
 
     with commits_only_the_debit(cluster, error := own()), atomic(client, GLOBAL):
@@ -1516,7 +1550,7 @@ def test_an_exception_in_sqlalchemy_does_not_hide_a_commit_as_sql(cluster, clien
         session.get(Payer, 1).bal -= 5
         session.get(Payee, 1).bal += 5
         session.flush()
-        on(session, pg, "COMMIT")
+        commit_unseen(session.connection(bind_arguments={"bind": pg}).connection.dbapi_connection)
         raise error
 
     pg, my = engines(cluster)

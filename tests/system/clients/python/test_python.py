@@ -28,6 +28,7 @@ import txcoord
 import txcoord.psycopg2
 from cluster import Cluster, Failure, balances, poll
 from paths import TOP
+from python_steps import commit_unseen
 from txcoord import Code, native
 
 pytestmark = pytest.mark.damages
@@ -715,14 +716,12 @@ def test_mariadb_undoes_only_the_statement_that_has_failed(cluster, client, conn
 
 
 def test_what_its_application_closed_is_not_tried_again(cluster, client):
-    """Nobody can tell what it had committed by itself before."""
+    """Each try would close it again."""
     def block(tx):
         connection = connect(cluster)
         connections.append(connection)
         tx.enlist(enlisted, connection)
         change(connection, 1, 26)
-        if enlisted == "bank_pg":
-            connection.cursor().execute("COMMIT")
         tx.execute(other, "SELECT 1")
         connection.close()
 
@@ -1558,8 +1557,7 @@ def test_a_function_runs_again(cluster, client):
         calls.append(tx.gtrid)
         tx.enlist("bank_pg", connection)
         change(connection, -5, 1)
-        with connection.cursor() as cursor:
-            cursor.execute("COMMIT")
+        commit_unseen(connection)
         with client.begin() as other:
             other.execute("bank_pg", "SELECT bal FROM acct WHERE id = 2 FOR UPDATE NOWAIT")
 
@@ -1577,11 +1575,10 @@ def test_a_function_runs_again(cluster, client):
         with contextlib.closing(psycopg2_connection(cluster)) as connection:
             tx.enlist("bank_pg", connection)
             change(connection, -5, 1)
-            with connection.cursor() as cursor:
-                cursor.execute("COMMIT")
+            commit_unseen(connection)
 
     calls.clear()
-    with pytest.raises(txcoord.Error):
+    with pytest.raises(txcoord.Hazard):
         txcoord.run(client, commits_and_closes)
     assert len(calls) == 1, f"nor what has closed it then: {calls}"
 

@@ -21,6 +21,7 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 import txcoord.aio
 from cluster import Cluster, Process, balances, poll
 from paths import PYTHONPATH, TOP
+from python_steps import commit_unseen
 from txcoord import Code
 
 pytestmark = pytest.mark.damages
@@ -421,50 +422,34 @@ async def test_a_reset_of_asyncpg_is_noticed(cluster, client):
             await tx.execute("bank_my", GIVE, (5, 11))
             await change(connection, -5, 11)
             await connection.reset()
+            with pytest.raises(txcoord.Error, match="would commit by itself"):
+                await change(connection, -5, 11)
 
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)  # asyncpg reports the open transaction there
     async with connected(cluster, asyncpg_connection) as (pg,), asyncpg.create_pool(**asyncpg_arguments(cluster),
                                                                                     min_size=1) as pool:
         async with pool.acquire() as lent:
             for one in (pg, lent):
-                with pytest.raises(txcoord.Hazard) as caught:
+                with pytest.raises(txcoord.RolledBack) as caught:
                     await block(one)
                 error = caught.value
-                assert "a reset" in error.text and not error.retryable, f"the reason: {error}"
+                assert "was reset" in error.text and not error.retryable, f"the reason: {error}"
     asyncio.get_running_loop().set_exception_handler(None)
     assert balances(cluster, 11) == (BALANCE, BALANCE), "nothing moved"
-
-
-@in_event_loop
-async def test_a_commit_as_sql_is_noticed(cluster, client):
-    async def block(sql):
-        async with client.begin() as tx:
-            await tx.enlist("bank_pg", pg)
-            await tx.execute("bank_my", GIVE, (5, 12))
-            await pg.execute(sql)
-
-    async with connected(cluster, asyncpg_connection) as (pg,):
-        for sql in ("COMMIT", "ROLLBACK", "COMMIT; BEGIN"):
-            with pytest.raises(txcoord.Mixed if "COMMIT" in sql else txcoord.Hazard) as caught:
-                await block(sql)
-            error = caught.value
-            assert "own SQL" in error.text and not error.retryable, f"its cause: {sql}: {error} {error.cause}"
-            assert not pg.is_in_transaction(), "nothing is left open"
-    assert balances(cluster, 12) == (BALANCE, BALANCE), "nothing moved"
 
 
 @in_event_loop
 async def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client):
     async def work(tx):
         await tx.enlist("bank_pg", pg)
-        await pg.execute("COMMIT")
+        commit_unseen(pg)
         raise error
 
     async def in_a_block(client, function):
         async with client.begin() as tx:
             await function(tx)
 
-    async with connected(cluster, asyncpg_connection) as (pg,):
+    async with connected(cluster, psycopg_connection) as (pg,):
         for run in (in_a_block, txcoord.aio.run):
             error = LookupError()
             with pytest.raises(txcoord.Mixed, match="own SQL") as caught:
@@ -477,11 +462,11 @@ async def test_a_task_can_be_cancelled_after_a_commit_as_sql(cluster, client):
     async def block():
         async with tx:
             await tx.enlist("bank_pg", pg)
-            await pg.execute("COMMIT")
+            commit_unseen(pg)
             task.cancel()
             await asyncio.Event().wait()
 
-    async with connected(cluster, asyncpg_connection) as (pg,):
+    async with connected(cluster, psycopg_connection) as (pg,):
         tx = client.begin()
         task = asyncio.create_task(block())
         await asyncio.wait([task])

@@ -20,7 +20,7 @@ import txcoord
 import txcoord.psycopg2
 from cluster import Cluster, balances, poll
 from enlisted import accounts
-from python_steps import before_step
+from python_steps import before_step, commit_unseen, run_unseen
 from txcoord import Code, drivers, uninterrupted
 from txcoord.enlist import Enlisted
 
@@ -93,7 +93,7 @@ def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client, connect, ru
         tx.enlist("bank_pg", pg)
         change(pg, -5, 0)
         tx.execute("bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", (0,))
-        pg.cursor().execute(sql)
+        run_unseen(pg, f"CLOSE ALL; {sql}")
         raise error
 
     before, error, tries = balances(cluster, 0), own(), []
@@ -127,7 +127,8 @@ def write_and_run(tx, pg, my, *sqls):
 
 def test_a_read_of_txcoords_tables_does_not_hide_a_rollback_as_sql(client, pair):
     with pytest.raises(txcoord.Hazard), client.begin() as tx:
-        write_and_run(tx, *pair, "UPDATE acct SET bal = bal - 1 WHERE id = 0", "ROLLBACK", "TABLE txcoord.identity")
+        write_and_run(tx, *pair, "UPDATE acct SET bal = bal - 1 WHERE id = 0")
+        run_unseen(pair[0], "ROLLBACK; BEGIN; TABLE txcoord.identity")
 
 
 def test_vacuum_full_does_not_wait_for_an_idle_branch(cluster, client, pair):
@@ -188,7 +189,7 @@ def test_a_commit_as_sql_is_reported_although_the_agent_has_answered_first(clien
         gtrid = tx.gtrid
         tx.enlist("bank_pg", pg)
         change(pg, -5, 0)
-        pg.execute("COMMIT")
+        commit_unseen(pg)
 
 
 # --- signal handlers that raise

@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Sees the program's statements on an enlisted connection, and their errors.
+
+In PostgreSQL, it refuses a statement that would end the branch, before the driver sends it.  The server can refuse only
+a COMMIT, and would commit each later statement by itself.
+"""
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Callable
+from typing import Any, Optional
+
+from .codes import Code
+from .errors import Error, RolledBack, server_number, sqlstate_of
+from .sql_ends import ending_command
+
+# Errors of MariaDB and MySQL
+_ROLLS_BACK = (1020, 1213)  # a changed row, a deadlock
+_LOCK_TIMEOUT = 1205  # rolls back only with innodb_rollback_on_timeout
+_NO_SAVEPOINT, _NOT_ACTIVE = 1305, (1399, 1402, 1613, 1614)  # what later statements get after such a rollback
+_READ_ONLY = (1290, 1836)
+MYSQL_IN_TRANSACTION = 1568
+
+_ENDS_BRANCH = ("the program ran {} on a connection that belongs to a global transaction, so that transaction is "
+                "rolled back: remove this statement, and end the global transaction instead")
+_HAS_LEFT = ("the program's own COMMIT, ROLLBACK or reset has ended the enlisted branch, so this statement would "
+             "commit by itself: remove that call")
+_LEVEL_REMEDY = "txcoord has already begun this transaction: pass the level as its option isolation"
+
+
+@functools.cache
+def _also(own: Any, driver_error: Any) -> type[Error]:
+    return type(own.__name__, (own, driver_error), {"__module__": "txcoord"})
+
+
+def _for_driver(error: Error, driver_error: Any) -> Error:
+    """Returns a copy that is also the driver's error, so that the program takes a refusal as it would the server's."""
+    own: Any = type(error)
+    copy = _also(own, driver_error)(error.code, error.text, retryable=error.retryable, cause=error.cause)
+    copy.args = (error.text,)  # which Django shows
+    return copy
+
+
+def _name_remedy(error: BaseException) -> None:
+    """Adds to the server's text, which drivers and frameworks show in their own errors."""
+    texts = [i for i, argument in enumerate(error.args) if isinstance(argument, str)]
+    if texts and _LEVEL_REMEDY not in (said := error.args[texts[0]]):
+        error.args = (*error.args[:texts[0]], f"{said.rstrip()}; {_LEVEL_REMEDY}", *error.args[texts[0] + 1:])
+
+
+class Watcher:
+    """The adapter of a driver calls it, in the thread or the task of each statement."""
+
+    def __init__(self) -> None:
+        # This is set only while the connection runs the program's statements, and not the library's.  It notes a
+        # reason why the transaction must not commit, and returns the error for it.
+        self.refused: Optional[Callable[[str], Error]] = None
+        self.has_left_branch = False  # by a statement that the adapter could not see
+        self.is_rolled_back = False  # by a reset that it has seen, so nothing has committed
+        self.abort: Optional[BaseException] = None  # with which MariaDB or MySQL has rolled the whole branch back
+        self.has_met_read_only = False
+        self._lock_timeout: Optional[BaseException] = None
+
+    def before(self, sql: Optional[str], is_idle: bool, driver_error: Any) -> None:
+        """Raises if PostgreSQL must not get this text.
+
+        sql: None for a request that runs none.  is_idle: the session has no transaction.
+        """
+        refused = self.refused
+        if refused is None:
+            return
+        self.has_left_branch |= is_idle
+        if sql is not None and self.has_left_branch:
+            raise _for_driver(Error(Code.EPROTO, _HAS_LEFT), driver_error)
+        if command := ending_command(sql or ""):
+            error = refused(_ENDS_BRANCH.format(command))
+            raise _for_driver(RolledBack(Code.ROLLED_BACK, error.text, retryable=error.retryable, cause=error.code),
+                              driver_error)
+
+    def note_reset(self) -> None:
+        """The driver rolls the branch back."""
+        if self.refused is not None:
+            self.refused("the enlisted connection was reset, or returned to its pool, before the transaction had "
+                         "ended: open the pool's block before the transaction's")
+        self.is_rolled_back = self.has_left_branch = True
+
+    def note_reply(self, number: int, sqlstate: str) -> None:
+        """Notes the codes of a statement, be it the program's or the library's."""
+        self.has_met_read_only |= number in _READ_ONLY or sqlstate == "25006"
+
+    def failed(self, error: BaseException) -> None:
+        """Notes the driver's error of a statement.  Raises the true reason if this error would hide it."""
+        number, state = server_number(error), sqlstate_of(error)
+        self.note_reply(number, state)
+        if self.refused is None:
+            return
+        if number == MYSQL_IN_TRANSACTION or (state == "25001" and "ISOLATION LEVEL" in str(error)):
+            _name_remedy(error)
+
+        if number in _ROLLS_BACK:
+            self.abort = self.abort or error
+        elif number == _LOCK_TIMEOUT:
+            self._lock_timeout = error
+        elif number == _NO_SAVEPOINT and "SAVEPOINT" in str(error):
+            self._raise_abort(self._lock_timeout or _handled_abort(error))
+        elif number in _NOT_ACTIVE:
+            self._raise_abort(self._lock_timeout if "ROLLBACK ONLY" in str(error) else None)
+
+    def _raise_abort(self, suspect: Optional[BaseException]) -> None:
+        self.abort = self.abort or suspect
+        if self.abort is not None:
+            raise self.abort from None
+
+
+def _handled_abort(error: Any) -> Optional[BaseException]:
+    """Returns a deadlock in whose handler the error was raised.  No adapter sees one amid the rows of a result."""
+    for _ in range(sys.getrecursionlimit()):  # A program can make a cycle of contexts.
+        if (error := error.__context__) is None or server_number(error) in _ROLLS_BACK:
+            return error  # type: ignore[no-any-return]
+    return None
