@@ -62,6 +62,52 @@ static void test_retryable (void **state)
     assert_false (txc_error_is_retryable (NULL));
 }
 
+/* One code can have several meanings, and one meaning several codes. */
+static void test_reasons_of_servers_poolers_and_drivers (void **state)
+{
+    (void) state;
+    static const struct {
+        int expected, native;
+        const char *sqlstate, *text;
+    } cases[] = {
+        {1, 0, "08P01", "FATAL: server conn crashed?"},
+        {1, 0, "08P01", "query_wait_timeout"},
+        {1, 0, "08P01", "server login has been failing, try again later (server_login_retry)"},
+        {1, 0, "08P01", "no more connections allowed (max_client_conn)"},
+        {0, 0, "08P01", "no such database: bank"},
+        {0, 0, "08P01", "query timeout"},
+        {0, 0, "08P01", "bind message supplies 1 parameters, but prepared statement requires 2"},
+        {0, 0, "P0001", "the shop is shutting down"},
+        {1, 0, "25P04", "terminating connection due to transaction timeout"},
+        {1, 0, "", "connection to server at \"db\", port 5432 failed: server is in hot standby mode"},
+        {0, 0, "08004", "The server does not support SSL."},
+        {0, 0, "08007", "Communications link failure during commit(). Transaction resolution unknown."},
+        {0, 0, "40003", ""},
+        {1, 0, "08", "Connection is closed"},
+        {1, 1040, "08004", "Too many connections"},
+        {1, 1412, "HY000", ""},
+        {1, 3101, "40000", ""},
+        {1, 3572, "HY000", ""},
+        {1, 4031, "HY000", "The client was disconnected by the server because of inactivity."},
+        {0, 4031, "HY000", "Referenced trigger 't' for the given action time and event type does not exist"},
+        {1, 1399, "XAE07", "XAER_RMFAIL: ... when global transaction is in the  ROLLBACK ONLY state"},
+        {0, 1399, "XAE07", "XAER_RMFAIL: ... when global transaction is in the  ACTIVE state"},
+        {1, 1226, "42000", "User 'app' has exceeded the 'max_user_connections' resource"},
+        {0, 1226, "42000", "User 'app' has exceeded the 'max_updates_per_hour' resource"},
+        {1, 2026, "HY000", "TLS/SSL error: unexpected eof while reading"},
+        {0, 2026, "HY000", "TLS/SSL error: self-signed certificate"},
+        {0, 1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes"},
+        {0, 0, "08000", "Packet too big for current server max_allowed_packet value"},
+        {0, 1792, "25006", "Cannot execute statement in a READ ONLY transaction"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        txc_error_info_t error = {
+            .code = TXC_ERM, .native = cases[i].native, .sqlstate = cases[i].sqlstate, .text = cases[i].text};
+        if (txc_error_is_retryable (&error) != cases[i].expected)
+            fail_msg ("%s %d %s", error.sqlstate, error.native, error.text);
+    }
+}
+
 /* These are the error numbers of the client libraries of MariaDB and MySQL. A retry helps only if the server
  * was unreachable. A mistake of the program, such as an unread result (2014), would happen again. */
 static void test_client_errors_are_retryable_only_for_a_lost_server (void **state)
@@ -120,6 +166,7 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (test_retryable),
+        cmocka_unit_test (test_reasons_of_servers_poolers_and_drivers),
         cmocka_unit_test (test_client_errors_are_retryable_only_for_a_lost_server),
         cmocka_unit_test (test_tables),
     };
