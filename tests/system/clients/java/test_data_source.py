@@ -7,8 +7,11 @@ class path with other drivers or pools than Debian's.  With TXC_SCHEME=mysql, th
 import os
 
 import jvm
+from databases import free_port
+from former_primary import former_mariadb, former_postgres
+from pooler import Pooler
 
-CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest"]
+CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest", "GuardTest", "IsolationTest", "ServersTest"]
 
 
 def test_pools_of_postgresql_and_mariadb(tmp_path):
@@ -18,6 +21,13 @@ def test_pools_of_postgresql_and_mariadb(tmp_path):
         path = [drivers, *(entry for entry in path if entry not in jvm.jars("postgresql", "mariadb-java-client"))]
     scheme = os.environ.get("TXC_SCHEME", "mariadb")
     with jvm.jdbc_cluster() as cluster:
+        former_my, former_pg, pooler = former_mariadb(cluster), free_port(), Pooler(cluster, "transaction", 2)
+        former_postgres(cluster, former_pg)
+        cluster.others.append(pooler.process)
+        cluster.properties |= {
+            "test.postgres.former": f"jdbc:postgresql://127.0.0.1:{former_pg}/bank?user=app",
+            "test.mariadb.former": f"jdbc:mariadb://127.0.0.1:{former_my}/bank?user=app",
+            "test.pooled": f"jdbc:postgresql://127.0.0.1:{pooler.port}/bank?user=app&prepareThreshold=0"}
         cluster.start_daemons()
         properties = {name: value.replace("jdbc:mariadb:", f"jdbc:{scheme}:")
                       for name, value in cluster.properties.items()}

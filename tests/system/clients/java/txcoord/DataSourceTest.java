@@ -14,10 +14,8 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.FutureTask;
 import javax.sql.DataSource;
-import javax.transaction.HeuristicMixedException;
 import javax.transaction.RollbackException;
 import javax.transaction.Status;
-import javax.transaction.SystemException;
 import javax.transaction.Transaction;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -213,23 +211,6 @@ class DataSourceTest extends JdbcFixture {
             Db.PG.asAdmin("SELECT pg_reload_conf()");
         }
         assertBalances(0, 0);
-    }
-
-    @Test
-    void aCommitInTheProgramsSqlIsReportedAsMixed() throws Exception {
-        beginAndAdd();
-        Db.PG.run("COMMIT");
-        Db.PG.run(ADD);
-        assertThrows(HeuristicMixedException.class, tm::commit);
-        assertBalances(1, 0);
-    }
-
-    @Test
-    void aRollbackDoesNotHideACommitInTheProgramsSql() throws Exception {
-        beginAndAdd();
-        Db.PG.run("COMMIT");
-        assertInstanceOf(HeuristicMixedException.class, assertThrows(SystemException.class, tm::rollback).getCause());
-        assertBalances(1, 0);
     }
 
     @Test

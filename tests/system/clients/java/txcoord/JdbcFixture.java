@@ -61,6 +61,8 @@ abstract class JdbcFixture {
 
     static final String ADD = "UPDATE acct SET bal = bal + 1 WHERE id = 1";
     static final String DUPLICATE = "INSERT INTO acct (id, bal) VALUES (1, 0)";
+    /** The URL of PostgreSQL behind PgBouncer, which has two sessions for all transactions. */
+    static final String POOLED = System.getProperty("test.pooled");
     static TxcTransactionManager tm;
 
     static long query(Connection connection, String sql) throws SQLException {
@@ -94,6 +96,11 @@ abstract class JdbcFixture {
 
     static void assertRefused(String sqlstate, org.junit.jupiter.api.function.Executable call) {
         assertEquals(sqlstate, assertThrows(SQLException.class, call).getSQLState());
+    }
+
+    static <T extends Throwable> T assertSays(String words, T failure) {
+        assertTrue(failure.getMessage().contains(words), failure.toString());
+        return failure;
     }
 
     @BeforeAll

@@ -16,6 +16,7 @@ import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
 import java.util.regex.Pattern;
+import txcoord.TransactionOptions.Isolation;
 
 /**
  * The result of one getConnection: proxies for the connection, and for all objects that lead back to it.
@@ -28,6 +29,9 @@ final class ConnectionHandle {
     private static final Set<Class<?>> WRAPPED = Set.of(Statement.class, PreparedStatement.class,
             CallableStatement.class, ResultSet.class, DatabaseMetaData.class);
     private static final Set<String> ROW_CHANGES = Set.of("insertRow", "updateRow", "deleteRow");
+    /** Besides the calls that execute, these ones take SQL, or send it. */
+    private static final Set<String> TAKING_SQL = Set.of("prepareStatement", "prepareCall", "addBatch"),
+            OF_SAVEPOINTS = Set.of("setSavepoint", "rollback", "releaseSavepoint");
     private static final Pattern CHANGE = Pattern.compile("(?is)(\\s|/\\*.*?\\*/)*+(INSERT|UPDATE|DELETE|REPLACE)\\b");
 
     final Connection proxy;
@@ -43,17 +47,15 @@ final class ConnectionHandle {
     /** In a called service, the program can run JDBC's own transactions outside of the manager's. */
     private boolean autoCommit, hasUncommittedStatement, hasUncommittedChange;
 
-    ConnectionHandle(TxcTransactionManager manager, Connection connection, HeldConnection held) {
-        this(manager, connection, held, false);
-    }
-
-    ConnectionHandle(TxcTransactionManager manager, Connection connection, HeldConnection held, boolean isOfReplica) {
+    /** The type is the interface of the proxy. */
+    ConnectionHandle(TxcTransactionManager manager, Connection connection, Class<? extends Connection> type,
+            HeldConnection held, boolean isOfReplica) {
         this.isOfReplica = isOfReplica;
         this.manager = manager;
         this.held = held;
         call = held == null ? null : held.tx.joined();
         autoCommit = held != null && held.hadAutoCommit;
-        proxy = (Connection) wrap(Connection.class, connection, null);
+        proxy = (Connection) wrap(type, connection, null);
     }
 
     /** Closes a handle of a transaction. The connection stays with the transaction. */
@@ -101,7 +103,7 @@ final class ConnectionHandle {
             if (name.equals("unwrap") && ((Class<?>) args[0]).isInstance(self)) return self;
             if (name.equals("isWrapperFor") && args[0] == TxcTransactionManager.class) return true;
             if (name.equals("unwrap") && args[0] == TxcTransactionManager.class) return manager;
-            if (name.startsWith("execute") || ROW_CHANGES.contains(name)) checkStatement();
+            if (runsStatement(name)) checkStatement();
             if (held == null) return forward(self, method, args);
             held.lock.lock();
             try {
@@ -127,7 +129,7 @@ final class ConnectionHandle {
                 statements.remove(target);
             } else if (closed || held.tx.isOver()) {
                 if (name.equals("isValid")) return false;
-                throw held.tx.isOver() ? held.tx.over() : new SQLException("the connection is closed", "08003");
+                throw held.tx.isOver() ? held.tx.over() : Libtxcoord.closedByProgram();
             }
             if (self == proxy && call != null && manager.current() == null) {
                 if (name.equals("getAutoCommit")) return autoCommit;
@@ -138,9 +140,21 @@ final class ConnectionHandle {
                 if (name.equals("getAutoCommit")) return false;
                 if (name.equals("setAutoCommit") || name.equals("setTransactionIsolation")) return null;
                 if (name.equals("setReadOnly") && (held.tx.options.readOnly() || call != null)) return null;
+                if (name.equals("getTransactionIsolation")) return held.level();
+                Object driver = name.equals("unwrap") ? held.guardedDriver((Class<?>) args[0]) : null;
+                if (driver != null) return driver;
+            }
+            boolean runs = runsStatement(name);
+            if (runs || TAKING_SQL.contains(name)) {
+                held.admit(args != null && args[0] instanceof String sql ? sql : null);
+            } else if (OF_SAVEPOINTS.contains(name)) {
+                held.admit(null);
             }
             try {
-                return forward(self, method, args);
+                if (runs) held.requireLevel(requiredLevel());
+                Object result = forward(self, method, args);
+                if (runs) held.noteSuccess();
+                return result;
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);
@@ -182,6 +196,18 @@ final class ConnectionHandle {
             if (call != null && result instanceof Statement && isChangeText(args)) changingStatements.add(result);
             return wrap(type, result, self);
         }
+    }
+
+    /** pgjdbc's own interface also has execSQLQuery and execSQLUpdate. */
+    private static boolean runsStatement(String name) {
+        return name.startsWith("exec") || ROW_CHANGES.contains(name);
+    }
+
+    /** In a called service, both the thread's own transaction and the whole call can require a level. */
+    private Isolation requiredLevel() {
+        TxcTransaction own = call == null ? null : manager.current();
+        Isolation level = held.tx.requiredLevel;
+        return own != null && own.requiredLevel.compareTo(level) > 0 ? own.requiredLevel : level;
     }
 
     /** True if the first argument is a change of rows. With RETURNING, such a statement has no count. */
@@ -248,9 +274,9 @@ final class ConnectionHandle {
             if (name.equals("rollback")) held.tx.setRollbackOnly(e);
             throw e;
         }
-        if (!name.equals("setTransactionIsolation")) return;
-        if ((Integer) args[0] != held.connection.getTransactionIsolation()) {
-            throw new SQLException("the transaction has already begun: set the isolation level at begin", "25001");
+        if (name.equals("setTransactionIsolation") && (Integer) args[0] > held.level()) {
+            throw new SQLException("the transaction has begun with a weaker isolation level: "
+                    + TxcTransaction.ASK_AT_BEGIN, "25001");
         }
     }
 }

@@ -45,7 +45,7 @@ final class DeferredConnection implements InvocationHandler {
                 case "setReadOnly": isReadOnly = (Boolean) args[0]; return null;
                 default: break;
             }
-            if (isClosed) throw new SQLException("the connection is closed", "08003");
+            if (isClosed) throw Libtxcoord.closedByProgram();
             opened = opener.open(isReadOnly);
         }
 

@@ -5,6 +5,7 @@ import java.io.PrintWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.sql.SQLTransientException;
 import java.time.Instant;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -58,39 +59,25 @@ final class EnlistingDataSource implements DataSource {
         JoinedCall call = tx == null ? manager.served() : tx.within;
         if (call != null && !isReplica) tx = call.part;
 
-        if (tx == null) return new ConnectionHandle(manager, pool.getConnection(), null, isReplica).proxy;
+        if (tx == null) {
+            return new ConnectionHandle(manager, pool.getConnection(), Connection.class, null, isReplica).proxy;
+        }
         if (tx.isOver()) throw tx.over();
-        if (tx.isLocal() || isReplica) return handleOf(localConnection(tx), call);
+        if (tx.isLocal() || isReplica) return handleOf(localConnection(tx));
 
         JdbcBranch branch = isReadOnlyPool && !tx.options.readOnly() ? existingBranch(tx) : branch(tx, Access.UNKNOWN);
-        if (branch != null) return handleOf(branch, call);
+        if (branch != null) return handleOf(branch);
 
         TxcTransaction owner = tx;
         return DeferredConnection.of(isReadOnly -> {
             if (owner.isOver()) throw owner.over();
-            return handleOf(branch(owner, isReadOnly ? Access.OF_POOL : Access.WRITABLE), call);
+            return handleOf(branch(owner, isReadOnly ? Access.OF_POOL : Access.WRITABLE));
         });
     }
 
-    private Connection handleOf(HeldConnection held, JoinedCall call) throws SQLException {
+    private Connection handleOf(HeldConnection held) throws SQLException {
         if (held.pool != pool && !alikePools.contains(held.pool)) checkAlike(held);
-        if (call != null && !isReplica) checkIsolation(call, held);
         return held.newHandle();
-    }
-
-    /** The branch has begun before the service's own transaction, and keeps its level. */
-    private void checkIsolation(JoinedCall call, HeldConnection held) throws SQLException {
-        TxcTransaction own = manager.current();
-        int wanted = own == null ? Connection.TRANSACTION_NONE : own.options.isolation().inJdbc;
-        if (wanted <= Connection.TRANSACTION_READ_COMMITTED || wanted <= call.part.options.isolation().inJdbc) return;
-        if (call.part.isSerializable()) return;
-        if (wanted == Connection.TRANSACTION_SERIALIZABLE) {
-            throw call.refuse("a called service has the isolation level SERIALIZABLE only if its caller has: "
-                    + "ask for this level where the global transaction begins");
-        }
-        if (wanted <= held.connection.getTransactionIsolation()) return;
-        throw call.refuse("a called service has the isolation level of its pool, but a transaction asks for "
-                + own.options.isolation() + ": set this level in the pool of " + rm);
     }
 
     private LocalConnection localConnection(TxcTransaction tx) throws SQLException {
@@ -197,6 +184,10 @@ final class EnlistingDataSource implements DataSource {
             } else {
                 branch.release(true); // Another thread of this transaction was faster.
             }
+        } catch (SQLTransientException e) {
+            // The server may be a former primary. Each try would then fail on another old connection of the pool.
+            if (branch.hasAnswered) Pools.renew(pool);
+            throw e;
         } finally {
             tx.lock.unlock();
         }

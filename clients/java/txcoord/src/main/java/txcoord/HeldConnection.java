@@ -3,11 +3,13 @@ package txcoord;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
+import txcoord.TransactionOptions.Isolation;
 
 /**
  * A pooled connection, from its first use in a transaction to the end of that transaction.
@@ -19,6 +21,9 @@ import javax.sql.DataSource;
 abstract class HeldConnection {
     private static final List<Class<?>> DRIVERS = present("org.postgresql.core.BaseConnection",
             "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
+    /** Error numbers of MariaDB and MySQL. The drivers of PostgreSQL have none. */
+    private static final int CHANGED_ROW = 1020, LOCK_TIME_OUT = 1205, DEADLOCK = 1213, READ_ONLY_SERVER = 1290,
+            NO_SAVEPOINT = 1305, LATE_SET_TRANSACTION = 1568;
 
     final TxcTransaction tx;
     final DataSource pool;
@@ -32,6 +37,14 @@ abstract class HeldConnection {
     boolean wasReadOnly;
     /** The statement that the program is executing, or null. */
     volatile Statement running;
+    /** Why the connection takes no more statements of the program, or null. */
+    private SQLException stopped;
+    /** The failure of the program's latest statement, or null. */
+    private SQLException lastFailure;
+    /** The server has refused a write. A former primary would do that again, to the connection's next user. */
+    private boolean isOnReadOnlyServer;
+    /** The connection is known to have at least this level. */
+    private Isolation provenLevel = Isolation.DEFAULT;
 
     HeldConnection(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
         hadAutoCommit = connection.getAutoCommit();
@@ -43,12 +56,86 @@ abstract class HeldConnection {
     /** Undoes all changes of the connection's settings. */
     void restore() throws SQLException {}
 
-    /** Returns the exception that the program gets for a failed call. */
+    /** True if the program or txcoord has asked the server to refuse writes. */
+    abstract boolean isReadOnly();
+
+    /** Returns the level that txcoord has given to this connection's transaction, or DEFAULT. */
+    abstract Isolation ownLevel();
+
+    /** Returns the level of the transaction, as a constant of JDBC. */
+    final int level() throws SQLException {
+        return ownLevel() == Isolation.DEFAULT ? connection.getTransactionIsolation() : ownLevel().inJdbc;
+    }
+
+    /** Leaves the transaction only a rollback, unless the connection has this level or a stronger one. */
+    final void requireLevel(Isolation wanted) throws SQLException {
+        if (wanted.compareTo(provenLevel) <= 0) return;
+        tx.refuseUnlessAcross(wanted);
+        lock.lock();
+        try {
+            boolean isPostgres = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
+            Isolation weakest = isPostgres ? Isolation.READ_COMMITTED : Isolation.READ_UNCOMMITTED;
+            if (wanted.compareTo(weakest) > 0 && level() < wanted.inJdbc) throw tx.refuseLevel(wanted);
+            provenLevel = wanted;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Refuses a statement that could not be a part of the transaction. The text is null if it is not new. */
+    void admit(String sql) throws SQLException {
+        if (stopped == null) return;
+        // The program's try-with-resources cannot suppress an exception in favour of itself.
+        String text = stopped.getMessage(), state = stopped.getSQLState();
+        throw Libtxcoord.isRetryable(stopped)
+                ? new SQLTransactionRollbackException(text, state, stopped.getErrorCode(), stopped)
+                : new SQLException(text, state, stopped.getErrorCode(), stopped);
+    }
+
+    /** Gives all later statements this reason, and leaves the transaction only a rollback. Returns the reason. */
+    final SQLException stop(SQLException reason) {
+        if (stopped == null) stopped = reason;
+        tx.setRollbackOnly(reason);
+        return reason;
+    }
+
+    /** Returns the driver's connection behind a guard, for unwrap. Null: no guard can have this type. */
+    Object guardedDriver(Class<?> type) {
+        return null;
+    }
+
+    final void noteSuccess() {
+        lastFailure = null;
+    }
+
+    /** Takes note of a failed call, and returns the exception that the program gets for it. */
     SQLException explain(SQLException failure) {
-        if (!tx.isOver()) return failure;
-        SQLException over = tx.over(); // The failure results from the time-out, or from another thread's rollback.
-        over.addSuppressed(failure);
-        return over;
+        if (tx.isOver()) {
+            SQLException over = tx.over(); // The failure results from the time-out, or from another thread's rollback.
+            over.addSuppressed(failure);
+            return over;
+        }
+        SQLException before = lastFailure;
+        lastFailure = failure;
+        int number = failure.getErrorCode();
+        String state = failure.getSQLState();
+
+        // InnoDB has rolled the whole transaction back, and has dropped its savepoints.
+        if (number == DEADLOCK || number == CHANGED_ROW) return stop(failure);
+        // With innodb_rollback_on_timeout, it does the same after a time-out. Only the missing savepoint shows that.
+        if (number == NO_SAVEPOINT && before != null && before.getErrorCode() == LOCK_TIME_OUT) {
+            return stop(new SQLTransactionRollbackException(before.getMessage(), "40001", LOCK_TIME_OUT, before));
+        }
+
+        if ("25006".equals(state) && isReadOnly()) {
+            Libtxcoord.markLasting(failure, "the transaction is read-only, so another try would fail, too");
+        } else if ("25006".equals(state) || number == READ_ONLY_SERVER) {
+            isOnReadOnlyServer = true;
+        }
+
+        boolean isLate = "25001".equals(state) && String.valueOf(failure.getMessage()).contains("SET TRANSACTION");
+        if (!isLate && number != LATE_SET_TRANSACTION) return failure;
+        return new SQLException(failure.getMessage() + ": " + TxcTransaction.ASK_AT_BEGIN, state, number, failure);
     }
 
     /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
@@ -65,7 +152,7 @@ abstract class HeldConnection {
         lock.lock();
         try {
             if (tx.isOver()) throw tx.over();
-            ConnectionHandle handle = new ConnectionHandle(tx.manager, connection, this);
+            ConnectionHandle handle = new ConnectionHandle(tx.manager, connection, Connection.class, this, false);
             handles.add(handle);
             return handle.proxy;
         } finally {
@@ -81,7 +168,7 @@ abstract class HeldConnection {
             // If another thread has ended the transaction, the program does not know it yet. It may still use objects
             // of the driver that no handle guards, such as a Blob, and these must not reach the connection's next user.
             boolean endedFromOutside = tx.manager.current() != tx;
-            if (reusable && !endedFromOutside) {
+            if (reusable && !endedFromOutside && !isOnReadOnlyServer) {
                 restore();
                 if (wasReadOnly) connection.setReadOnly(true);
                 connection.close();

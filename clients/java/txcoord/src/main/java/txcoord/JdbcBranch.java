@@ -9,6 +9,7 @@ import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
 import javax.sql.DataSource;
+import txcoord.TransactionOptions.Isolation;
 
 /** A pooled connection that is a branch of a global transaction. */
 abstract class JdbcBranch extends HeldConnection implements Branch {
@@ -17,6 +18,8 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
      * the connection as lost, but another try would meet the same exception.
      */
     volatile SQLException unknownFailure;
+    /** The server has answered the latest step. */
+    volatile boolean hasAnswered;
 
     JdbcBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
         super(tx, pool, connection);
@@ -27,6 +30,18 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
 
     /** Makes the connection ready for the program. The library has just begun the branch. */
     void begun() throws SQLException {}
+
+    @Override
+    final boolean isReadOnly() {
+        return facts().readOnly();
+    }
+
+    /** The drivers of MariaDB and MySQL tell the session's level, which the branch has overridden. */
+    @Override
+    final Isolation ownLevel() {
+        Isolation asked = tx.isSerializable() ? Isolation.SERIALIZABLE : tx.options.isolation();
+        return asked == Isolation.READ_UNCOMMITTED ? Isolation.READ_COMMITTED : asked;
+    }
 
     /** Runs a text, and returns the first row of its last result that has one. */
     static List<String> lastRow(Statement statement, String sql) throws SQLException {
@@ -48,15 +63,16 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
      */
     @Override
     SQLException explain(SQLException failure) {
-        if (tx.isOver()) return super.explain(failure);
         try {
-            if (!connection.isClosed() || !Libtxcoord.isRetryable(failure)) return failure;
+            if (tx.isOver() || !connection.isClosed() || !Libtxcoord.isRetryable(failure)) {
+                return super.explain(failure);
+            }
         } catch (SQLException e) {
             return failure;
         }
         String text = "the session of " + tx + " has ended, perhaps to resolve a deadlock across databases: roll back, "
                 + "and run the transaction again (" + failure.getMessage() + ")";
-        return new SQLTransactionRollbackException(text, "40001", failure.getErrorCode(), failure);
+        return stop(new SQLTransactionRollbackException(text, "40001", failure.getErrorCode(), failure));
     }
 
     @Override
@@ -64,7 +80,10 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
         lock.lock();
         try {
             closeHandles(); // A driver may refuse to run a statement while a result is still streaming.
-            return execute(step);
+            hasAnswered = false;
+            Reply reply = execute(step);
+            hasAnswered = !connection.isClosed();
+            return reply;
         } catch (SQLException | RuntimeException e) {
             SQLException failure = e instanceof SQLException own ? own : new SQLException(e);
             if (!Libtxcoord.isRetryable(failure) && !connection.isClosed()) unknownFailure = failure;

@@ -406,9 +406,19 @@ final class Libtxcoord {
         }
     }
 
+    /** Tells isRetryable that a driver's error would come again. The error keeps its class. */
+    static void markLasting(SQLException failure, String why) {
+        failure.addSuppressed(new LastingException(why, null, 0));
+    }
+
+    static SQLException closedByProgram() {
+        return new LastingException("the connection is closed", "08003", 0);
+    }
+
     /** True if the library takes this error, its own or a driver's, for a temporary one. */
     static boolean isRetryable(SQLException failure) {
         if (failure instanceof LastingException) return false;
+        if (Arrays.stream(failure.getSuppressed()).anyMatch(LastingException.class::isInstance)) return false;
         // Drivers use the subclasses of this class also for errors that would come again.
         if (failure.getClass() == SQLTransientException.class) return true;
         try (Memory texts = new Memory(8 + 256)) {

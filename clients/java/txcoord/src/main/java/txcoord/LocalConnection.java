@@ -17,8 +17,8 @@ import txcoord.TransactionOptions.Isolation;
  * A pooled connection in the driver's own transaction. It has one of two roles:
  *
  * <ul>
- * <li>The <em>main</em> connection of a local transaction gets the same calls as from Spring's
- *     DataSourceTransactionManager. Its commit is the transaction's commit.
+ * <li>The <em>main</em> connection of a local transaction works as under Spring's DataSourceTransactionManager.
+ *     Its commit is the transaction's commit.
  * <li>A <em>reader</em> leads to a replica, or to a further database of a read-only local transaction. Its server
  *     refuses writes, so its end cannot change the outcome.
  * </ul>
@@ -33,30 +33,45 @@ final class LocalConnection extends HeldConnection {
 
     final String rm;
     private final boolean setsReadOnly;
+    /** Null with another driver. */
+    private final Pgjdbc pgjdbc;
     /** The calls that restore the connection's settings, in their order. */
     private final Deque<Undo> undos = new ArrayDeque<>(4);
-    private boolean isCommitted;
+    private boolean isReader, isCommitted;
 
     LocalConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection, boolean setsReadOnly)
             throws SQLException {
         super(tx, pool, connection);
         this.rm = rm;
         this.setsReadOnly = setsReadOnly;
+        Connection driver = driverOf(connection);
+        pgjdbc = driver.getClass().getName().equals("org.postgresql.jdbc.PgConnection") ? new Pgjdbc(driver) : null;
     }
 
     void begin(boolean isReader) throws SQLException {
+        this.isReader = isReader;
         if (tx.options.readOnly() && setsReadOnly) {
             connection.setReadOnly(true);
             undos.push(() -> connection.setReadOnly(false));
         }
-        // A standby of PostgreSQL would refuse the level SERIALIZABLE of a writing transaction.
-        boolean takesLevel = !isReader || tx.options.readOnly();
-        if (takesLevel && tx.options.isolation() != Isolation.DEFAULT) setIsolation(tx.options.isolation().inJdbc);
+        Isolation level = ownLevel();
+        if (level != Isolation.DEFAULT && pgjdbc == null) setIsolation(level.inJdbc);
         if (connection.getAutoCommit()) {
             connection.setAutoCommit(false);
             undos.push(() -> connection.setAutoCommit(true));
         }
+        if (level != Isolation.DEFAULT && pgjdbc != null) pgjdbc.begin(level);
         if (isReader) forbidWrites();
+    }
+
+    @Override
+    boolean isReadOnly() {
+        return isReader || tx.options.readOnly();
+    }
+
+    @Override
+    Isolation ownLevel() {
+        return tx.options.isolation();
     }
 
     private void setIsolation(int level) throws SQLException {
@@ -95,6 +110,7 @@ final class LocalConnection extends HeldConnection {
         lock.lock();
         try {
             closeHandles();
+            if (pgjdbc != null) pgjdbc.refuseFailedTransaction();
             connection.commit();
             isCommitted = true;
             return new Libtxcoord.Outcome(Libtxcoord.OK, null);

@@ -52,6 +52,16 @@ final class Pools {
                 + property(pool, "getDataSourceProperties", "getConnectProperties", "getConnectionProperties");
     }
 
+    /** Lets the pool replace its connections, if it has a call for that. Those in use end when they return. */
+    static void renew(DataSource pool) {
+        Object hikari = property(pool, "getHikariPoolMXBean");
+        if (hikari != null) {
+            ownProperty(hikari, "softEvictConnections");
+        } else {
+            property(pool, "purge"); // Tomcat's pool
+        }
+    }
+
     /** True for the routers of Spring and of dynamic-datasource, whose base classes have the same name. */
     static boolean isRouter(DataSource pool) {
         for (Class<?> type = pool.getClass(); type != null; type = type.getSuperclass()) {
@@ -67,7 +77,7 @@ final class Pools {
     }
 
     /** Returns the result of the first getter that the pool has, or null. */
-    private static Object ownProperty(DataSource pool, String... getters) {
+    private static Object ownProperty(Object pool, String... getters) {
         for (String getter : getters) {
             try {
                 return pool.getClass().getMethod(getter).invoke(pool);

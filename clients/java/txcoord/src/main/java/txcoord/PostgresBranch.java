@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Objects;
 import javax.sql.DataSource;
 import org.postgresql.core.BaseConnection;
+import org.postgresql.core.TransactionState;
 import org.postgresql.core.v3.QueryExecutorImpl;
 import org.postgresql.jdbc.PreferQueryMode;
 import org.postgresql.util.PSQLException;
@@ -23,13 +24,25 @@ import org.postgresql.util.ServerErrorMessage;
  * <p>Without autocommit, the driver sends its own BEGIN before a statement that finds no transaction. So the library
  * begins the branch in autocommit mode. The program works without autocommit, which savepoints, cursors and large
  * objects need. Changing the mode sends nothing.
+ *
+ * <p>A statement of the program that would end the branch is never sent. The driver's own connection has no such guard.
+ * There the server refuses a COMMIT, and the driver's status shows the end.
  */
 final class PostgresBranch extends JdbcBranch {
     private static final java.lang.reflect.Field COPY_LOCK = findCopyLock();
 
+    private static final String HAS_LEFT = "txcoord: the program has ended its transaction on the driver's own "
+            + "connection, so its work in this database may be committed: let only the manager end a transaction";
+
     /** The library bypasses the pool, which would close the connection after some harmless errors. */
-    private final Connection driver;
+    private final BaseConnection driver;
     private final Facts facts;
+    /** The branch has begun, and the library has run no step since. */
+    private boolean isWithProgram;
+    /** The driver has been seen without a transaction in that time. */
+    private boolean hasLeft;
+    /** The result of unwrap, or null. */
+    private ConnectionHandle unwrapped;
 
     PostgresBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
         super(tx, pool, connection);
@@ -37,26 +50,18 @@ final class PostgresBranch extends JdbcBranch {
             throw new SQLFeatureNotSupportedException("this connection to PostgreSQL cannot be unwrapped to pgjdbc's: "
                     + "use pgjdbc, load it with the same class loader as txcoord, and let the pool allow unwrap()");
         }
-        BaseConnection unwrapped = connection.unwrap(BaseConnection.class);
-        driver = unwrapped;
-        if (isInTransaction()) endPoolsTransaction();
-        int rest = Objects.hash(System.identityHashCode(driver), unwrapped.getParameterStatus("session_authorization"));
-        long session = (long) unwrapped.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
+        driver = connection.unwrap(BaseConnection.class);
+        if (!isIdle()) endPoolsTransaction();
+        int rest = Objects.hash(System.identityHashCode(driver), driver.getParameterStatus("session_authorization"));
+        long session = (long) driver.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
 
         // In this mode, the driver splits a text into its statements, and sends them with one Sync.
-        boolean pipelines = unwrapped.getPreferQueryMode() == PreferQueryMode.EXTENDED;
-        facts = new Facts(POSTGRESQL, tx.options.readOnly() || unwrapped.hintReadOnly(), pipelines, session);
+        boolean pipelines = driver.getPreferQueryMode() == PreferQueryMode.EXTENDED;
+        facts = new Facts(POSTGRESQL, tx.options.readOnly() || driver.hintReadOnly(), pipelines, session);
     }
 
-    /** JDBC has no direct question for this, but it forbids setReadOnly during a transaction. */
-    private boolean isInTransaction() throws SQLException {
-        try {
-            driver.setReadOnly(driver.isReadOnly());
-            return false;
-        } catch (SQLException e) {
-            if ("25001".equals(e.getSQLState())) return true;
-            throw e;
-        }
+    private boolean isIdle() {
+        return driver.getTransactionState() == TransactionState.IDLE;
     }
 
     /**
@@ -83,6 +88,32 @@ final class PostgresBranch extends JdbcBranch {
     @Override
     void begun() throws SQLException {
         connection.setAutoCommit(false);
+        isWithProgram = true;
+    }
+
+    @Override
+    void admit(String sql) throws SQLException {
+        if (hasLeftBranch()) stop(new SQLException(HAS_LEFT, "2D000"));
+        super.admit(sql);
+        String ending = sql == null ? null : PostgresText.findEnd(sql);
+        if (ending == null) return;
+        throw stop(new SQLException("the program's own " + ending + " is refused inside of the global transaction " + tx
+                + ", which rolls back: remove that statement, and let the manager end the transaction", "2D000"));
+    }
+
+    private boolean hasLeftBranch() {
+        hasLeft |= isWithProgram && isIdle();
+        return hasLeft;
+    }
+
+    @Override
+    Object guardedDriver(Class<?> type) {
+        if (!type.isAssignableFrom(BaseConnection.class)) return null;
+        if (!handles.contains(unwrapped)) {
+            unwrapped = new ConnectionHandle(tx.manager, driver, BaseConnection.class, this, false);
+            handles.add(unwrapped);
+        }
+        return unwrapped.proxy;
     }
 
     @Override
@@ -98,6 +129,9 @@ final class PostgresBranch extends JdbcBranch {
 
     @Override
     Reply execute(Step step) throws SQLException {
+        boolean mustWarn = isWithProgram && hasLeftBranch();
+        isWithProgram = false;
+        if (mustWarn) return new Reply(0, "TXC03", HAS_LEFT);
         if (isCopying()) {
             connection.abort(Runnable::run);
             throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
@@ -126,7 +160,7 @@ final class PostgresBranch extends JdbcBranch {
     /** During a COPY, the driver lets each statement wait without a limit. No public method shows this state. */
     private boolean isCopying() {
         try {
-            return COPY_LOCK != null && COPY_LOCK.get(((BaseConnection) driver).getQueryExecutor()) != null;
+            return COPY_LOCK != null && COPY_LOCK.get(driver.getQueryExecutor()) != null;
         } catch (IllegalAccessException e) {
             throw new AssertionError(e);
         }

@@ -36,6 +36,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
+import txcoord.TransactionOptions.Isolation;
 
 /**
  * One transaction. A global one has a handle of the library, and branches. A local one has neither: it is the driver's
@@ -52,6 +53,9 @@ import javax.transaction.xa.XAResource;
  * by one, and no synchronization runs while the thread still works.
  */
 final class TxcTransaction implements Transaction {
+    static final String ASK_AT_BEGIN = "ask for the isolation level where the outermost transaction begins, in its "
+            + "annotation or its TransactionOptions";
+
     private static final System.Logger LOG = System.getLogger("txcoord");
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong LOCAL_NUMBERS = new AtomicLong();
@@ -67,6 +71,8 @@ final class TxcTransaction implements Transaction {
     final OutgoingCalls calls = new OutgoingCalls(this);
     /** Null unless this is one of the own transactions of a called service. */
     final JoinedCall within;
+    /** The strongest level that was asked for after the connections had got theirs. Each statement checks it. */
+    volatile Isolation requiredLevel;
 
     /** Null in a local transaction. */
     private final Libtxcoord.Tx tx;
@@ -101,6 +107,7 @@ final class TxcTransaction implements Transaction {
         this.manager = manager;
         this.options = options;
         within = client == null ? manager.served() : null;
+        requiredLevel = within == null ? Isolation.DEFAULT : options.isolation();
         hasTimeOut = seconds > 0;
         // This deadline comes before the library's, so no statement starts after an agent has ended its session.
         deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
@@ -136,7 +143,7 @@ final class TxcTransaction implements Transaction {
     }
 
     boolean isSerializable() {
-        return tx == null ? options.isolation() == TransactionOptions.Isolation.SERIALIZABLE : tx.isSerializable;
+        return tx == null ? options.isolation() == Isolation.SERIALIZABLE : tx.isSerializable;
     }
 
     /** Returns the call whose part this is, or null. */
@@ -191,6 +198,41 @@ final class TxcTransaction implements Transaction {
         if (rollbackCause.get() == null) status.compareAndSet(STATUS_MARKED_ROLLBACK, STATUS_ACTIVE);
     }
 
+    // --- isolation
+
+    /** See {@link TxcTransactionManager#requireIsolation}. */
+    void requireLevel(Isolation wanted) throws SQLException {
+        lock.lock();
+        try {
+            if (wanted.compareTo(requiredLevel) <= 0 || !isActive()) return;
+            (within == null ? this : within.part).refuseUnlessAcross(wanted);
+            for (HeldConnection held : connections) held.requireLevel(wanted);
+            requiredLevel = wanted;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** A pool's level SERIALIZABLE does not hold across databases. */
+    void refuseUnlessAcross(Isolation wanted) throws SQLException {
+        if (wanted == Isolation.SERIALIZABLE && !isLocal() && !isSerializable()) throw refuseLevel(wanted);
+    }
+
+    /** Returns the error for a level that this transaction does not have, and leaves only a rollback. */
+    SQLException refuseLevel(Isolation wanted) {
+        if (joined() != null) {
+            return joined().refuse(wanted == Isolation.SERIALIZABLE
+                    ? "a called service has the isolation level SERIALIZABLE only if its caller has: ask for this "
+                            + "level where the global transaction begins"
+                    : "a called service has the isolation level of its pool, but a transaction asks for " + wanted
+                            + ": set this level in the pool");
+        }
+        SQLException e = new SQLException("an inner transaction asks for " + wanted + ", but joins " + this
+                + ", which has a weaker level and must now roll back: " + ASK_AT_BEGIN, "25001");
+        setRollbackOnly(e);
+        return e;
+    }
+
     // --- local connections and savepoints
 
     /** Returns the local connection from this pool, or null. */
@@ -221,7 +263,7 @@ final class TxcTransaction implements Transaction {
         try {
             if (isOver()) throw over();
             if (!isReader && main != null) throw refuseAsLocal("a second connection, to " + local.rm);
-            if (isSerializable() && isReader && (!isLocal() || options.readOnly())) {
+            if (isSerializable() && isReader) {
                 throw new SQLException("a serializable transaction cannot read " + local.rm + " on a separate "
                         + "connection: begin it with @GlobalTransactional, and use no replica in it", "25000");
             }

@@ -105,8 +105,8 @@ public final class TxcTransactionManager
      *
      * <p>In a transaction, the first {@code getConnection} takes a connection from the pool and enlists it. Later calls
      * share this connection. It returns to the pool when the transaction ends, which also closes its statements. Until
-     * then it refuses {@code commit}, {@code rollback} and {@code setAutoCommit(true)}. Its isolation level is the
-     * pool's. Outside of a transaction, {@code getConnection} gives a connection as the pool has configured it.
+     * then it refuses {@code commit}, {@code rollback} and {@code setAutoCommit(true)}, also as SQL. Its isolation
+     * level is the pool's. Outside of a transaction, {@code getConnection} gives a connection as the pool has it.
      *
      * <p>A connection that was taken in a transaction runs statements only in that transaction. A connection that was
      * taken outside of transactions runs statements only outside of them. A driver that reconnects by itself is
@@ -311,6 +311,19 @@ public final class TxcTransactionManager
     public TransactionSavepoint setSavepoint() throws SQLException {
         TxcTransaction tx = required();
         return (tx.within == null ? tx : tx.within.part).setSavepoint(tx);
+    }
+
+    /**
+     * Makes sure that the rest of the thread's transaction has an isolation level, or a stronger one. A framework calls
+     * this for a method that asks for a level, and joins the transaction. A database that the transaction uses later is
+     * checked at its first statement. A global transaction has SERIALIZABLE only if it has begun with that level.
+     *
+     * @param level DEFAULT asks for nothing
+     * @throws SQLException if the transaction has a weaker level; it can then only be rolled back
+     * @throws IllegalStateException if the thread has no transaction, and serves no call
+     */
+    public void requireIsolation(TransactionOptions.Isolation level) throws SQLException {
+        (current() == null && isServing() ? served().part : required()).requireLevel(level);
     }
 
     /**

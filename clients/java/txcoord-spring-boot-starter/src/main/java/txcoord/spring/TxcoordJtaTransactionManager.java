@@ -74,6 +74,11 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     @Override
     protected void doJtaBegin(JtaTransactionObject transaction, TransactionDefinition definition)
             throws NotSupportedException, SystemException {
+        if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_NESTED
+                && txcoord.getStatus() != Status.STATUS_NO_TRANSACTION) {
+            ((TransactionObject) transaction).isNested = true;
+            return;
+        }
         boolean isGlobal = global == Global.WRITING ? !definition.isReadOnly() : global == Global.ALL;
         txcoord.setTransactionTimeout(Math.max(0, determineTimeout(definition)));
         try {
@@ -118,8 +123,12 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     @Override
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
         refuseLocalTransaction();
+        boolean isNested = status.hasTransaction() && ((TransactionObject) status.getTransaction()).isNested;
+        boolean isNew = status.isNewTransaction() && !isNested;
+        if (!isNew) checkIsolation(definition);
+        if (isNested) status.createAndHoldSavepoint();
         super.prepareSynchronization(status, definition);
-        if (!status.isNewTransaction()) return;
+        if (!isNew) return;
         try {
             resources.routers.forEach(Router::noteFirstRoute);
             if (HAS_JPA) PersistenceUnits.join(resources.units, ((TransactionObject) status.getTransaction()).cleanups);
@@ -129,10 +138,31 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         }
     }
 
+    /** Spring's own way to the savepoint would not show the definition. So prepareSynchronization sets it. */
     @Override
     protected boolean useSavepointForNestedTransaction() {
-        refuseLocalTransaction();
-        return true;
+        return false;
+    }
+
+    /** Spring ignores the level of a method that begins no transaction. */
+    private void checkIsolation(TransactionDefinition definition) {
+        Isolation wanted = isolationOf(definition);
+        int propagation = definition.getPropagationBehavior();
+        boolean staysOutside = propagation == TransactionDefinition.PROPAGATION_NOT_SUPPORTED
+                || propagation == TransactionDefinition.PROPAGATION_NEVER;
+        if (wanted == Isolation.DEFAULT || staysOutside) return;
+
+        String method = definition.getName() == null ? "" : definition.getName() + ": ";
+        try {
+            if (txcoord.getTransaction() != null || txcoord.isServing()) {
+                txcoord.requireIsolation(wanted);
+            } else if (wanted.compareTo(Isolation.READ_COMMITTED) > 0) {
+                throw new IllegalTransactionStateException(method + "the level " + wanted + " needs a transaction, but "
+                        + "SUPPORTS has found none: use the propagation REQUIRED");
+            }
+        } catch (SQLException e) {
+            throw new IllegalTransactionStateException(method + e.getMessage(), e);
+        }
     }
 
     private void refuseLocalTransaction() {
@@ -198,6 +228,10 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         /** The global transaction, if it has a span. */
         Transaction traced;
         private RuntimeException failure;
+        /** This transaction is a savepoint of an outer one. */
+        boolean isNested;
+        /** The server has ended the whole transaction, and the program's own exception already tells why. */
+        private boolean hasLostSavepoint;
 
         TransactionObject() {
             super(txcoord);
@@ -253,7 +287,9 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
             try {
                 ((TransactionSavepoint) savepoint).rollback();
             } catch (SQLException e) {
-                throw new TransactionSystemException("cannot roll back to a savepoint", e);
+                // The whole transaction rolls back. An exception from here would replace that of the deadlock.
+                hasLostSavepoint = TxcTransactionManager.isRetryable(e);
+                if (!hasLostSavepoint) throw new TransactionSystemException("cannot roll back to a savepoint", e);
             }
         }
 
@@ -263,6 +299,10 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
                 ((TransactionSavepoint) savepoint).release();
             } catch (SQLException e) {
                 txcoord.setRollbackOnly(e);
+                // The method has ignored a deadlock. Spring's own exception would not tell the reason.
+                if (!hasLostSavepoint && TxcTransactionManager.isRetryable(e)) {
+                    throw new UnexpectedRollbackException("the whole transaction rolls back: " + e.getMessage(), e);
+                }
             }
         }
     }

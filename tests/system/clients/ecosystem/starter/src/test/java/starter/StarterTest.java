@@ -8,6 +8,9 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceContext;
 import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.*;
 import org.springframework.beans.factory.annotation.Autowired;
@@ -15,6 +18,7 @@ import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.ApplicationContext;
+import org.springframework.dao.ConcurrencyFailureException;
 import org.springframework.dao.DataIntegrityViolationException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.*;
@@ -22,9 +26,15 @@ import org.springframework.jms.core.JmsTemplate;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.test.util.ReflectionTestUtils;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.annotation.Isolation;
+import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionTemplate;
 import starter.Application.*;
+import txcoord.TxcTransactionManager;
 import txcoord.spring.TxcoordAutoConfiguration;
 
 @SpringBootTest
@@ -184,6 +194,84 @@ class StarterTest {
         String sql = "SHOW transaction_isolation";
         in.serializable(() -> assertThat(pg.queryForObject(sql, String.class)).isEqualTo("serializable"));
         in.usual(() -> assertThat(pg.queryForObject(sql, String.class)).isEqualTo("read committed"));
+    }
+
+    private TransactionTemplate template(String manager, Propagation propagation, Isolation level) {
+        var template = new TransactionTemplate(context.getBean(manager, PlatformTransactionManager.class));
+        template.setPropagationBehavior(propagation.value());
+        template.setIsolationLevel(level.value());
+        return template;
+    }
+
+    @Test
+    void anInnerLevelHoldsOrFails() {
+        Runnable write = () -> pg.update("INSERT INTO note VALUES ('lost')");
+        assertThatThrownBy(() -> in.usual(() -> in.serializable(write))).hasStackTraceContaining("outermost");
+        for (Propagation propagation : List.of(Propagation.REQUIRED, Propagation.NESTED, Propagation.SUPPORTS)) {
+            var strict = template("transactionManager", propagation, Isolation.SERIALIZABLE);
+            Runnable inner = () -> strict.executeWithoutResult(status -> write.run());
+            assertThatThrownBy(() -> in.usual(inner)).hasStackTraceContaining("outermost");
+            assertThatThrownBy(() -> in.local(inner)).hasStackTraceContaining("outermost");
+            in.serializable(() -> strict.executeWithoutResult(status -> pg.execute("SELECT 1")));
+
+            var repeatable = template("transactionManager", propagation, Isolation.REPEATABLE_READ);
+            in.usual(() -> repeatable.executeWithoutResult(status -> my.execute("SELECT 1")));
+        }
+        var alone = template("transactionManager", Propagation.SUPPORTS, Isolation.SERIALIZABLE);
+        assertThatThrownBy(() -> alone.executeWithoutResult(status -> write.run())).hasMessageContaining("REQUIRED");
+        assertThat(stored()).isEqualTo("[] []");
+    }
+
+    @Test
+    void aNestedMethodUndoesOnlyItsOwnWork() {
+        in.usual(() -> {
+            in.nested(() -> my.update("INSERT INTO note (name) VALUES ('kept')"));
+            assertThatThrownBy(() -> in.nested(() -> {
+                my.update("INSERT INTO note (name) VALUES ('lost')");
+                pg.update("INSERT INTO note VALUES ('lost'), ('lost')");
+            })).isInstanceOf(DataIntegrityViolationException.class);
+            pg.update("INSERT INTO note VALUES ('kept')");
+        });
+        assertThat(stored()).isEqualTo("[kept] [kept]");
+    }
+
+    private void loseDeadlock() {
+        var other = new SingleConnectionDataSource(System.getenv("MARIADB"), true);
+        other.setAutoCommit(false);
+        new JdbcTemplate(other).update("INSERT INTO note (name) SELECT seq FROM seq_1_to_50"); // The smaller one loses.
+        my.update("INSERT INTO note (name) VALUES ('a')");
+        var waiting = CompletableFuture.runAsync(() -> new JdbcTemplate(other).update("DELETE FROM note"));
+        try {
+            my.update("DELETE FROM note WHERE name = '1'");
+        } finally {
+            waiting.join();
+            other.destroy();
+        }
+    }
+
+    @Test
+    void aDeadlockInANestedMethodIsRetryable() {
+        for (Consumer<Runnable> outer : List.<Consumer<Runnable>>of(in::usual, in::local)) {
+            assertThatThrownBy(() -> outer.accept(() -> in.nested(this::loseDeadlock)))
+                    .isInstanceOf(ConcurrencyFailureException.class).matches(TxcTransactionManager::isRetryable);
+            for (Runnable ignoring : List.<Runnable>of(() -> catchThrowable(() -> in.nested(this::loseDeadlock)),
+                    () -> in.nested(() -> catchThrowable(this::loseDeadlock)))) {
+                assertThatThrownBy(() -> outer.accept(ignoring)).isInstanceOf(UnexpectedRollbackException.class)
+                        .hasStackTraceContaining("Deadlock").matches(TxcTransactionManager::isRetryable);
+            }
+        }
+        assertThat(stored()).isEqualTo("[] []");
+    }
+
+    @Test
+    void aHalfReadStreamDoesNotStopTheCommit() {
+        pg.update("INSERT INTO note SELECT generate_series(100, 199)");
+        in.usual(() -> {
+            write("a");
+            first.createQuery("SELECT n FROM Note n", Note.class).setHint("org.hibernate.fetchSize", 10)
+                    .getResultStream().findFirst().orElseThrow().likes = 1;
+        });
+        assertThat(pg.queryForObject("SELECT count(*) + sum(likes) FROM note", Integer.class)).isEqualTo(103);
     }
 
     @Test
