@@ -25,6 +25,8 @@ type branch struct {
 	conn        *sql.Conn
 	loan        *loan  // nil before the branch has begun
 	prepare     string // the SQL of its last step in the phase "prepare"
+	hasRun      bool   // It has run a step.
+	mustWarn    bool   // The program has left the branch, and the reply to the next step tells txgate so.
 }
 
 // dialects has the dialect of each resource manager that was used, by the URL of txgate and the name.
@@ -111,6 +113,9 @@ func (b *branch) begin(ctx context.Context) (err error) {
 	body := map[string]any{"dialect": b.dialect, "session": b.session(), "read_only": b.tx.client.ReadOnly}
 	if _, err = b.tx.operate(ctx, http.MethodPut, "/connections/"+url.PathEscape(b.rm), body); err != nil {
 		dialects.Delete(key)
+		if b.hasRun && refusal(err).Retry == "transaction" {
+			b.renewPool(ctx)
+		}
 		return err
 	}
 	dialects.Store(key, b.dialect)
@@ -136,6 +141,15 @@ func (b *branch) connectAndAsk(ctx context.Context) (err error) {
 		discard(b.conn)
 	}
 	return err
+}
+
+// renewPool ends the idle connections of the pool. They may lead to a former primary, too, and use up all attempts.
+func (b *branch) renewPool(ctx context.Context) {
+	for idle := b.db.Stats().Idle; idle > 0 && b.db.Stats().Idle > 0; idle-- {
+		if conn, err := b.db.Conn(ctx); err == nil {
+			discard(conn)
+		}
+	}
 }
 
 // session names the connection, so that txgate need not check its privileges for each transaction.

@@ -13,7 +13,7 @@ import (
 
 // A Conn runs statements in one database, as a branch of a global transaction. It is a sql.Tx, so failed statements,
 // savepoints and prepared statements behave as in a local transaction. Only Run may end it: its Commit and Rollback
-// return ErrRefused, and the global transaction then rolls back.
+// return ErrRefused, and the global transaction then rolls back. In PostgreSQL, so do COMMIT and ROLLBACK as SQL.
 type Conn = sql.Tx
 
 // A loan gives the program a sql.Tx for a branch that has already begun. database/sql makes a Tx only by a driver's
@@ -21,6 +21,7 @@ type Conn = sql.Tx
 type loan struct {
 	driver.Conn
 	branch   *branch
+	guard    *Guard
 	pool     *sql.DB
 	conn     *Conn
 	adapters map[string]io.Closer // by kind
@@ -45,6 +46,10 @@ func lend(b *branch) (*loan, error) {
 		return nil, err
 	case l.Conn = <-lent:
 	}
+	l.guard = &Guard{branch: b}
+	if b.dialect == "postgresql" {
+		l.guard.isIdle = idleTest(l.Conn)
+	}
 	l.pool = sql.OpenDB(l)
 	l.conn, _ = l.pool.Begin() // This cannot fail, because neither Connect nor Begin below does.
 	return l, nil
@@ -61,6 +66,7 @@ func (l *loan) end() (err error) {
 			err = fmt.Errorf("%s: %w", l.branch.rm, failure)
 		}
 	}
+	l.branch.mustWarn = l.guard.seesEnd()
 	close(l.ended)
 	<-l.returned
 	return err
@@ -83,23 +89,33 @@ func (l *loan) refuse(call string) error {
 
 func (l *loan) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	if conn, ok := l.Conn.(driver.ExecerContext); ok {
-		return conn.ExecContext(ctx, query, args)
+		return guarded(l.guard, query, func() (driver.Result, error) { return conn.ExecContext(ctx, query, args) })
 	}
 	return nil, driver.ErrSkip
 }
 
 func (l *loan) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	if conn, ok := l.Conn.(driver.QueryerContext); ok {
-		return conn.QueryContext(ctx, query, args)
+		run := func() (driver.Rows, error) { return conn.QueryContext(ctx, query, args) }
+		return l.guard.rows(guarded(l.guard, query, run))
 	}
 	return nil, driver.ErrSkip
 }
 
 func (l *loan) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	if conn, ok := l.Conn.(driver.ConnPrepareContext); ok {
-		return conn.PrepareContext(ctx, query)
+	stmt, err := guarded(l.guard, query, func() (driver.Stmt, error) {
+		if conn, ok := l.Conn.(driver.ConnPrepareContext); ok {
+			return conn.PrepareContext(ctx, query)
+		}
+		return l.Conn.Prepare(query)
+	})
+	// lib/pq begins a COPY here, and then changes its status on a goroutine of its own.
+	if _, isCopy := stmt.(interface {
+		CopyData(context.Context, string) (driver.Result, error)
+	}); err != nil || isCopy {
+		return stmt, err
 	}
-	return l.Conn.Prepare(query)
+	return guardedStmt{stmt, l}, nil
 }
 
 func (l *loan) CheckNamedValue(value *driver.NamedValue) error {

@@ -176,7 +176,7 @@ func (s viewStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (d
 	return newViewRows(s.stmt.QueryContext(ctx, arguments(args)...))
 }
 
-// viewRows has the first result of a query.
+// viewRows has the results of a query.
 type viewRows struct {
 	rows  *sql.Rows
 	types []*sql.ColumnType
@@ -187,19 +187,40 @@ func newViewRows(rows *sql.Rows, err error) (driver.Rows, error) {
 		return nil, err
 	}
 	types, err := rows.ColumnTypes() // This fails only for closed rows.
-	return viewRows{rows, types}, err
+	return &viewRows{rows, types}, err
 }
 
-func (r viewRows) Close() error                            { return r.rows.Close() }
-func (r viewRows) ColumnTypeScanType(i int) reflect.Type   { return r.types[i].ScanType() }
-func (r viewRows) ColumnTypeDatabaseTypeName(i int) string { return r.types[i].DatabaseTypeName() }
-func (r viewRows) ColumnTypeLength(i int) (int64, bool)    { return r.types[i].Length() }
-func (r viewRows) ColumnTypeNullable(i int) (bool, bool)   { return r.types[i].Nullable() }
-func (r viewRows) ColumnTypePrecisionScale(i int) (int64, int64, bool) {
+func (r *viewRows) Close() error                            { return r.rows.Close() }
+func (r *viewRows) ColumnTypeScanType(i int) reflect.Type   { return r.types[i].ScanType() }
+func (r *viewRows) ColumnTypeDatabaseTypeName(i int) string { return r.types[i].DatabaseTypeName() }
+func (r *viewRows) ColumnTypeLength(i int) (int64, bool)    { return r.types[i].Length() }
+func (r *viewRows) ColumnTypeNullable(i int) (bool, bool)   { return r.types[i].Nullable() }
+func (r *viewRows) ColumnTypePrecisionScale(i int) (int64, int64, bool) {
 	return r.types[i].DecimalSize()
 }
 
-func (r viewRows) Columns() []string {
+// HasNextResultSet is called after the last row. Rows close themselves then, unless another result follows.
+func (r *viewRows) HasNextResultSet() bool {
+	_, err := r.rows.Columns()
+	return err == nil
+}
+
+func (r *viewRows) NextResultSet() (err error) {
+	if !r.rows.NextResultSet() {
+		return r.end()
+	}
+	r.types, err = r.rows.ColumnTypes()
+	return err
+}
+
+func (r *viewRows) end() error {
+	if err := r.rows.Err(); err != nil {
+		return err
+	}
+	return io.EOF
+}
+
+func (r *viewRows) Columns() []string {
 	names := make([]string, len(r.types))
 	for i, column := range r.types {
 		names[i] = column.Name()
@@ -207,12 +228,9 @@ func (r viewRows) Columns() []string {
 	return names
 }
 
-func (r viewRows) Next(row []driver.Value) error {
+func (r *viewRows) Next(row []driver.Value) error {
 	if !r.rows.Next() {
-		if err := r.rows.Err(); err != nil {
-			return err
-		}
-		return io.EOF
+		return r.end()
 	}
 	targets := make([]any, len(row))
 	for i := range row {

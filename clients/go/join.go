@@ -96,7 +96,12 @@ func (call *servedCall) run(c Client, work func(*Tx) error) (err error) {
 	if part.hasEnded() {
 		return fmt.Errorf("%w: its request has ended: give later work txcoord.Alone(ctx)", sql.ErrTxDone)
 	}
-	if isolationLevels[c.Isolation] > isolationLevels[part.client.Isolation] {
+	level, isKnown := isolationLevels[c.Isolation]
+	if !isKnown {
+		return part.fail(fmt.Errorf(`%w: Client.Isolation is %q: write "read committed", "repeatable read" or `+
+			`"serializable"`, ErrRefused, c.Isolation))
+	}
+	if level > isolationLevels[part.client.Isolation] {
 		return part.fail(fmt.Errorf("%w: a request has one isolation level: ask for %s in the Client that joins",
 			ErrRefused, c.Isolation))
 	}

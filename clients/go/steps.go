@@ -77,6 +77,11 @@ func (tx *Tx) runSteps(ctx context.Context, got answer) (succeeded bool) {
 }
 
 func (b *branch) run(ctx context.Context, statements []string) (result reply) {
+	b.hasRun = true
+	if b.mustWarn {
+		b.mustWarn = false
+		return reply{Error: "txcoord: " + hasLeftText, SQLState: "TXC03"}
+	}
 	ctx = b.tx.trace.untraced(ctx)
 	returnsRow := len(statements) == 1 &&
 		(strings.HasPrefix(statements[0], "SELECT") || strings.HasPrefix(statements[0], "SHOW"))
@@ -139,6 +144,9 @@ var mysqlError = regexp.MustCompile(`\bError (\d{4,5})(?: \(\w{5}\))?: `)
 // PostgreSQL's drivers end their texts with the SQLSTATE, which therefore survives a wrapper that keeps only the text.
 var postgresqlError = regexp.MustCompile(`\(SQLSTATE[ =]([0-9A-Z]{5})\)$`)
 
+// With target_session_attrs, pgx and lib/pq have no code for the case that they find only standbys.
+var onlyStandbys = regexp.MustCompile(`read only connection|session is read-only|is in (hot )?standby mode`)
+
 const maxErrorSize = 1000
 
 func replyOf(err error) reply {
@@ -156,7 +164,7 @@ func replyOf(err error) reply {
 		result.SQLState = state[1]
 	} else if number := mysqlError.FindStringSubmatch(result.Error); number != nil {
 		result.Number, _ = strconv.Atoi(number[1])
-	} else if errors.As(err, new(connectError)) && isUnreachable(err) {
+	} else if errors.As(err, new(connectError)) && (isUnreachable(err) || onlyStandbys.MatchString(result.Error)) {
 		result.SQLState = "08001" // This is the standard's code for a client that cannot connect.
 	}
 	if len(result.Error) > maxErrorSize {

@@ -199,6 +199,16 @@ func (tx *Tx) endWork() (err error) {
 	return err
 }
 
+// hasLeftBranch returns true if the program has ended a branch itself, and so may have committed a part.
+func (tx *Tx) hasLeftBranch() bool {
+	for _, b := range tx.branches {
+		if b.loan != nil && b.loan.guard.hasLeft.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // release returns the reusable connections to their pools, and discards the others.
 func (tx *Tx) release(got answer) {
 	tx.receipt = got.Receipt
@@ -207,7 +217,7 @@ func (tx *Tx) release(got answer) {
 		for _, rm := range got.Reusable {
 			isReusable = isReusable || rm == b.rm
 		}
-		if isReusable {
+		if isReusable && (b.loan != nil || !b.hasRun) { // A server that has refused the branch may be a former primary.
 			b.conn.Close()
 		} else {
 			discard(b.conn)
@@ -223,7 +233,7 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 		cause = tx.failed()
 	}
 	// If txgate has already rolled back, only a part has something left to fetch: its receipt.
-	if tx.done == nil && refusal(cause).State == "rolled_back" && tx.joined == "" {
+	if tx.done == nil && refusal(cause).State == "rolled_back" && tx.joined == "" && !tx.hasLeftBranch() {
 		tx.release(answer{})
 		return refusal(cause).Retry == "transaction", nil
 	}
@@ -237,6 +247,9 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 	got, err := tx.operate(ctx, http.MethodPost, "/rollback", body)
 	tx.trace.call("ROLLBACK", start, nil, err)
 	tx.release(got)
+	if tx.hasLeftBranch() && !isMixed(err) { // txgate has not got the warning, for example after its restart.
+		return false, &Error{Status: http.StatusConflict, Code: "TXC_HAZARD", Detail: hasLeftText, State: "hazard"}
+	}
 	if refusal(cause).Retry != "" {
 		got.Retry = refusal(cause).Retry
 	}

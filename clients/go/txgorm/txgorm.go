@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"gorm.io/gorm"
 	"txcoord"
@@ -19,9 +21,10 @@ import (
 // transactions, Transaction and Begin are savepoints there. The session is for one goroutine at a time, and is valid
 // until the function that got tx returns.
 //
-// As in each of its nested transactions, GORM ignores the sql.TxOptions of Transaction: set Client.Isolation instead.
+// Transaction and Begin refuse a stronger isolation level than Client.Isolation.
 func DB(ctx context.Context, tx *txcoord.Tx, rm string, db *gorm.DB) (*gorm.DB, error) {
-	if _, isInTransaction := db.Statement.ConnPool.(gorm.TxCommitter); isInTransaction {
+	switch db.Statement.ConnPool.(type) {
+	case gorm.TxCommitter, *entrance:
 		return nil, fmt.Errorf("%w: db is already in a transaction: pass the result of gorm.Open", txcoord.ErrRefused)
 	}
 	pool, err := db.DB()
@@ -40,9 +43,10 @@ func DB(ctx context.Context, tx *txcoord.Tx, rm string, db *gorm.DB) (*gorm.DB, 
 	}
 	b := adapter.(*branch)
 	session := db.WithContext(ctx) // It has its own copies of Config and Statement.
-	session.ConnPool, session.Statement.ConnPool = b, b
+	session.ConnPool, session.Statement.ConnPool = b, &entrance{b.DB, b}
 	session.DisableNestedTransaction = false // Otherwise a failed Transaction would keep its work.
-	return session, nil
+	b.addSession(session)
+	return session, intercept(session)
 }
 
 // A branch is a gorm.Tx, so that GORM knows that the statements must stay on it. Otherwise the plugin dbresolver and
@@ -51,14 +55,33 @@ type branch struct {
 	*sql.DB
 	conn        *txcoord.Conn
 	hasResolver bool
-	failure     error // of a rollback to a savepoint
+	failure     error        // why the branch must not commit
+	savepoints  atomic.Int64 // numbers those of Transaction
+	isReadOnly  atomic.Bool  // A read-only Transaction runs.
+
+	mu       sync.Mutex
+	sessions []*gorm.DB // the results of DB
+}
+
+func (b *branch) addSession(session *gorm.DB) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.sessions = append(b.sessions, session)
 }
 
 var _ gorm.Tx = (*branch)(nil)
 
 func (b *branch) Commit() error   { return b.conn.Commit() }
 func (b *branch) Rollback() error { return b.conn.Rollback() }
-func (b *branch) Close() error    { return b.failure }
+
+func (b *branch) Close() error {
+	for _, session := range b.sessions {
+		if errors.Is(session.Error, gorm.ErrInvalidTransaction) {
+			return fmt.Errorf("%w: Commit or Rollback without Begin: Run ends the transaction", txcoord.ErrRefused)
+		}
+	}
+	return b.failure
+}
 
 // GetDBConn refuses if dbresolver would send the statements of gorm.DB.Connection to a pool.
 func (b *branch) GetDBConn() (*sql.DB, error) {
@@ -76,7 +99,7 @@ func (b *branch) ExecContext(ctx context.Context, query string, args ...any) (sq
 // error.
 func (b *branch) exec(ctx context.Context, on gorm.ConnPool, query string, args []any) (sql.Result, error) {
 	if !strings.HasPrefix(query, "ROLLBACK TO ") {
-		return on.ExecContext(ctx, query, args...)
+		return b.checkChange(on.ExecContext(ctx, query, args...))
 	}
 	result, err := on.ExecContext(context.Background(), query, args...)
 	if err != nil && !errors.Is(err, sql.ErrTxDone) { // A sql.Tx that is done has rolled all its work back.
@@ -105,7 +128,7 @@ func (s *savepoint) ExecContext(ctx context.Context, query string, args ...any) 
 
 // PrepareContext refuses, because GORM would keep the statement in a cache that outlives the branch.
 func (b *branch) PrepareContext(context.Context, string) (*sql.Stmt, error) {
-	return nil, fmt.Errorf("%w: set PrepareStmt in gorm.Config, and not in a session", txcoord.ErrRefused)
+	return nil, errPrepares
 }
 
 func (b *branch) StmtContext(ctx context.Context, stmt *sql.Stmt) *sql.Stmt {

@@ -6,8 +6,10 @@ package txpgx
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,12 +22,13 @@ const closeTimeout = 5 * time.Second
 
 // A Pool enlists the connections of a pgxpool.Pool. Several goroutines may use it.
 type Pool struct {
-	rm string
-	db *sql.DB
+	rm   string
+	pool *pgxpool.Pool
+	db   *sql.DB
 }
 
 // New returns the Pool for the resource manager rm. Call it once for each pool.
-func New(rm string, pool *pgxpool.Pool) *Pool { return &Pool{rm, stdlib.OpenDBFromPool(pool)} }
+func New(rm string, pool *pgxpool.Pool) *Pool { return &Pool{rm, pool, stdlib.OpenDBFromPool(pool)} }
 
 // Close leaves the pgxpool.Pool open.
 func (p *Pool) Close() error { return p.db.Close() }
@@ -37,18 +40,27 @@ func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 	adapter, err := tx.Adapt(ctx, p.rm, p.db, "pgx", func(conn *txcoord.Conn, raw any) (io.Closer, error) {
 		// txcoord begins and ends the branch, so pgx gets empty statements for that.
 		inner, err := raw.(*stdlib.Conn).Conn().BeginTx(ctx, pgx.TxOptions{BeginQuery: ";", CommitQuery: ";"})
-		return &branch{Tx: inner, conn: conn}, err
+		b := &branch{conn: conn}
+		b.guarded = guarded{inner, b}
+		return b, err
 	})
 	if err != nil {
+		// The server may be a former primary. database/sql cannot end a connection of this pool, but only return it.
+		if problem := new(txcoord.Error); errors.As(err, &problem) && problem.Code == "TXC_ERMFAIL" {
+			p.pool.Reset()
+		}
 		return nil, err
 	}
-	return adapter.(*branch), nil
+	b := adapter.(*branch)
+	b.guard.Store(tx.Guard(p.rm))
+	return b, nil
 }
 
 type branch struct {
-	pgx.Tx
+	guarded
 	conn  *txcoord.Conn
-	depth int // the savepoints that were neither released nor rolled back
+	guard atomic.Pointer[txcoord.Guard] // nil after Close
+	depth int                           // the savepoints that were neither released nor rolled back
 }
 
 func (b *branch) Commit(context.Context) error   { return b.conn.Commit() }
@@ -58,6 +70,7 @@ func (b *branch) Rollback(context.Context) error { return b.conn.Rollback() }
 func (b *branch) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
+	b.guard.Store(nil)
 	wasBusy := b.Conn().PgConn().IsBusy()
 	err := b.Tx.Commit(ctx)
 	if wasBusy {
@@ -69,27 +82,29 @@ func (b *branch) Close() error {
 	return err
 }
 
-func (b *branch) Begin(ctx context.Context) (pgx.Tx, error) { return b.nest(b.Tx.Begin(ctx)) }
-
-func (b *branch) nest(inner pgx.Tx, err error) (pgx.Tx, error) {
+func (g guarded) Begin(ctx context.Context) (pgx.Tx, error) {
+	if err := g.before(""); err != nil {
+		return nil, err
+	}
+	inner, err := g.Tx.Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b.depth++
-	return savepoint{inner, b, b.depth}, nil
+	g.branch.depth++
+	return savepoint{guarded{inner, g.branch}, g.branch.depth}, nil
 }
 
 // A savepoint tells its branch when it has ended. With a context that has ended, pgx sends no rollback, and the branch
 // would commit the work that the program has given up.
 type savepoint struct {
-	pgx.Tx
-	branch *branch
-	depth  int
+	guarded
+	depth int
 }
 
-func (s savepoint) Begin(ctx context.Context) (pgx.Tx, error) { return s.branch.nest(s.Tx.Begin(ctx)) }
-
 func (s savepoint) Commit(ctx context.Context) error {
+	if err := s.before(""); err != nil {
+		return err
+	}
 	err := s.Tx.Commit(ctx)
 	if err == nil {
 		s.branch.depth--

@@ -17,6 +17,7 @@ from customers import BALANCE, check_answers, place
 from databases import free_port
 from dev import PASSWORD, Dev, two_servers
 from ecosystem import EXAMPLES, TESTS, call
+from former_primary import former_postgres
 from processes import Failure, Process, poll
 from programs import run_tests
 from shop import Gateway, listens
@@ -181,8 +182,9 @@ def test_gorm_sqlx_sqlc_and_pgx(cluster, behind_nginx, tmp_path):
     cluster.postgres.psql("-c", f"{table} GRANT ALL ON items TO app")
     cluster.mariadb.sql(table)
     project = ecosystem.go_project(TESTS / "adapters", tmp_path)
+    former = former_postgres(cluster)
     for wrapper in "", "on":
-        print(ecosystem.go(project, "test", "-count=1", OTELSQL=wrapper, **behind_nginx))
+        print(ecosystem.go(project, "test", "-count=1", OTELSQL=wrapper, FORMER_PRIMARY=former.folder, **behind_nginx))
 
 
 def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):

@@ -162,23 +162,6 @@ func TestTheHandleRefusesToEndItsBranch(t *testing.T) {
 	}
 }
 
-// Each new attempt after the conflict would book the order once more.
-func TestAHiddenCommitIsMixedAndNotRetried(t *testing.T) {
-	each(t, func(b *bank) {
-		for _, query := range []string{"SELECT 1; COMMIT", "COMMIT AND CHAIN", "END; BEGIN"} {
-			for _, next := range []string{"SELECT 1", conflict} {
-				b.calls = 0
-				b.expectError(b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
-					execute(pg, query)
-					return execute(pg, next)
-				}), txcoord.ErrMixed)
-			}
-		}
-		b.order = lastOrder.Add(1)
-		b.expect(0)
-	})
-}
-
 // A driver reports a busy connection as a bad one. A sql.Conn would then wait until the rows are closed.
 func TestAStatementBesideOpenRowsDoesNotHang(t *testing.T) {
 	const query = "SELECT a.id FROM acct a, acct b"

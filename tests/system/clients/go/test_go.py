@@ -17,6 +17,8 @@ import pytest
 import examples
 from cluster import Cluster, Process, balances, poll
 from enlisted import accounts
+from former_primary import former_mariadb, former_postgres
+from pooler import Pooler
 from shop import TOP, Gateway
 
 pytestmark = pytest.mark.damages
@@ -63,11 +65,19 @@ def cluster():
         table = "CREATE TABLE booked (n int); CREATE INDEX booked_n ON booked (n)"
         cluster.postgres.psql("-c", f"{table}; GRANT ALL ON booked TO app")
         cluster.mariadb.sql(table)
+        cluster.mariadb.sql("DELIMITER //\nCREATE PROCEDURE two_results() BEGIN SELECT 1; SELECT 2 AS b, 3; END //\n"
+                            "GRANT EXECUTE ON PROCEDURE two_results TO app@localhost")
+        former_my, former_pg = former_mariadb(cluster), former_postgres(cluster)
+        pooler = Pooler(cluster, "transaction", 2)
+        cluster.others.append(pooler.process)
         cluster.start_daemons()
         cluster.gate = Gateway(cluster).start()
         cluster.variables |= cluster.gate.environment() | {
             "OTHER_TXGATE": Gateway(cluster, name="other_txgate", keys=cluster.gate).start().url,
             "PG_DSN": cluster.postgres.conninfo("app"), "PG_ADMIN_DSN": cluster.postgres.conninfo(),
+            "PG_POOLED_DSN": f"{pooler.conninfo('app')} sslmode=disable", "PG_FORMER_DSN": former_pg.conninfo("app"),
+            "PG_POOLER": pooler.conninfo("app").replace("dbname=bank", "dbname=pgbouncer sslmode=disable"),
+            "MYSQL_FORMER_DSN": f"app@tcp(127.0.0.1:{former_my})/bank",
             "PG_LOG": os.path.join(os.path.dirname(cluster.postgres.folder), "postgres.log"),
             "MYSQL_DSN": f"app@unix({cluster.mariadb.socket})/bank",
             "MYSQL_ADMIN_DSN": f"root@unix({cluster.mariadb.socket})/bank"}

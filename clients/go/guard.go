@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package txcoord
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"sync/atomic"
+)
+
+// The error numbers of MariaDB and MySQL.
+const (
+	changedRow         = 1020
+	lockTimeOut        = 1205
+	deadlock           = 1213
+	noSavepoint        = 1305
+	lateSetTransaction = 1568
+)
+
+const hasLeftText = "the program has ended its transaction on the driver's own connection, so its work in " +
+	"this database may be committed: let only Run end a transaction"
+
+// A Guard keeps the program's statements inside of their branch. A Conn has one built in. An adapter that uses the
+// driver's connection must call Before and After around each statement, on one goroutine at a time. It must not call
+// them after its Close.
+type Guard struct {
+	branch  *branch
+	isIdle  func() bool           // tells that the driver sees no transaction; nil if it hides that
+	hasLeft atomic.Bool           // isIdle has been true
+	stopped atomic.Pointer[error] // why the branch takes no more statements
+	timeOut atomic.Pointer[error] // of the latest statement, if that has waited too long for a lock
+}
+
+// Guard returns the Guard of the branch in the resource manager rm, or nil if no such branch has begun. It is valid
+// until the function that got tx returns.
+func (tx *Tx) Guard(rm string) *Guard {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if b := tx.branches[rm]; b != nil && b.loan != nil {
+		return b.loan.guard
+	}
+	return nil
+}
+
+// Before returns an error if the statement must not be sent, and the transaction can then only roll back. That is the
+// case if the text would end the branch, or if the branch has ended. The text of a prepared statement can be "".
+func (g *Guard) Before(text string) error {
+	g.seesEnd()
+	if reason := g.stopped.Load(); reason != nil {
+		return *reason
+	}
+	if g.branch.dialect != "postgresql" { // The other servers refuse such a statement themselves.
+		return nil
+	}
+	if name := findEnd(text); name != "" {
+		return g.stop(fmt.Errorf("%w: the program's own %s: remove that statement, and let Run end the transaction",
+			ErrRefused, name))
+	}
+	return nil
+}
+
+// After takes the error of a statement, which can be nil, and returns the error for the program.
+func (g *Guard) After(err error) error {
+	before := g.timeOut.Swap(nil)
+	if err == nil {
+		return nil
+	}
+	switch server := replyOf(err); {
+	case server.Number == deadlock || server.Number == changedRow:
+		return g.stop(err) // InnoDB has rolled the whole transaction back, and has dropped its savepoints.
+	case server.Number == lockTimeOut:
+		g.timeOut.Store(&err)
+	case server.Number == noSavepoint && before != nil:
+		return g.stop(*before) // With innodb_rollback_on_timeout, it does the same after a time-out.
+	case server.Number == lateSetTransaction,
+		server.SQLState == "25001" && strings.Contains(server.Error, "SET TRANSACTION"):
+		return fmt.Errorf("the branch has already begun, so ask for its level in Client.Isolation: %w", err)
+	}
+	return err
+}
+
+// stop gives all later statements this reason, and leaves the transaction only a rollback.
+func (g *Guard) stop(reason error) error {
+	g.stopped.CompareAndSwap(nil, &reason)
+	return g.branch.tx.fail(reason)
+}
+
+// seesEnd stops the branch, and returns true, if it has ended in a way that the Guard could not prevent.
+func (g *Guard) seesEnd() bool {
+	if g.isIdle != nil && g.isIdle() {
+		g.hasLeft.Store(true)
+		g.stop(fmt.Errorf("%w: %s", ErrRefused, hasLeftText))
+	}
+	return g.hasLeft.Load()
+}
+
+// idleTest returns nil unless the connection is one of pgx or lib/pq. The package imports no driver.
+func idleTest(conn any) func() bool {
+	const idle = 'I' // in PostgreSQL's protocol
+	own, _ := belowWrappers(conn)
+	value := reflect.ValueOf(own)
+	if method := value.MethodByName("Conn"); isGetter(method) {
+		if method = method.Call(nil)[0].MethodByName("PgConn"); isGetter(method) {
+			if pgx, ok := method.Call(nil)[0].Interface().(interface{ TxStatus() byte }); ok {
+				return func() bool { return pgx.TxStatus() == idle }
+			}
+		}
+	}
+	if value = reflect.Indirect(value); value.Kind() == reflect.Struct {
+		if status := value.FieldByName("txnStatus"); status.Kind() == reflect.Uint8 {
+			return func() bool { return status.Uint() == idle }
+		}
+	}
+	return nil
+}
+
+func isGetter(method reflect.Value) bool {
+	return method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1
+}
