@@ -215,13 +215,16 @@ DECLARE
     locked regclass;
     later int8;
 BEGIN
-    -- A table that the caller has created has a row type that is no older than the caller.
+    -- Other statements take strong locks, too.  So a table does not count if the caller has created it, and with it its
+    -- row type; or if the caller has truncated or altered it, and has not read it.
     SELECT min(c.oid) FILTER (WHERE c.relfilenode NOT IN (0, pg_relation_filenode(c.oid))),
-           min(c.oid) FILTER (WHERE l.mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock'
+           min(c.oid) FILTER (WHERE modes && '{ShareLock,ShareRowExclusiveLock,ExclusiveLock,AccessExclusiveLock}'
+                              AND (age(c.xmin) > 0 OR modes && '{AccessShareLock,RowShareLock}')
                               AND (SELECT age(xmin) > 0 FROM pg_type WHERE oid = c.reltype))
     INTO replaced, locked
-    FROM pg_lock_status() l, LATERAL (SELECT * FROM pg_class WHERE oid = l.relation LIMIT 1) c
-    WHERE l.pid = pg_backend_pid() AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't';
+    FROM (SELECT relation, array_agg(mode) AS modes FROM pg_lock_status() WHERE pid = pg_backend_pid() GROUP BY 1) l,
+         LATERAL (SELECT xmin, * FROM pg_class WHERE oid = l.relation LIMIT 1) c
+    WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't';
     IF replaced IS NOT NULL THEN
         RAISE 'txcoord: the table % was emptied or rewritten after the snapshot of the branch: run the transaction '
               'again', replaced USING ERRCODE = 'serialization_failure';

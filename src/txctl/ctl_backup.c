@@ -22,7 +22,7 @@
 #include "os/system.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
-#include "txctl/dumper.h"
+#include "txctl/dump_losses.h"
 #include "txctl/files.h"
 
 enum {
@@ -46,6 +46,7 @@ typedef struct s_backup {
     char time[32];
 
     dumper_t *dumpers[SNAPSHOT_RMS_MAX];
+    char *tables[SNAPSHOT_RMS_MAX]; /* of dump_list_tables, for each dumper of MariaDB or MySQL */
     size_t n_dumpers;
 } s_backup_t;
 
@@ -274,6 +275,8 @@ static bool s_plan (s_backup_t *self, const char *directory, int n, char **datab
 {
     if (strstr (directory, "://"))
         return ctl_refuse ("name the directory before the databases");
+    if (self->options->accept && strcmp (self->options->accept, DUMP_ROUNDED_FLOATS) != 0)
+        return ctl_refuse ("a dump can only --accept " DUMP_ROUNDED_FLOATS);
     if (n > SNAPSHOT_RMS_MAX)
         return ctl_refuse ("a dump has at most %d databases", SNAPSHOT_RMS_MAX);
 
@@ -357,9 +360,11 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
     while (sql[1])
         sql++;
 
-    bool has_lock;
-    if (!dumper_ask (dumper, *sql, &has_lock))
+    char *answer = dumper_ask (dumper, *sql);
+    if (!answer)
         return CTL_REFUSED;
+    bool has_lock = strcmp (answer, "1\n") == 0;
+    free (answer);
 
     const char *database = s_position_column (self, view.rm, "database");
     bool is_mysql = strcmp (s_position_column (self, view.rm, "kind"), "mysql") == 0;
@@ -367,7 +372,7 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
         return ctl_fail (CTL_REFUSED,
                          "%s: the kind of its server was not known when the dump began: dump again", view.rm);
     if (has_lock && strcmp (database, view.database) == 0)
-        return CTL_OK;
+        return self->options->accept || dump_keeps_floats (dumper) ? CTL_OK : CTL_REFUSED;
     return ctl_fail (
         CTL_REFUSED,
         "%s: the URL must lead to the database %s on the server that the agent uses, not to a replica",
@@ -457,30 +462,43 @@ static bool s_write_point (const s_backup_t *self, const char *directory)
     return !files.failed;
 }
 
+static bool s_prepare (s_backup_t *self, size_t i)
+{
+    dumper_t *dumper = self->dumpers[i];
+    if (!dumper_choose (dumper, s_is_mysql (self->before, dumper_view (dumper).rm)))
+        return false;
+    if (!s_is_mariadb (dumper))
+        return true;
+    return dump_sees_all (dumper) && (self->tables[i] = dump_list_tables (dumper)) != NULL;
+}
+
 static ctl_status_t s_dump (s_backup_t *self, const char *directory)
 {
     ctl_status_t status = s_begin (self, "txctl dump");
-    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
-        const char *rm = dumper_view (self->dumpers[i]).rm;
-        if (!dumper_choose (self->dumpers[i], s_is_mysql (self->before, rm)))
+    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
+        if (!s_prepare (self, i))
             status = CTL_REFUSED;
-    }
 
     if (status == CTL_OK)
         status = s_take_snapshot (self);
     if (status == CTL_OK)
         status = s_describe (self, directory);
 
-    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
-        dumper_t *dumper = self->dumpers[i];
-        status = s_is_mariadb (dumper) ? s_check_mariadb (self, dumper) : s_start_postgresql (self, dumper);
-    }
+    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
+        if (!s_is_mariadb (self->dumpers[i]))
+            status = s_start_postgresql (self, self->dumpers[i]);
+    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
+        if (s_is_mariadb (self->dumpers[i]))
+            status = s_check_mariadb (self, self->dumpers[i]);
 
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
         if (!s_is_mariadb (self->dumpers[i]))
             status = s_check_tables (self, self->dumpers[i]);
     while (status == CTL_OK && s_show_progress (self))
         if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
+            status = CTL_REFUSED;
+    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
+        if (self->tables[i] && !dump_has_same_tables (self->dumpers[i], self->tables[i]))
             status = CTL_REFUSED;
 
     if (status != CTL_OK)
@@ -512,7 +530,9 @@ ctl_status_t ctl_dump (const ctl_options_t *options)
         s_print_files (&self, directory);
 
     s_end (&self);
-    for (size_t i = 0; i < self.n_dumpers; i++)
+    for (size_t i = 0; i < self.n_dumpers; i++) {
         dumper_destroy (&self.dumpers[i], status == CTL_OK);
+        free (self.tables[i]);
+    }
     return status;
 }

@@ -21,6 +21,7 @@
 #include "dialect/my_url.h"
 #include "plugin/url.h"
 #include "txctl/ctl.h"
+#include "txctl/files.h"
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
 
@@ -243,7 +244,7 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     const char *const pg_dump[] = {"pg_dump",       "--verbose",  "--format=custom",
                                    "--no-password", "--snapshot", snapshot,
                                    "--dbname",      self->url,    NULL};
-    const char *const mariadb_dump[] = {s_mariadb.dump, MY_OPTIONS, "--", database, NULL};
+    const char *const mariadb_dump[] = {s_mariadb.dump, MY_OPTIONS, "--dump-history", "--", database, NULL};
 
     /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same
      * one. */
@@ -270,31 +271,40 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     return self->pid != 0;
 }
 
-/* Runs a program that prints one short line. */
-static bool s_capture (const dumper_t *self, const char *const *words, char line[LINE_SIZE])
+/* Returns the output of a program, which the caller frees, or NULL. */
+static char *s_capture (const dumper_t *self, const char *const *words)
 {
     int answer[2];
-    line[0] = '\0';
-    if (pipe2 (answer, O_CLOEXEC) != 0)
-        return ctl_refuse ("cannot start %s: %s", words[0], strerror (errno));
+    if (pipe2 (answer, O_CLOEXEC) != 0) {
+        ctl_refuse ("cannot start %s: %s", words[0], strerror (errno));
+        return NULL;
+    }
 
     pid_t pid = s_spawn (self, words, answer[1], STDERR_FILENO);
     close (answer[1]);
-    bool has_answered = pid && s_collect (self, pid, words[0]);
-    ssize_t size = has_answered ? read (answer[0], line, LINE_SIZE - 1) : 0;
-    line[size > 0 ? size : 0] = '\0';
+    text_t output;
+    text_open (&output);
+    char bytes[4096];
+    for (ssize_t n; (n = TEMP_FAILURE_RETRY (read (answer[0], bytes, sizeof bytes))) > 0;)
+        fwrite (bytes, 1, (size_t) n, output.out);
     close (answer[0]);
-    return has_answered;
+    text_close (&output);
+
+    if (pid && s_collect (self, pid, words[0]))
+        return output.bytes;
+    free (output.bytes);
+    return NULL;
 }
 
-bool dumper_ask (const dumper_t *self, const char *sql, bool *is_one)
+char *dumper_ask (const dumper_t *self, const char *sql)
 {
-    const char *const words[] = {self->maker->shell, "--batch", "--skip-column-names",
-                                 "--execute",        sql,       NULL};
-    char line[LINE_SIZE];
-    bool has_answered = s_capture (self, words, line);
-    *is_one = strcmp (line, "1\n") == 0;
-    return has_answered;
+    text_t database;
+    fprintf (text_open (&database), "--database=%s", dumper_view (self).database);
+    const char *const words[] = {
+        self->maker->shell, "--batch", "--skip-column-names", text_close (&database), "--execute", sql, NULL};
+    char *rows = s_capture (self, words);
+    free (database.bytes);
+    return rows;
 }
 
 /* MariaDB's packages install their program under MySQL's name, too. */
@@ -307,14 +317,15 @@ bool dumper_choose (dumper_t *self, bool is_mysql)
     self->maker = &s_mysql;
     dumper_t without_login = {.maker = self->maker};
     memcpy (without_login.rm, self->rm, sizeof self->rm);
-    char version[LINE_SIZE];
-    if (!s_capture (&without_login, (const char *const[]){s_mysql.dump, "--no-defaults", "--version", NULL},
-                    version))
-        return false;
-
-    return !strstr (version, "MariaDB") || ctl_refuse ("%s: the server is MySQL, but mysqldump is MariaDB's "
-                                                       "program: put MySQL's client programs first in PATH",
-                                                       self->rm);
+    char *version =
+        s_capture (&without_login, (const char *const[]){s_mysql.dump, "--no-defaults", "--version", NULL});
+    bool is_own = version && !strstr (version, "MariaDB");
+    if (version && !is_own)
+        ctl_refuse ("%s: the server is MySQL, but mysqldump is MariaDB's program: put MySQL's client "
+                    "programs first in PATH",
+                    self->rm);
+    free (version);
+    return is_own;
 }
 
 /* --- progress ----------------------------------------------------------------------------------------- */

@@ -43,7 +43,8 @@ bool dumper_start (dumper_t *self, const char *snapshot);
  * and warnings on.  The file of a program that has ended is on disk.  False: a program has failed. */
 bool dumper_follow (dumper_t *const *dumpers, size_t n, int timeout_ms);
 
-/* Runs a query on a new connection to the MariaDB, and tells whether it has returned 1. */
-bool dumper_ask (const dumper_t *self, const char *sql, bool *is_one);
+/* Runs SQL on a new connection to the database of MariaDB or MySQL.  Returns a line for each row, with tabs
+ * between its values; the caller frees the text.  NULL: the program has failed. */
+char *dumper_ask (const dumper_t *self, const char *sql);
 
 #endif

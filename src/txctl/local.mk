@@ -19,7 +19,8 @@ src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txct
 	src/txctl/apply/render.c src/txctl/apply/render.h \
 	src/txctl/apply/steps.c src/txctl/apply/steps.h \
 	src/txctl/apply/store.c src/txctl/apply/store.h
-src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h src/dialect/my_url.c
+src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h src/dialect/my_url.c \
+	src/txctl/dump_losses.c src/txctl/dump_losses.h
 EXTRA_DIST += src/txctl/apply/install.sh
 src/txctl/apply/txctl-bundle.$(OBJEXT): src/txctl/apply/install.sh
 src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)

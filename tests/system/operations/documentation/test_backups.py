@@ -40,7 +40,7 @@ def site(shared_site):
     (f"{PG} bank_my=mariadb://root:sesame@db/bank", 1, "password_file"),
     (f"{MY} 'bank_pg=postgres://db/bank?password=sesame'", 1, ".pgpass"),
     (f'{PG} bank_my="${{MY_URL/bank/mysql}}"', 2, "must lead to the database bank"),
-    (f'{PG} bank_my="$MY_URL&ssl_verify=1"', 2, "mariadb-dump has failed"),
+    (f'{PG} bank_my="$MY_URL&ssl_verify=1"', 2, "mariadb has failed"),
     (f'{MY} bank_pg="${{PG_URL/bank/postgres}}"', 2, "cannot import a snapshot"),
 ], ids=["missing", "surplus", "twice", "password", "password_parameter", "other_mariadb", "no_tls", "other_postgresql"])
 def test_a_dump_that_could_be_wrong_fails_and_leaves_no_file(site, words, status, message):
@@ -101,6 +101,57 @@ def test_a_dump_fails_if_a_table_has_changed_before_pg_dump_has_locked_it(site, 
     finally:
         os.remove(site.cluster.path("bin/pg_dump"))
         postgres.psql("-c", "DROP TABLE IF EXISTS moved, former")
+
+
+@pytest.mark.parametrize("grant, lacks", [
+    ("SELECT, TRIGGER ON bank.acct", "tables"), ("SELECT, EVENT, EXECUTE ON bank.*", "triggers"),
+    ("SELECT, EVENT, TRIGGER ON bank.*", "routines"), ("ALL ON `ban\\_`.*", "tables"),
+    ("SELECT ON mysql.proc TO dumps; GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON `b_n%`.*", None)])
+def test_a_dump_needs_an_account_that_sees_the_whole_database(site, grant, lacks):
+    mariadb = site.cluster.mariadb
+    mariadb.sql("CREATE OR REPLACE USER reader@localhost; CREATE OR REPLACE ROLE dumps; GRANT dumps TO reader@localhost;"
+                f"SET DEFAULT ROLE dumps FOR reader@localhost; GRANT {grant} TO dumps;"
+                "GRANT SELECT ON bank.ledger TO dumps")
+    command = f"{DUMP} --rm bank_my 'bank_my={mariadb.url('reader')}'"
+    site.refuses(command, 2, f"would lack the {lacks}") if lacks else site.follow(command)
+
+
+def test_a_dump_does_not_round_a_float_unless_that_is_accepted(site):
+    mariadb, table = site.cluster.mariadb, "`fl``o'äts`"
+    mariadb.sql(f"CREATE TABLE {table} (i INT PRIMARY KEY, a FLOAT, `b``` FLOAT, c FLOAT(12,4), d DOUBLE);"
+                f"INSERT INTO {table} VALUES (1, 0.1, 3.40282e38, 1234.5677, pi()), (2, NULL, -1e-30, 0, 0)")
+    try:
+        site.do("dump")
+        site.use_new_directory()
+        mariadb.sql(f"UPDATE {table} SET `b``` = 1234567")
+        site.refuses(PROCEDURES["dump"], 2, "six digits of a FLOAT in the table fl`o'äts")
+        assert not os.listdir(site.directory)
+        site.follow(f"{DUMP} {PG} {MY} --accept rounded_floats")
+    finally:
+        mariadb.sql(f"DROP TABLE {table}")
+
+
+def test_a_dump_has_the_history_of_a_table(site):
+    mariadb = site.cluster.mariadb
+    mariadb.sql("CREATE TABLE dated (i INT PRIMARY KEY) WITH SYSTEM VERSIONING; INSERT INTO dated VALUES (1);"
+                "UPDATE dated SET i = 2; CREATE DATABASE copy")
+    try:
+        site.do("dump")
+        site.follow('mariadb copy <"$DUMP/bank_my.sql"')
+        assert mariadb.rows("SELECT i FROM copy.dated FOR SYSTEM_TIME ALL ORDER BY i") == [["1"], ["2"]]
+    finally:
+        mariadb.sql("DROP TABLE dated; DROP DATABASE copy")
+
+
+def test_a_dump_fails_if_two_tables_of_mariadb_are_swapped(site):
+    mariadb = site.cluster.mariadb
+    mariadb.sql("CREATE TABLE live (i INT PRIMARY KEY); CREATE TABLE shadow LIKE live")
+    site.program("mariadb-dump", f'{shutil.which("mariadb-dump")} "$@" && '
+                 'mariadb bank -e "RENAME TABLE live TO former, shadow TO live, former TO shadow"')
+    try:
+        site.refuses(PROCEDURES["dump"], 2, "the table live was renamed")
+    finally:
+        mariadb.sql("DROP TABLE live, shadow")
 
 
 def test_a_point_warns_of_a_table_whose_changes_may_not_replay(site):

@@ -466,6 +466,20 @@ def test_an_agent_takes_the_snapshot_after_the_first_locks(cluster, client, isol
     assert amounts(cluster) == [52, 50, 50]
 
 
+@pytest.mark.parametrize("sqls, commits", [
+    (["TRUNCATE note", "INSERT INTO note VALUES (1)"], True),
+    (["CREATE TABLE mine (i int)", "TABLE mine", "DROP TABLE mine"], True),
+    (["LOCK note", "TABLE note", "TRUNCATE note"], False)])
+def test_an_enlisted_branch_may_lock_a_table_whose_old_rows_it_does_not_read(cluster, client, sqls, commits):
+    cluster.run("bank_pg", "GRANT TRUNCATE ON note TO app; GRANT CREATE ON SCHEMA public TO app")
+    statements = begin(client, "own", "repeatable read")
+    with contextlib.nullcontext() if commits else pytest.raises(txcoord.RolledBack, match="note"), statements.tx:
+        statements.run("bank_pg", "SELECT 1")
+        cluster.run("bank_pg", "INSERT INTO note VALUES (2)")
+        for sql in sqls:
+            statements.run("bank_pg", sql)
+
+
 def test_a_branch_cannot_lower_its_level(client):
     statements = begin(client, "own")
     with contextlib.suppress(psycopg2.Error):  # From version 16, the server refuses this itself.

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txctl/dump_losses.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "txctl/ctl.h"
+#include "txctl/files.h"
+
+/* --- privileges --------------------------------------------------------------------------------------- */
+
+enum { SEES_TABLES = 1, SEES_TRIGGERS = 2, SEES_ROUTINES = 4, SEES_ALL = 7 };
+
+/* True if the object of a grant, such as `ba\_k%`.*, is this whole database.  The shell has doubled each
+ * backslash. */
+static bool s_names_database (const char *object, const char *database)
+{
+    text_t glob;
+    text_open (&glob);
+    char quote = *object++;
+    for (; *object && (*object != quote || *++object == quote); object++) {
+        if (object[0] == '\\' && object[1] && object[2])
+            fprintf (glob.out, "\\%c", *(object += 2));
+        else if (*object == '%' || *object == '_')
+            fputc (*object == '%' ? '*' : '?', glob.out);
+        else
+            fprintf (glob.out, "\\%c", *object);
+    }
+
+    bool matches = fnmatch (text_close (&glob), database, 0) == 0 && strncmp (object, ".* ", 3) == 0;
+    free (glob.bytes);
+    return matches;
+}
+
+static int s_shown_by (const char *privilege)
+{
+    static const struct {
+        const char *privilege;
+        int shows;
+    } known[] = {{"ALL PRIVILEGES", SEES_ALL},     {"SELECT", SEES_TABLES},
+                 {"TRIGGER", SEES_TRIGGERS},       {"EXECUTE", SEES_ROUTINES},
+                 {"ALTER ROUTINE", SEES_ROUTINES}, {"CREATE ROUTINE", SEES_ROUTINES},
+                 {"SHOW_ROUTINE", SEES_ROUTINES},  {"SHOW CREATE ROUTINE", SEES_ROUTINES}};
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+        if (strcmp (privilege, known[i].privilege) == 0)
+            return known[i].shows;
+    return 0;
+}
+
+/* Returns what the privileges in a line of SHOW GRANTS let an account see in the database. */
+static int s_read_grant (char *line, const char *database)
+{
+    char *privileges = strchr (line, ' '), *object = strstr (line, " ON ");
+    if (!object || privileges == object)
+        return 0;
+    *object = '\0';
+    object += strlen (" ON ");
+
+    int shows = 0;
+    for (char *privilege; (privilege = strsep (&privileges, ",")) != NULL;)
+        shows |= s_shown_by (privilege + strspn (privilege, " "));
+
+    bool is_global = strncmp (object, "*.* ", 4) == 0;
+    bool reads_catalog = shows & SEES_TABLES && (is_global || s_names_database (object, "mysql") ||
+                                                 strstr (object, "`mysql`.`proc` ") == object);
+    return (is_global || s_names_database (object, database) ? shows : 0) |
+           (reads_catalog ? SEES_ROUTINES : 0);
+}
+
+/* SHOW GRANTS includes the active roles.  In MySQL, it lists a partial revoke after its grant. */
+bool dump_sees_all (const dumper_t *dumper)
+{
+    dumper_view_t view = dumper_view (dumper);
+    char *grants = dumper_ask (dumper, "SHOW GRANTS"), *rest = grants;
+    if (!grants)
+        return false;
+
+    int sees = 0;
+    for (char *line; (line = strsep (&rest, "\n")) != NULL;)
+        sees = *line == 'R' ? sees & ~s_read_grant (line, view.database)
+                            : sees | s_read_grant (line, view.database);
+    free (grants);
+
+    return sees == SEES_ALL ||
+           ctl_refuse ("%s: the dump would lack the %s that the URL's account cannot see: use an "
+                       "administrator's account, or grant SELECT and TRIGGER on the whole database, and "
+                       "SELECT on mysql.proc (in MySQL: SHOW_ROUTINE)",
+                       view.rm,
+                       !(sees & SEES_TABLES)     ? "tables"
+                       : !(sees & SEES_TRIGGERS) ? "triggers"
+                                                 : "routines");
+}
+
+/* --- tables ------------------------------------------------------------------------------------------- */
+
+#define S_QUOTED(name) "CONCAT('`', REPLACE(" name ", '`', '``'), '`')"
+
+/* Gives a query for each table with a FLOAT, in hexadecimal digits.  That query returns the table's name if a
+ * value has more than six digits.  A FLOAT(M,D) has a scale, and is dumped with all its digits. */
+/* clang-format off */
+static const char s_float_queries[] =
+    "SET group_concat_max_len = 1048576;"
+    "SELECT HEX(CONCAT('SELECT X''', HEX(c.table_name), ''' FROM ', " S_QUOTED ("c.table_name") ", ' WHERE ',"
+    " GROUP_CONCAT(" S_QUOTED ("column_name") ", ' <> CAST(CAST(', " S_QUOTED ("column_name") ", ' AS CHAR) AS FLOAT)'"
+    " SEPARATOR ' OR '), ' LIMIT 1'))"
+    " FROM information_schema.columns c WHERE table_schema = DATABASE() AND data_type = 'float'"
+    " AND numeric_scale IS NULL AND COALESCE(generation_expression, '') = '' AND table_name NOT IN"
+    " (SELECT table_name FROM information_schema.views WHERE table_schema = DATABASE())"
+    " GROUP BY HEX(c.table_name), c.table_name";
+/* clang-format on */
+
+static bool s_keeps_floats_of (const dumper_t *dumper, const char *query)
+{
+    text_t sql;
+    fprintf (text_open (&sql),
+             "SET @query = CONVERT(X'%s' USING utf8mb4); PREPARE query FROM @query; EXECUTE query", query);
+    char *table = dumper_ask (dumper, text_close (&sql));
+    bool keeps = table && !*table;
+    if (table && !keeps)
+        ctl_refuse (
+            "%s: the dump would keep only six digits of a FLOAT in the table %.*s: make it a DOUBLE, use a "
+            "restore point, or add --accept " DUMP_ROUNDED_FLOATS,
+            dumper_view (dumper).rm, (int) strcspn (table, "\n"), table);
+    free (table);
+    free (sql.bytes);
+    return keeps;
+}
+
+bool dump_keeps_floats (const dumper_t *dumper)
+{
+    char *queries = dumper_ask (dumper, s_float_queries), *rest = queries;
+    bool keeps = queries != NULL;
+    for (char *query; keeps && (query = strsep (&rest, "\n")) != NULL && *query;)
+        keeps = s_keeps_floats_of (dumper, query);
+    free (queries);
+    return keeps;
+}
+
+/* A table that takes another one's name has another time of creation; in MariaDB, that of the RENAME. */
+#define S_TABLES " FROM information_schema.tables WHERE table_schema = DATABASE() AND table_type <> 'VIEW'"
+#define S_LIST   "SELECT table_name, create_time" S_TABLES " ORDER BY HEX(table_name)"
+
+/* These times have whole seconds, so the latest one must be over. */
+char *dump_list_tables (const dumper_t *dumper)
+{
+    return dumper_ask (dumper,
+                       "DO SLEEP((SELECT COALESCE(MAX(create_time) >= NOW(), 0)" S_TABLES "));" S_LIST);
+}
+
+bool dump_has_same_tables (const dumper_t *dumper, const char *before)
+{
+    char *after = dumper_ask (dumper, S_LIST);
+    if (!after)
+        return false;
+
+    for (const char *line = after; *line && *before; line += strcspn (line, "\n") + 1)
+        if (strncmp (line, before, strcspn (before, "\n") + 1) == 0)
+            before += strcspn (before, "\n") + 1;
+    free (after);
+
+    return !*before ||
+           ctl_refuse ("%s: the table %.*s was renamed, altered or dropped during the dump: dump again",
+                       dumper_view (dumper).rm, (int) strcspn (before, "\t"), before);
+}
