@@ -3,21 +3,29 @@
 
 Each has begin(), run(rm, sql), which tells whether the statement has succeeded, and end(commit), which gives an Answer.
 """
+import asyncio
 import collections
 import contextlib
 import subprocess
 
+import aiomysql
+import asyncpg
+import django.db
 import psycopg
 import psycopg2
 import pymysql
 import sqlalchemy
 
-import txcoord
+import txcoord.aio
+import txcoord.django
+import txcoord.psycopg2
+from python_ways import ALIASES, set_up_django
 from shop import send
 from txcoord.sqlalchemy import GlobalSession
 
 Answer = collections.namedtuple("Answer", "state retryable text")
-ERRORS = txcoord.Error, psycopg.Error, psycopg2.Error, pymysql.Error, sqlalchemy.exc.SQLAlchemyError
+ERRORS = (txcoord.Error, psycopg.Error, psycopg2.Error, pymysql.Error, sqlalchemy.exc.SQLAlchemyError, django.db.Error,
+          asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, ConnectionError)
 STATES = {txcoord.RolledBack: "rolled_back", txcoord.Mixed: "mixed", txcoord.Hazard: "hazard"}
 
 
@@ -89,7 +97,7 @@ class Agents(Program):
 
 class Psycopg2(Agents):
     def connect_postgres(self):
-        return psycopg2.connect(self.conninfo)
+        return psycopg2.connect(self.conninfo, connection_factory=txcoord.psycopg2.Connection)
 
     def begin(self):
         super().begin()
@@ -136,6 +144,55 @@ class SQLAlchemy(Agents):
             except sqlalchemy.exc.SQLAlchemyError as error:  # The session refuses to commit after a lost connection.
                 self.session.rollback()
                 raise txcoord.RolledBack(txcoord.Code.ROLLED_BACK, str(error)) from error
+
+
+class Asyncpg(Agents):
+    def __init__(self, shop, conninfo):
+        super().__init__(shop, conninfo)
+        self.wait = self.enter_context(contextlib.closing(asyncio.new_event_loop())).run_until_complete
+
+    async def connect(self):
+        place = psycopg2.extensions.parse_dsn(self.conninfo)
+        self.pg = await asyncpg.connect(host=place["host"], port=place.get("port"), user="app", database="bank",
+                                        statement_cache_size=0)
+        self.my = await aiomysql.connect(unix_socket=self.shop.mariadb.socket, user="app", db="bank")
+
+    def begin(self):
+        self.tx = txcoord.aio.Transaction(self.client.begin(timeout=60))
+        self.wait(self.connect())
+        self.wait(self.tx.enlist("bank_pg", self.pg))
+        self.wait(self.tx.enlist("bank_my", self.my))
+
+    def execute(self, rm, sql):
+        self.wait((self.pg.execute if rm == "bank_pg" else self.my.query)(sql))
+
+    async def leave(self, commit):
+        with contextlib.closing(self.my), contextlib.ExitStack() as stack:
+            stack.callback(self.pg.terminate)
+            async with self.tx:
+                await (self.tx.commit() if commit else self.tx.rollback())
+
+    def finish(self, commit):
+        self.wait(self.leave(commit))
+
+
+class Django(Agents):
+    def __init__(self, shop, conninfo):
+        super().__init__(shop, conninfo)
+        set_up_django(self, psycopg2.extensions.parse_dsn(conninfo), shop.mariadb.socket)
+        self.connections = {rm: django.db.connections[alias] for alias, rm in ALIASES.items()}
+
+    def begin(self):
+        for connection in self.connections.values():
+            connection.close()
+        self.block = txcoord.django.atomic(self.client, ALIASES, timeout=60)
+        self.block.__enter__()
+
+    def execute(self, rm, sql):
+        self.connections[rm].cursor().execute(sql)
+
+    def finish(self, commit):
+        self.block.__exit__(*((None, None, None) if commit else (LookupError, LookupError(), None)))
 
 
 class Http(Program):

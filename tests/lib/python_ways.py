@@ -33,6 +33,7 @@ from txcoord.aio_sqlalchemy import AsyncGlobalSession
 from txcoord.sqlalchemy import GlobalSession
 
 RMS = "bank_pg", "bank_my"
+ALIASES = dict(zip(("default", "other"), RMS))  # of Django
 
 
 def now(result):
@@ -269,37 +270,37 @@ class _Connections(_Sessions):
             return txcoord.run(self.client, once, **options)
 
 
+def set_up_django(stack, pg, my):
+    """Defines the ALIASES.  The ExitStack restores Django's settings and connections, for the process's other tests."""
+    if not settings.configured:
+        settings.configure(LOGGING_CONFIG=None)
+        django.setup()
+        stack.callback(setattr, settings, "_wrapped", empty)
+
+    common = {"NAME": "bank", "USER": "app"}
+    own = ConnectionHandler({
+        "default": dict(common, ENGINE="django.db.backends.postgresql", HOST=pg["host"], PORT=pg.get("port", "")),
+        "other": dict(common, ENGINE="django.db.backends.mysql", HOST=my)})
+    stack.callback(own.close_all)
+    for alias in ALIASES:
+        if hasattr(connections._connections, alias):
+            stack.callback(connections.__setitem__, alias, connections[alias])
+        else:
+            stack.callback(connections.__delitem__, alias)
+        connections[alias] = own[alias]
+
+
 class _Django(Way):
-    """Leaves Django's settings and connections as they were, for the other modules of the process."""
-
-    ALIASES = "default", "other"
-
     def __init__(self, _drivers, *arguments):
         super().__init__(*arguments)
-        if not settings.configured:
-            settings.configure(LOGGING_CONFIG=None)
-            django.setup()
-            self.stack.callback(setattr, settings, "_wrapped", empty)
-
-        common = {"NAME": "bank", "USER": "app"}
-        own = ConnectionHandler({
-            "default": dict(common, ENGINE="django.db.backends.postgresql", HOST=self.pg["host"], PORT=self.pg["port"]),
-            "other": dict(common, ENGINE="django.db.backends.mysql", HOST=self.my)})
-        self.stack.callback(own.close_all)
-        for alias in self.ALIASES:
-            if hasattr(connections._connections, alias):
-                self.stack.callback(connections.__setitem__, alias, connections[alias])
-            else:
-                self.stack.callback(connections.__delitem__, alias)
-            connections[alias] = own[alias]
+        set_up_django(self.stack, self.pg, self.my)
 
     def run(self, work, **options):
-        return txcoord.django.run(self.client, dict(zip(self.ALIASES, RMS)),
-                                  lambda: work(*map(_OfDjango, self.ALIASES)), **options)
+        return txcoord.django.run(self.client, ALIASES, lambda: work(*map(_OfDjango, ALIASES)), **options)
 
     def local(self, work):
         with transaction.atomic("default"), transaction.atomic("other"):
-            work(*map(_OfDjango, self.ALIASES))
+            work(*map(_OfDjango, ALIASES))
 
 
 _NEWER = "psycopg2" if sqlalchemy.__version__.startswith("1.") else "psycopg"

@@ -41,6 +41,10 @@ WAYS = {
     "psycopg2": Way(careless.Psycopg2, False, set()),
     "psycopg": Way(careless.Psycopg, False, set()),
     "psycopg-pooled": Way(careless.Psycopg, True, set()),
+    "asyncpg": Way(careless.Asyncpg, False, set()),
+    "asyncpg-pooled": Way(careless.Asyncpg, True, set()),
+    "Django": Way(careless.Django, False, set()),
+    "Django-pooled": Way(careless.Django, True, set()),
     "SQLAlchemy": Way(careless.SQLAlchemy, False, set()),
     "SQLAlchemy-pooled": Way(careless.SQLAlchemy, True, set()),
 }
