@@ -83,8 +83,8 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
                  txc_tx_gtrid (shell->tx));
     txc_error_info_t error = txc_tx_error (shell->tx);
 
-    /* An unknown outcome has a reason if its text is more than the name of the code. */
-    bool has_reason = error.code < 0 || (rc == TXC_UNKNOWN && strcmp (error.text, txc_strerror (rc)) != 0);
+    /* An outcome has a reason if its text is more than the name of the code. */
+    bool has_reason = error.code < 0 || (*error.text && strcmp (error.text, txc_strerror (rc)) != 0);
     if (rc != TXC_OK && has_reason)
         sql_shell_tell (shell, error);
     return s_outcome_status (rc);
