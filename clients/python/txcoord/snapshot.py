@@ -23,11 +23,15 @@ from .watcher import MYSQL_IN_TRANSACTION
 
 # This savepoint exists for as long as the connection's transaction is the one that has the snapshot.
 _SAVEPOINT = "txcoord_snapshot"
-# After TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows a table as empty.  Its file is then another one.
-_REWRITTEN = """SELECT coalesce(min(c.relname::text), '') FROM pg_catalog.pg_locks l
-    JOIN pg_catalog.pg_class c ON c.oid = l.relation
-    WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'm') AND c.relfilenode <> 0
-    AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)"""
+# PostgreSQL shows a table as empty whose file is another one than in the snapshot, or whose name belonged to another
+# table.  Users' objects begin with the oid 16384.
+_REWRITTEN = """WITH read AS MATERIALIZED (SELECT relation, (pg_catalog.pg_identify_object_as_address(
+    'pg_catalog.pg_class'::pg_catalog.regclass, relation, 0)).object_names::pg_catalog.name[] AS names
+    FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND relation >= 16384)
+    SELECT coalesce(min(names[2]::text), '') FROM read WHERE (SELECT relkind IN ('r', 'm')
+    AND relfilenode <> pg_catalog.pg_relation_filenode(oid) FROM pg_catalog.pg_class WHERE oid = relation)
+    OR (SELECT relkind IN ('r', 'm', 'p') AND c.oid <> relation FROM pg_catalog.pg_class c
+    JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace WHERE (nspname, relname) = (names[1], names[2]))"""
 
 
 class Request(NamedTuple):
@@ -111,8 +115,8 @@ class Reader(Enlisted):
             with contextlib.suppress(Error):  # The question fails after an error that the program has caught.
                 table = self._execute(_REWRITTEN)
         if table:
-            raise RolledBack(Code.ROLLED_BACK, f"the table {table} was truncated or rewritten after the snapshot "
-                             "began: discard what was read", rm=self.rm, gtrid=self._gtrid, retryable=True)
+            raise RolledBack(Code.ROLLED_BACK, f"the table {table} was truncated, rewritten or replaced after the "
+                             "snapshot began: discard what was read", rm=self.rm, gtrid=self._gtrid, retryable=True)
         try:
             self._execute(f"ROLLBACK TO SAVEPOINT {_SAVEPOINT}")
         except Error as error:

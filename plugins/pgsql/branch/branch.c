@@ -654,13 +654,19 @@ static bool s_can_roll_back_to_savepoint (const txc_rm_conn_t *conn, const txc_r
     return has_failed_at_server && conn->has_savepoint && !conn->doomed;
 }
 
-/* Finds a table that the session has read, and whose file is another one than in the snapshot.  After
- * TRUNCATE or a rewriting ALTER TABLE, PostgreSQL shows such a table as empty, and reports no error. */
+/* Finds a table that the session has read, and whose file is another one than in the snapshot, or whose name
+ * belonged to another table.  PostgreSQL shows such a table as empty, and reports no error.  Users' objects
+ * begin with the oid 16384. */
 #define S_REWRITTEN                                                                                          \
-    "SELECT pg_catalog.min(c.relname::pg_catalog.text) FROM pg_catalog.pg_locks l"                           \
-    " JOIN pg_catalog.pg_class c ON c.oid = l.relation"                                                      \
-    " WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'm') AND c.relfilenode <> 0"          \
-    " AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)"
+    "WITH read AS MATERIALIZED (SELECT relation, (pg_catalog.pg_identify_object_as_address("                 \
+    "'pg_catalog.pg_class'::pg_catalog.regclass, relation, 0)).object_names::pg_catalog.name[] AS names"     \
+    " FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND relation >= 16384)"               \
+    " SELECT pg_catalog.min(names[2]::pg_catalog.text) FROM read WHERE (SELECT relkind IN ('r', 'm')"        \
+    " AND relfilenode <> pg_catalog.pg_relation_filenode(oid) FROM pg_catalog.pg_class WHERE oid = "         \
+    "relation)"                                                                                              \
+    " OR (SELECT relkind IN ('r', 'm', 'p') AND c.oid <> relation FROM pg_catalog.pg_class c"                \
+    " JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace WHERE (nspname, relname) = (names[1], "         \
+    "names[2]))"
 
 /* Fails with a retryable error if a snapshot has read a table that has lost its rows. */
 static txc_rm_status_t s_check_snapshot (txc_rm_conn_t *conn, txc_rm_error_t *error)
@@ -675,10 +681,11 @@ static txc_rm_status_t s_check_snapshot (txc_rm_conn_t *conn, txc_rm_error_t *er
     else if (!pg_ok (table))
         status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, table);
     else if (!PQgetisnull (table, 0, 0)) {
-        status = pg_fail (error, TXC_RM_ERROR, TXC_ERM,
-                          "the table %s was truncated or rewritten after the snapshot began, so the result "
-                          "can lack its rows: take a new snapshot",
-                          PQgetvalue (table, 0, 0));
+        status = pg_fail (
+            error, TXC_RM_ERROR, TXC_ERM,
+            "the table %s was truncated, rewritten or replaced after the snapshot began, so the result "
+            "can lack its rows: take a new snapshot",
+            PQgetvalue (table, 0, 0));
         if (error)
             snprintf (error->sqlstate, sizeof error->sqlstate, "40001"); /* serialization_failure */
     }

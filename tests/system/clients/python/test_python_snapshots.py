@@ -191,11 +191,13 @@ def test_a_block_whose_connection_has_left_the_snapshot_raises(cluster, client, 
 
 
 @pytest.mark.parametrize("driver", [None, "psycopg2", "psycopg"])
-def test_a_table_that_is_truncated_meanwhile_does_not_look_empty(cluster, client, driver):
+@pytest.mark.parametrize("change", ["TRUNCATE cut",
+                                    "DROP TABLE cut; CREATE TABLE cut AS SELECT 1; GRANT SELECT ON cut TO PUBLIC"])
+def test_a_table_that_is_truncated_or_replaced_meanwhile_does_not_look_empty(cluster, client, driver, change):
     cluster.postgres.psql("-c", "DROP TABLE IF EXISTS cut; CREATE TABLE cut AS SELECT 1; GRANT SELECT ON cut TO PUBLIC")
     with connect(cluster, driver or "psycopg") as own, pytest.raises(txcoord.Error, match="cut was trunc") as caught:
         with client.snapshot("bank_pg", connections={"bank_pg": own} if driver else {}) as tx:
-            cluster.postgres.psql("-c", "TRUNCATE cut")
+            cluster.postgres.psql("-c", change)
             if driver:
                 ask(own, "SELECT count(*) FROM cut")
             else:
