@@ -335,7 +335,8 @@ class _Aiomysql(_OnLoop, MySql):
         try:
             return await super()._in_session(request, *arguments, **more)
         except self._module.Error as error:
-            self._note_failure(error)
+            rolls_back = await self._run(self.TIMEOUT_ROLLS_BACK) if self._is_lock_timeout(error) else Reply()
+            self._note_failure(error, rolls_back)
             raise
 
     async def _run(self, sql: str) -> Reply:

@@ -17,7 +17,7 @@ from .codes import Code, Isolation
 from .errors import server_number
 from .native import ConnectionInfo, plain_error
 from .refusals import accepts_attributes
-from .watcher import Watcher
+from .watcher import LOCK_TIMEOUT, Watcher
 
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
@@ -602,6 +602,7 @@ class MySql(Adapter):
     ENDS = ("commit", "rollback", "change_user", "cmd_change_user", "reset_session", "cmd_reset_connection")
     # Cursors reach the server through these methods.
     REQUESTS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")
+    TIMEOUT_ROLLS_BACK = "SELECT 1 FROM DUAL WHERE @@innodb_rollback_on_timeout"
 
     def __init__(self, connection: Any, module: str) -> None:
         super().__init__(connection)
@@ -639,10 +640,16 @@ class MySql(Adapter):
         try:
             return request(*arguments, **more)
         except self._module.Error as error:
-            self._note_failure(error)
+            self._note_failure(error, self.run(self.TIMEOUT_ROLLS_BACK) if self._is_lock_timeout(error) else Reply())
             raise
 
-    def _note_failure(self, error: Exception) -> None:
+    def _is_lock_timeout(self, error: Exception) -> bool:
+        return server_number(error) == LOCK_TIMEOUT and self.watcher.refused is not None
+
+    def _note_failure(self, error: Exception, rolls_back: Reply) -> None:
+        """rolls_back: after a lock time-out, the reply to TIMEOUT_ROLLS_BACK."""
+        if rolls_back.values:
+            self.watcher.lock_timeout = error
         if server_number(error) in MYSQL_LOST:
             self._begun_in = None
         self.watcher.failed(error)

@@ -17,7 +17,7 @@ from .sql_ends import ending_command
 
 # Errors of MariaDB and MySQL
 _ROLLS_BACK = (1020, 1213)  # a changed row, a deadlock
-_LOCK_TIMEOUT = 1205  # rolls back only with innodb_rollback_on_timeout
+LOCK_TIMEOUT = 1205
 _NO_SAVEPOINT, _NOT_ACTIVE = 1305, (1399, 1402, 1613, 1614)  # what later statements get after such a rollback
 _READ_ONLY = (1290, 1836)
 MYSQL_IN_TRANSACTION = 1568
@@ -60,7 +60,7 @@ class Watcher:
         self.is_rolled_back = False  # by a reset that it has seen, so nothing has committed
         self.abort: Optional[BaseException] = None  # with which MariaDB or MySQL has rolled the whole branch back
         self.has_met_read_only = False
-        self._lock_timeout: Optional[BaseException] = None
+        self.lock_timeout: Optional[BaseException] = None  # the last one, if the server may roll back after it
 
     def before(self, sql: Optional[str], is_idle: bool, driver_error: Any) -> None:
         """Raises if PostgreSQL must not get this text.
@@ -100,12 +100,10 @@ class Watcher:
 
         if number in _ROLLS_BACK:
             self.abort = self.abort or error
-        elif number == _LOCK_TIMEOUT:
-            self._lock_timeout = error
         elif number == _NO_SAVEPOINT and "SAVEPOINT" in str(error):
-            self._raise_abort(self._lock_timeout or _handled_abort(error))
+            self._raise_abort(self.lock_timeout or _handled_abort(error))
         elif number in _NOT_ACTIVE:
-            self._raise_abort(self._lock_timeout if "ROLLBACK ONLY" in str(error) else None)
+            self._raise_abort(self.lock_timeout if "ROLLBACK ONLY" in str(error) else None)
 
     def _raise_abort(self, suspect: Optional[BaseException]) -> None:
         self.abort = self.abort or suspect

@@ -16,6 +16,7 @@ import txcoord
 import txcoord.psycopg2
 from cluster import Process, balances, poll
 from paths import PYTHONPATH, TOP
+from python_steps import commit_unseen
 from saga_order import ORDER, STEPS
 from shop import TOKEN, Answer, Shop, read, send
 from txcoord.saga import Abort, Later, Saga, Step
@@ -242,7 +243,8 @@ def test_a_step_that_commits_by_itself_is_not_repeated(shop, client):
 def test_a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, client):
     def step(tx, _):
         tx.enlist("bank_pg", connection)
-        connection.cursor().execute("UPDATE acct SET bal = bal - 1 WHERE id = 2; COMMIT")
+        connection.cursor().execute("UPDATE acct SET bal = bal - 1 WHERE id = 2")
+        commit_unseen(connection)
         raise OSError("after the commit")
 
     before = balances(shop, 2)[0]
@@ -563,6 +565,7 @@ def test_no_step_follows_before_the_service_has_confirmed(shop, client):
 
 WORKER = """
 import sys, time, txcoord
+from python_steps import commit_unseen
 from saga_order import STEPS, Saga
 ORDER = Saga("order", STEPS, rm="bank_pg", dialect="postgresql", timeout=2, tries=100, pause=0)
 with txcoord.Client(sys.argv[1]) as client:

@@ -718,7 +718,7 @@ def test_a_stranger_who_ends_a_detached_branch_is_noticed(call, verb, code):
 @pytest.mark.parametrize("is_late", [False, True])
 def test_the_caller_and_operators_hear_of_a_callees_own_commit(call, is_late):
     with pytest.raises(txcoord.Mixed), call.joined() as part:
-        psycopg2.extensions.cursor(call.connection).execute("COMMIT")
+        psycopg2.extensions.cursor(call.connection).execute("CLOSE ALL; COMMIT")  # Nothing refuses this one.
     if is_late:
         call.tx.cancel()
     code_of(call.tx.reattach, part.receipt)

@@ -300,7 +300,14 @@ def test_a_deadlock_in_a_savepoint_of_mariadb_is_tried_again(cluster, within, na
 
 @in_ways("psycopg2", "asyncpg")
 def test_a_savepoint_that_never_existed_is_no_deadlock(cluster, way):
-    assert "1305" in str(failure_of(way, lambda pg, my: my.execute("ROLLBACK TO SAVEPOINT none")))
+    def work(_pg, my):
+        with pytest.raises(pymysql.Error, match="1205"):
+            my.execute("SELECT bal FROM acct WHERE id = 2 FOR UPDATE NOWAIT")
+        my.execute("ROLLBACK TO SAVEPOINT none")
+
+    with pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank") as holder:
+        holder.cursor().execute("SELECT bal FROM acct WHERE id = 2 FOR UPDATE")
+        assert "1305" in str(failure_of(way, work))
 
 
 # --- cursors that are left open

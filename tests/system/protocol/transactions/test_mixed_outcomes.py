@@ -9,6 +9,7 @@ import txcoord
 import txcoord.psycopg2
 from cluster import Cluster, poll
 from enlisted import accounts
+from python_steps import commit_unseen
 
 pytestmark = pytest.mark.damages
 
@@ -44,7 +45,8 @@ def torn(cluster, client, last=False, **options):
     connection = psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
     with contextlib.closing(connection), contextlib.closing(client.begin(**options)) as tx:
         tx.enlist("bank_pg", connection)
-        connection.cursor().execute(f"{DEBIT}; COMMIT")
+        connection.cursor().execute(DEBIT)
+        commit_unseen(connection)
         tx.execute("bank_my", CREDIT, last=last)
         yield tx
 
