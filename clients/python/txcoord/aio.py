@@ -215,7 +215,7 @@ class Lock:
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        self._lock.leave_context()
+        self._lock._leave_context()
         await call_in_thread(self._lock.__exit__, kind, value, traceback)
 
     @property

@@ -26,7 +26,7 @@ from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
 from .tracing import begin_trace
-from .transaction import Part, Transaction, may_be_committed
+from .transaction import Part, Transaction, guard_blocks, may_be_committed
 from .uninterrupted import sleep, uninterrupted
 
 Returned = TypeVar("Returned")
@@ -160,7 +160,7 @@ class Client:
                             independent_calls=bool(independent_calls))
         transaction = self._begin(options, Transaction)
         try:
-            transaction.guard_blocks(locks)
+            guard_blocks(transaction, locks)
         except BaseException:
             transaction.close()
             raise
@@ -341,7 +341,7 @@ class Retries:
         if snapshot:
             return new_snapshot(client, () if snapshot is True else snapshot, **self.options)
         transaction = client.begin(**self.options)
-        transaction.guard_blocks(self._locks)
+        guard_blocks(transaction, self._locks)
         return transaction
 
     @contextlib.contextmanager

@@ -142,7 +142,7 @@ class Lock:
         self._blocks.append(LockBlock(self._shared, self.name, self.sequencer))
         return self
 
-    def leave_context(self) -> None:
+    def _leave_context(self) -> None:
         for block in self._blocks:
             block.leave()
 

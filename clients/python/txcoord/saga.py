@@ -47,7 +47,7 @@ from .errors import Error, Hazard, LockLost, Mixed, OutcomeUnknown
 from .propagation import PRESENT, transaction_of
 from .retryable import is_retryable
 from .tracing import without_spans
-from .transaction import Transaction
+from .transaction import Transaction, lost_block
 
 __all__ = ["Abort", "Later", "Progress", "Record", "Saga", "Step"]
 
@@ -362,7 +362,7 @@ class Saga:
                 outcome = self._commit(client, tx, record)
             except Error as error:
                 tx.close()
-                if isinstance(error, LockLost) and tx.lost_block(error):  # The step is not at fault.
+                if isinstance(error, LockLost) and lost_block(tx, error):  # The step is not at fault.
                     self._change(client, record, lambda row: replace(row, failures=record.failures - 1))
                     raise
                 self._note_failure(client, record, error)

@@ -34,7 +34,7 @@ from .kv import Acquisition
 from .refusals import Replacement, intercept, require_private
 from .retryable import MARK
 from .snapshot import Snapshot
-from .transaction import Transaction, may_be_committed, note_failure, roll_back_quietly
+from .transaction import Transaction, is_aborted, may_be_committed, note_failure, roll_back_quietly
 
 __all__ = ["GlobalSession"]
 
@@ -267,7 +267,7 @@ class SessionBlock(Block):
                 ("the session was rolled back or closed inside of the block, by the program or after a "
                  "failed flush")
             raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO,
-                                                    retryable=self.tx.is_aborted() and not may_be_committed(self.tx))
+                                                    retryable=is_aborted(self.tx) and not may_be_committed(self.tx))
 
     # --- the beginning
 

@@ -122,7 +122,7 @@ class Transaction:
         self.trace.enter()
         return self
 
-    def leave_context(self) -> None:
+    def _leave_context(self) -> None:
         self.trace.leave()
 
     @leaves_block
@@ -173,12 +173,8 @@ class Transaction:
                 self._forbids_retry = info.code == Code.ECALL
                 self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
-    def is_aborted(self) -> bool:
-        """True if MariaDB or MySQL has rolled an enlisted branch back, as after a deadlock.  Another try can help."""
-        return any(one.driver.watcher.abort for one in self.enlisted)
-
     def _report_abort(self) -> None:
-        """Makes such a rollback the transaction's reason, before its consequences.  The caller holds the lock."""
+        """Makes the error with which a server has rolled a branch back the reason.  The caller holds the lock."""
         for one in self.enlisted:
             if (abort := one.driver.watcher.abort) and one.is_held and self._handle.value and self.outcome is None:
                 cause = ErrorInfo(Code.ERM, server_number(abort), b"", b"", database_text(abort).encode())
@@ -202,7 +198,7 @@ class Transaction:
             return
         elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self.enlisted):
             setattr(error, MARK, True)
-        elif self.is_aborted() and _is_of_framework(error) and not hasattr(error, MARK):
+        elif is_aborted(self) and _is_of_framework(error) and not hasattr(error, MARK):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
@@ -293,7 +289,7 @@ class Transaction:
         # before.
         closed = any(one.driver.is_closed() for one in self.enlisted)
         error.retryable = error.retryable and not may_be_committed(self) and not closed
-        if (block := self.lost_block(error)) and block.state is not State.OPEN:
+        if (block := lost_block(self, error)) and block.state is not State.OPEN:
             error.text += ("; the transaction began inside of the lock's block, which has ended: commit inside of that "
                            "block, or pass unguarded=True")
             error.args = error.code, error.text
@@ -533,23 +529,6 @@ class Transaction:
         with self._lock:
             self._call(lib.txc_tx_guard, encode(lock, "lock"), number(sequencer, "sequencer"))
 
-    def guard_blocks(self, blocks: Iterable[LockBlock]) -> None:
-        """Lets the locks of these blocks guard the transaction, unless they already do."""
-        for block in blocks:
-            if block in self._lock_blocks:
-                continue
-            owner = block.shared() or self._shared  # Without its client, the lock is lost in any case.
-            if owner is not self._shared and owner.cluster() not in ("", self._shared.cluster()):
-                raise plain_error(Code.EINVAL, f"the lock {block.name} belongs to another cluster of txcoord, and so "
-                                  "cannot guard this transaction: take it with this client, or pass unguarded=True")
-            self.guard(block.name, block.sequencer)
-            self._lock_blocks.append(block)
-
-    def lost_block(self, error: Error) -> Optional[LockBlock]:
-        """Returns the block around the transaction's beginning whose lock the error reports as lost, if any."""
-        named = (block for block in self._lock_blocks if block.name in error.text.split())
-        return next(named, None) if error.cause == Code.ELOST else None
-
     @_adds_work
     @interruptible
     def check_entry(self, name: str, expected: int) -> None:
@@ -779,3 +758,27 @@ def roll_back_quietly(tx: Transaction, error: Optional[BaseException]) -> None:
 def is_closed(tx: Transaction) -> bool:
     """True once the handle of the transaction is freed."""
     return not tx._handle.value
+
+
+def guard_blocks(tx: Transaction, blocks: Iterable[LockBlock]) -> None:
+    """Lets the locks of these blocks guard the transaction, unless they already do."""
+    for block in blocks:
+        if block in tx._lock_blocks:
+            continue
+        owner = block.shared() or tx._shared  # Without its client, the lock is lost in any case.
+        if owner is not tx._shared and owner.cluster() not in ("", tx._shared.cluster()):
+            raise plain_error(Code.EINVAL, f"the lock {block.name} belongs to another cluster of txcoord, and so "
+                              "cannot guard this transaction: take it with this client, or pass unguarded=True")
+        tx.guard(block.name, block.sequencer)
+        tx._lock_blocks.append(block)
+
+
+def lost_block(tx: Transaction, error: Error) -> Optional[LockBlock]:
+    """Returns the block around the transaction's beginning whose lock the error reports as lost, if any."""
+    named = (block for block in tx._lock_blocks if block.name in error.text.split())
+    return next(named, None) if error.cause == Code.ELOST else None
+
+
+def is_aborted(tx: Transaction) -> bool:
+    """True if MariaDB or MySQL has rolled an enlisted branch back, as after a deadlock.  Another try can help."""
+    return any(one.driver.watcher.abort for one in tx.enlisted)

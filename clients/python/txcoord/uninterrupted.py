@@ -324,7 +324,7 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leav
         for is_last_try in (False, True):
             try:
                 if leaves:
-                    self.leave_context()
+                    self._leave_context()
                 if call is None:
                     call = _new_call(functools.partial(method, self, *arguments, **more), self.cancel if cancels
                                      else None, is_brief)
@@ -352,7 +352,7 @@ def uninterrupted(method: Method) -> Method:
 
 
 def leaves_block(method: Method) -> Method:
-    """The same, for an __exit__.  The object's method `leave_context` runs first, in the caller's own context."""
+    """The same, for an __exit__.  The object's method `_leave_context` runs first, in the caller's own context."""
     return _wrap(method, leaves=True)
 
 
