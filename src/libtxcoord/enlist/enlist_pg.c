@@ -302,5 +302,7 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
                                                .receive_pipeline = s_receive_pipeline,
                                                .is_writable = s_is_writable};
     bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF;
+    if (usable)
+        pg_watch_attach (conn);
     return txc_tx_enlist_cb (tx, rm, usable ? &driver : NULL, conn);
 }

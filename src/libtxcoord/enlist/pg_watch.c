@@ -15,7 +15,7 @@
 /* ROLLBACK TO SAVEPOINT has the same command tag as ROLLBACK, so some states are ambiguous. */
 typedef enum course {
     IN_BRANCH,
-    RENAMED,     /* The same, but the program has changed the session's name, so s_has_ended tells nothing. */
+    BLIND,       /* The same, but the program has changed the setting by which s_has_ended judges. */
     REFUSED,     /* A COMMIT has failed, and no statement since can have written. */
     ROLLED_BACK, /* The tag ROLLBACK has come, and no statement since can have written. */
     WENT_ON,     /* Other statements have followed that tag, in the branch or outside. */
@@ -24,7 +24,9 @@ typedef enum course {
 
 typedef struct watch {
     course_t course;
-    bool has_failed; /* the last result was an error */
+    bool stops_writes;  /* the branch has begun with PG_SQL_STOPS_WRITES */
+    bool has_committed; /* the tag COMMIT has come since the tag BEGIN, as it does in such a beginning */
+    bool has_failed;    /* the last result was an error */
     txc_sql_reply_t error;
 } watch_t;
 
@@ -39,12 +41,16 @@ static void s_set_error (txc_sql_reply_t *reply, const char *sqlstate, const cha
     snprintf (reply->text, sizeof reply->text, "%s", text ? text : "");
 }
 
-/* The session gets its former name back when the branch ends or fails.  The server reports that after the
- * last result of a query. */
+/* The session gets its former settings back when the branch ends or fails.  The server reports some of them,
+ * after the last result of a query. */
 static bool s_has_ended (const watch_t *self, const PGconn *conn)
 {
+    if (self->has_failed)
+        return false;
+    if (self->stops_writes)
+        return s_is (PQparameterStatus (conn, "default_transaction_read_only"), "on");
     const char *name = PQparameterStatus (conn, "application_name");
-    return !self->has_failed && name && strncmp (name, "txc:", 4) != 0;
+    return name && strncmp (name, "txc:", 4) != 0;
 }
 
 static bool s_begins (const char *tag)
@@ -79,9 +85,9 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult
     case IN_BRANCH:
         if (commits || (rolls_back && s_has_ended (self, conn)))
             return LEFT;
-        return rolls_back ? ROLLED_BACK : s_has_ended (self, conn) ? RENAMED : IN_BRANCH;
-    case RENAMED:
-        return commits || rolls_back ? LEFT : RENAMED;
+        return rolls_back ? ROLLED_BACK : s_has_ended (self, conn) ? BLIND : IN_BRANCH;
+    case BLIND:
+        return commits || rolls_back ? LEFT : BLIND;
     case ROLLED_BACK:
         if (s_has_ended (self, conn))
             return is_harmless ? REFUSED : LEFT;
@@ -117,20 +123,27 @@ static int s_take_event (PGEventId event, void *info, void *unused)
     self->course = s_next_course (self, made->conn, made->result);
     self->has_failed = has_failed;
 
+    const char *tag = PQcmdStatus (made->result);
+    self->has_committed = s_is (tag, "COMMIT") || (self->has_committed && !s_begins (tag));
+
     /* 25P02 only says that an earlier statement has failed. */
     if (has_failed && !s_is (sqlstate, "25P02"))
         s_set_error (&self->error, sqlstate, PQresultErrorField (made->result, PG_DIAG_MESSAGE_PRIMARY));
     return 1;
 }
 
-/* libpq ignores a second registration. */
+/* libpq refuses a second registration. */
+void pg_watch_attach (PGconn *conn)
+{
+    if (PQregisterEventProc (conn, s_take_event, "txcoord", NULL))
+        PQsetInstanceData (conn, s_take_event, calloc (1, sizeof (watch_t)));
+}
+
 void pg_watch_begin (PGconn *conn)
 {
-    (void) PQregisterEventProc (conn, s_take_event, "txcoord", NULL);
-    free (PQinstanceData (conn, s_take_event));
-    watch_t *self = calloc (1, sizeof *self);
-    if (!PQsetInstanceData (conn, s_take_event, self))
-        free (self);
+    watch_t *self = PQinstanceData (conn, s_take_event);
+    if (self)
+        *self = (watch_t){.stops_writes = self->has_committed};
 }
 
 void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply)

@@ -12,7 +12,10 @@
 
 #include <txcoord/txc_steps.h>
 
-/* Call this when a branch has begun.  The connection owns what is kept, and PQfinish frees it. */
+/* Call this before a branch begins.  The connection owns what is kept, and PQfinish frees it. */
+void pg_watch_attach (PGconn *conn);
+
+/* Call this when the branch has begun. */
 void pg_watch_begin (PGconn *conn);
 
 /* Does what `last_error` of txc_enlist_driver_t must do. */

@@ -109,7 +109,8 @@ def test_a_dump_fails_if_a_table_has_changed_before_pg_dump_has_locked_it(site, 
     ("SELECT ON mysql.proc TO dumps; GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON `b_n%`.*", None)])
 def test_a_dump_needs_an_account_that_sees_the_whole_database(site, grant, lacks):
     mariadb = site.cluster.mariadb
-    mariadb.sql("CREATE OR REPLACE USER reader@localhost; CREATE OR REPLACE ROLE dumps; GRANT dumps TO reader@localhost;"
+    mariadb.sql("CREATE OR REPLACE USER reader@localhost; CREATE OR REPLACE ROLE dumps;"
+                "GRANT dumps TO reader@localhost;"
                 f"SET DEFAULT ROLE dumps FOR reader@localhost; GRANT {grant} TO dumps;"
                 "GRANT SELECT ON bank.ledger TO dumps")
     command = f"{DUMP} --rm bank_my 'bank_my={mariadb.url('reader')}'"
