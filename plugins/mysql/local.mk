@@ -11,6 +11,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/recovery/markers.c plugins/mysql/recovery/live.c plugins/mysql/recovery/participants.c \
 	plugins/mysql/recovery/proof.c plugins/mysql/recovery/sessions.c plugins/mysql/branch/branch.h \
 	plugins/mysql/branch/branch.c plugins/mysql/branch/chain.c plugins/mysql/branch/result.c \
+	plugins/mysql/recovery/neighbours.c plugins/mysql/branch/bulk.c plugins/mysql/branch/engines.c \
 	plugins/mysql/branch/snapshot.c plugins/mysql/branch/prepare.c plugins/mysql/admin/admin.h \
 	plugins/mysql/admin/check.c plugins/mysql/admin/examine.c plugins/mysql/admin/jobs.c \
 	plugins/mysql/admin/setup.c plugins/mysql/admin/remove.c plugins/mysql/admin/administrator.c \

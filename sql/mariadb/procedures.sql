@@ -7,6 +7,7 @@
 -- This file is a template.  "txctl setup" adds that database and that definer to each CREATE PROCEDURE, and fills in:
 --   {database}        the quoted name of the application's database
 --   {database_bytes}  the same name as a hexadecimal constant
+--   {may_have_temporary_tables}  a condition on the session, which differs between the servers
 --   {secret}          32 random hexadecimal digits
 -- "txctl setup --dry-run" prints the result, for each procedure that is missing or differs.
 
@@ -142,6 +143,68 @@ BEGIN
     END IF;
     SET SESSION lock_wait_timeout = former_timeout;
     ROLLBACK AND NO CHAIN NO RELEASE;
+END;
+
+-- Fails if the caller's open branch must not vote yes.  The arguments name its marker, and are NULL if it has none yet.
+--
+-- InnoDB can undo a branch, and leave it active.  Its marker is then gone.
+--
+-- A rollback to a new savepoint undoes nothing, but warns if the branch has changed a table without transactions.  It
+-- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.
+CREATE PROCEDURE txcoord_check_branch (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE has_warned BOOL;
+    DECLARE markers INT;
+    DECLARE CONTINUE HANDLER FOR 1196 SET has_warned = TRUE;
+    DECLARE CONTINUE HANDLER FOR 1178, 1305, 1370 BEGIN END; -- There is no savepoint, or no function.
+    IF rm_id IS NOT NULL THEN
+        SELECT COUNT(*) INTO markers FROM {database}.txcoord_branch
+        WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id LIMIT 1;
+        IF markers = 0 THEN
+            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31005, MESSAGE_TEXT = 'txcoord: the server has undone the branch';
+        END IF;
+    END IF;
+    /*M! SET has_warned = txcoord_savepoint_warns(); */
+    IF has_warned IS NULL THEN
+        SAVEPOINT txcoord_check;
+        ROLLBACK TO txcoord_check;
+    END IF;
+    IF has_warned THEN
+        IF NOT {may_have_temporary_tables} THEN
+            SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
+                MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
+        END IF;
+    END IF;
+END;
+
+-- Fails if a branch that is rolled back has left a write in a table without transactions, or may have.  The branch
+-- began age_ms ago.  has_warned: its rollback has given warning 1196, which can be about a temporary table.  Otherwise
+-- the server has rolled it back, and its warnings are lost.  Only MyISAM tells when a table was last changed.
+CREATE PROCEDURE txcoord_check_rollback (has_warned BOOL, age_ms BIGINT)
+READS SQL DATA SQL SECURITY INVOKER
+BEGIN
+    DECLARE began BIGINT DEFAULT FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - age_ms / 1000);
+    DECLARE suspects INT;
+    DECLARE former_expiry BIGINT /*!80000 DEFAULT @@information_schema_stats_expiry */;
+    DECLARE CONTINUE HANDLER FOR 1399 BEGIN END; -- The agent calls this procedure inside of its branch.
+    IF has_warned THEN
+        IF NOT {may_have_temporary_tables} THEN
+            SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
+                MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
+        END IF;
+    END IF;
+    /*!80000 SET SESSION information_schema_stats_expiry = 0; */
+    SELECT COUNT(*) INTO suspects FROM information_schema.TABLES
+    WHERE TABLE_SCHEMA = _utf8mb4 {database_bytes} AND TABLE_TYPE <> 'SEQUENCE' AND ENGINE <> 'InnoDB'
+      AND IF(ENGINE = 'MyISAM', DATA_LENGTH > 0 AND UNIX_TIMESTAMP(UPDATE_TIME) >= began, has_warned AND TABLE_ROWS > 0)
+    LIMIT 1;
+    /*!80000 SET SESSION information_schema_stats_expiry = former_expiry; */
+    ROLLBACK AND NO CHAIN NO RELEASE;
+    IF suspects > 0 THEN
+        SIGNAL SQLSTATE 'TXC12' SET MYSQL_ERRNO = 31007,
+            MESSAGE_TEXT = 'txcoord: the branch may have written to a table without transactions';
+    END IF;
 END;
 
 -- The name tells the version of txcoord's tables and procedures, so this one comes last.

@@ -22,6 +22,10 @@ typedef struct error {
     char constraint[CONSTRAINT_MAX + 1];
 } errinfo_t;
 
+/* An agent's branch has written to a table without transactions, or may have.  No rollback undoes that. */
+#define SQLSTATE_LASTING_WRITE          "TXC11"
+#define SQLSTATE_POSSIBLE_LASTING_WRITE "TXC12"
+
 /* Sets code and text (printf's format); the other fields become empty.  self may be NULL.  Returns code. */
 int error_set (errinfo_t *self, int code, const char *format, ...) __attribute__ ((format (printf, 3, 4)));
 

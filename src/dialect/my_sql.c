@@ -92,6 +92,35 @@ void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking)
     s_call (steps, "txcoord_one_phase", marking, "");
 }
 
+void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_key_t *key)
+{
+    if (!key) {
+        s_add (steps, "CALL %s.txcoord_check_branch(NULL,NULL,NULL,NULL)", schema);
+        return;
+    }
+    s_add (steps, "CALL %s.txcoord_check_branch(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ")", schema,
+           (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token);
+}
+
+void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t age_ms)
+{
+    enum { TRANSIT_MS = 100 }; /* the branch grows older until the server runs the statement */
+    s_add (steps, "CALL %s.txcoord_check_rollback(%d,%" PRIu64 ")", schema, has_warned, age_ms + TRANSIT_MS);
+}
+
+bool my_sql_may_roll_back (int error)
+{
+    switch (error) {
+    case 1020: /* a row has changed since the snapshot */
+    case 1205: /* a lock time-out, with innodb_rollback_on_timeout */
+    case 1206: /* the table of locks is full */
+    case 1213: /* a deadlock */
+        return true;
+    default:
+        return false;
+    }
+}
+
 void my_sql_prepare (my_steps_t *steps, const char *xid)
 {
     s_add (steps, "XA END %s", xid);

@@ -32,8 +32,24 @@ enum {
     MY_NOT_SERVED = 31001, /* the agent's lock is not held for this database here, or the proof is wrong */
     MY_OTHER_DATABASE = 31002, /* the same, and the database has another identity */
     MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0, or skip_replication = 1 */
-    MY_NO_MARKER = 31004       /* the marker shows that the transaction is not the branch */
+    MY_NO_MARKER = 31004,      /* the marker shows that the transaction is not the branch */
+    MY_UNDONE = 31005,         /* the server has undone the branch's work, and left the branch active */
+    MY_LASTING_WRITE = 31006,  /* the branch has written to a table without transactions */
+    MY_POSSIBLE_LASTING_WRITE = 31007
 };
+
+/* In MySQL, this view has a row for each table that the session's transaction has opened for writing. */
+#define MY_OWN_WRITES "txcoord_own_writes"
+
+enum { MY_INCOMPLETE_ROLLBACK = 1196 }; /* the server's warning about a table without transactions */
+
+#define MY_SQL_ENGINES_TEXT "a table without transactions (MyISAM, Aria, MEMORY, CSV)"
+#define MY_SQL_LASTING_TEXT(verb)                                                                            \
+    "the branch " verb " written to " MY_SQL_ENGINES_TEXT ". Such a write stays, and all else is rolled "    \
+    "back: repair the data, and run ALTER TABLE ... ENGINE=InnoDB"
+#define MY_SQL_UNDONE_TEXT                                                                                   \
+    "the server has undone the whole branch, as it does after a failed INSERT into an empty table with "     \
+    "unique_checks = 0 and foreign_key_checks = 0: turn one of them on, or do not go on after that error"
 
 /* The names of the user locks that have the number of the agent's lock, as SQL.  The first one says that the
  * agent serves this server.  User locks belong to the whole server, so the second one adds the database: a
@@ -89,6 +105,18 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
 
 /* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
 void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);
+
+/* Adds the statement that fails with MY_UNDONE or MY_LASTING_WRITE if the open branch must not vote yes.
+ * key: of its marker; NULL: it has none yet.  This procedure and the next one need the schema of 0.7. */
+void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_key_t *key);
+
+/* Adds the statement that fails with MY_LASTING_WRITE or MY_POSSIBLE_LASTING_WRITE if a rollback was
+ * incomplete.  has_warned: it has given MY_INCOMPLETE_ROLLBACK; false: its warnings are lost.  age_ms: since
+ * the branch began. */
+void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t age_ms);
+
+/* True for the errors with which InnoDB can roll a whole transaction back. */
+bool my_sql_may_roll_back (int error);
 
 /* Add XA END, and then XA PREPARE or XA COMMIT ... ONE PHASE. */
 void my_sql_prepare (my_steps_t *steps, const char *xid);

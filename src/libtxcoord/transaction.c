@@ -214,7 +214,12 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
     copy_text (cause.rm, sizeof cause.rm, one->script.rm);
     copy_text (cause.text, sizeof cause.text, reply.text);
     txc_error_info_t info = client_error_info (&cause, self->gtrid);
-    if (txc_error_is_retryable (&info))
+
+    /* MariaDB gives these errors after a deadlock.  If the rollback confirms that, it replaces the reason. */
+    enum { NO_SAVEPOINT = 1305, WRONG_XA_STATE = 1399 };
+    bool may_hide_deadlock = (reply.native == NO_SAVEPOINT && strstr (reply.text, "SAVEPOINT")) ||
+                             (reply.native == WRONG_XA_STATE && strstr (reply.text, "ROLLBACK ONLY"));
+    if (may_hide_deadlock || txc_error_is_retryable (&info))
         tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
 }
 

@@ -173,26 +173,36 @@ static void s_revoke_all_variables (administrator_t *self)
     }
 }
 
-/* The view runs as the recovery account, which may read performance_schema anyway.  The definer of the
+/* A view runs as the recovery account, which may read performance_schema anyway.  The definer of the
  * procedures must not get that right, because the owner of the database can run code as that account. */
-static void s_make_variables_view (administrator_t *self)
+static void s_make_view (administrator_t *self, const char *name, const char *comment, const char *rows)
 {
-    if (self->is_mariadb) /* information_schema.USER_VARIABLES has only the session's own variables. */
-        return;
-
     bool is_new = !administrator_ask (self,
                                       "SELECT COUNT(*) FROM information_schema.TABLES"
-                                      " WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '" MY_OWN_VARIABLES "'",
-                                      self->schema);
-    administrator_comment (self, "With this view, the agent sees whether a branch has left user variables.");
-    administrator_change (
-        self,
-        "CREATE OR REPLACE DEFINER = %s SQL SECURITY DEFINER VIEW %s." MY_OWN_VARIABLES " AS\n"
-        "    SELECT TRUE AS is_set FROM performance_schema." MY_ALL_VARIABLES
-        " WHERE THREAD_ID = PS_CURRENT_THREAD_ID()",
-        self->may_name_definer ? self->accounts.chosen[ACCOUNT_RECOVERY]->sql : "CURRENT_USER", self->schema);
+                                      " WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '%s'",
+                                      self->schema, name);
+    administrator_comment (self, comment);
+    administrator_change (self,
+                          "CREATE OR REPLACE DEFINER = %s SQL SECURITY DEFINER VIEW %s.%s AS\n"
+                          "    SELECT TRUE AS is_set FROM performance_schema.%s",
+                          self->may_name_definer ? self->accounts.chosen[ACCOUNT_RECOVERY]->sql
+                                                 : "CURRENT_USER",
+                          self->schema, name, rows);
+    administrator_grant_object (self, name, is_new);
+}
 
-    administrator_grant_object (self, MY_OWN_VARIABLES, is_new);
+/* MariaDB needs neither: its information_schema has the session's variables, and its counters are exact. */
+static void s_make_views (administrator_t *self)
+{
+    if (self->is_mariadb)
+        return;
+
+    s_make_view (self, MY_OWN_VARIABLES,
+                 "With this view, the agent sees whether a branch has left user variables.",
+                 MY_ALL_VARIABLES " WHERE THREAD_ID = PS_CURRENT_THREAD_ID()");
+    s_make_view (self, MY_OWN_WRITES, "With this view, the library sees whether a branch has only read.",
+                 "metadata_locks WHERE OWNER_THREAD_ID = PS_CURRENT_THREAD_ID()\n"
+                 "    AND OBJECT_TYPE = 'TABLE' AND LOCK_TYPE LIKE '%WRITE%'");
     s_revoke_all_variables (self);
 }
 
@@ -391,7 +401,7 @@ void administrator_grant (administrator_t *self)
     }
 
     s_grant_ending (self, self->accounts.chosen[ACCOUNT_RECOVERY]);
-    s_make_variables_view (self);
+    s_make_views (self);
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
     if (self->request->grants_tables && account_is_arriving (work))
         s_grant_tables (self, work);

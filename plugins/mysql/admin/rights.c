@@ -15,6 +15,8 @@ const my_right_t my_rights[] = {
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_mark"},
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_verify"},
     {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, "txcoord_begin", .since = SCHEMA_0_6},
+    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check_branch", .since = SCHEMA_0_7},
+    {FOR_GROUP | FOR_WORK, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check_rollback", .since = SCHEMA_0_7},
     {FOR_GROUP | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_secret"},
     {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_check"},
@@ -25,6 +27,7 @@ const my_right_t my_rights[] = {
 
     /* The agent looks whether a branch has left user variables in its session. */
     {FOR_WORK, "SELECT", MY_ON_VIEW, MY_OWN_VARIABLES, .is_mysql_only = true, .since = SCHEMA_0_6},
+    {FOR_GROUP | FOR_WORK, "SELECT", MY_ON_VIEW, MY_OWN_WRITES, .is_mysql_only = true, .since = SCHEMA_0_7},
     {FOR_WORK | FOR_RECOVERY, "XA_RECOVER_ADMIN", MY_ON_SERVER, "*", .is_mysql_only = true},
 
     {FOR_RECOVERY, "SELECT, INSERT, UPDATE, DELETE", MY_ON_TABLE, "txcoord_branch",
@@ -53,6 +56,8 @@ const my_right_t my_rights[] = {
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_begin", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_one_phase", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check_branch", .since = SCHEMA_0_7},
+    {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_check_rollback", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, MY_VERSION_PREFIX "3", .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_now", .is_for_repair = true, .since = SCHEMA_0_7},
     {FOR_RECOVERY, "EXECUTE", MY_ON_PROCEDURE, "txcoord_binlog_allow", .is_for_repair = true, .since = SCHEMA_0_7},

@@ -239,6 +239,14 @@ static char *s_list_callers (administrator_t *self, const char *name)
     return callers;
 }
 
+/* MySQL does not count temporary tables, but by default refuses them in a branch. */
+static const char *s_may_have_temporary_tables (const administrator_t *self)
+{
+    return self->is_mariadb ? "EXISTS (SELECT 1 FROM information_schema.SESSION_STATUS"
+                              " WHERE VARIABLE_NAME = 'COM_CREATE_TEMPORARY_TABLE' AND VARIABLE_VALUE <> '0')"
+                            : "(@@xa_detach_on_prepare = 0)";
+}
+
 /* Appends the text with the placeholders of procedures.sql filled in. */
 static void s_fill (const administrator_t *self, buffer_t *filled, const char *text)
 {
@@ -250,6 +258,7 @@ static void s_fill (const administrator_t *self, buffer_t *filled, const char *t
         const char *name, *value;
     } placeholders[] = {{"{database}", database},
                         {"{database_bytes}", name.sql},
+                        {"{may_have_temporary_tables}", s_may_have_temporary_tables (self)},
                         {S_SECRET, self->request->dry_run ? S_SECRET : s_draw_secret (secret)}};
 
     for (const char *brace; (brace = strchr (text, '{')) != NULL; text = strchr (brace, '}') + 1) {
@@ -321,6 +330,37 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
         s_replace_procedure (self, name, text, self->may_name_definer ? self->definer->sql : "CURRENT_USER");
     }
     administrator_grant_object (self, name, is_new);
+}
+
+#define S_FUNCTION "txcoord_savepoint_warns"
+
+/* MariaDB refuses SAVEPOINT after any use of an Aria table, except in a function.  With a binary log, an
+ * administrator may lack the privilege for functions (error 1419), so txcoord_check_branch can do without. */
+static void s_make_function (administrator_t *self)
+{
+    if (!self->is_mariadb ||
+        administrator_ask (self,
+                           "SELECT COUNT(*) FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = '%s'"
+                           " AND ROUTINE_NAME = '" S_FUNCTION "'",
+                           self->schema))
+        return;
+
+    const char *definer = self->may_name_definer ? self->definer->sql : "CURRENT_USER";
+    administrator_comment (self, "With this function, txcoord_check_branch also sees writes to Aria tables.");
+    administrator_change (self,
+                          "BEGIN NOT ATOMIC\n"
+                          "    DECLARE EXIT HANDLER FOR 1419 BEGIN END;\n"
+                          "    EXECUTE IMMEDIATE \"CREATE DEFINER = %s FUNCTION IF NOT EXISTS\n"
+                          "    %s." S_FUNCTION " () RETURNS BOOL NO SQL SQL SECURITY INVOKER\n"
+                          "    BEGIN\n"
+                          "        DECLARE EXIT HANDLER FOR 1196 RETURN TRUE;\n"
+                          "        SAVEPOINT txcoord_check;\n"
+                          "        ROLLBACK TO txcoord_check;\n"
+                          "        RETURN FALSE;\n"
+                          "    END\";\n"
+                          "    GRANT EXECUTE ON FUNCTION %s." S_FUNCTION " TO %s;\n"
+                          "END",
+                          definer, self->schema, self->schema, definer);
 }
 
 /* --- the repair of the binary log ------------------------------------------------------------- */
@@ -521,6 +561,7 @@ static void s_set_up (administrator_t *self)
 
     s_make_tables (self);
     s_each_statement (self, my_procedures_sql, s_make_procedure);
+    s_make_function (self);
     if (self->request->extra_sql)
         administrator_change (self, "%s", self->request->extra_sql);
 

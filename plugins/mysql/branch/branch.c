@@ -32,7 +32,9 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->refuses_writes = options->read_only;
     conn->keeps_order = options->keeps_order;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
+    conn->began_ms = waiting_now_ms();
     conn->writes = MY_WROTE_UNKNOWN;
+    conn->engines = MY_ENGINES_SAFE;
     conn->failed = conn->can_undo_failure = false;
     conn->awaits_report = false;
     conn->n_cancels_before_branch = conn->n_cancels_ended;
@@ -216,19 +218,6 @@ static int s_guard_check (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc;
 }
 
-/* A write to a table without transactions cannot be rolled back.  The statement then fails with an
- * explanation, so that the branch votes no. */
-static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    if (conn->writes != MY_WROTE_IRREVOCABLY)
-        return true;
-    my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
-             "the statement writes to a table without transactions (MyISAM, Aria, MEMORY), which cannot be "
-             "rolled back: run ALTER TABLE ... ENGINE=InnoDB");
-    error->native = 1196; /* ER_WARNING_NOT_COMPLETE_ROLLBACK */
-    return false;
-}
-
 /* If a KILL QUERY hits an UPDATE or a DELETE while it is planned, MariaDB 11.8 skips the statement, and
  * answers that it has found no row.  So after the plugin's own cancel, such an answer counts as the cancel's
  * error. */
@@ -255,12 +244,11 @@ static void s_explain_denial (txc_rm_error_t *error)
               "%.160s; if it exists, an administrator must grant it to this account", cause.text);
 }
 
-/* True if the statement has failed in a way that a rollback to a savepoint undoes.  If the server has rolled
- * the whole branch back, as after a deadlock, it has also removed the savepoints. */
+/* True if the statement has failed in a way that a rollback to a savepoint undoes. */
 static bool s_is_ordinary_failure (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome)
 {
     txc_rm_error_t ignored;
-    if (outcome->rc == 0 || outcome->refused || conn->writes == MY_WROTE_IRREVOCABLY)
+    if (outcome->rc == 0 || outcome->refused)
         return false;
     return kind != MY_CALLS || s_guard_check (conn, &ignored) == 0;
 }
@@ -278,6 +266,8 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
         my_note_writes (conn, MY_WROTE_ROWS);
     if (outcome->rows)
         conn->awaits_report = true;
+    if (conn->engines == MY_ENGINES_CHECKED)
+        conn->engines = MY_ENGINES_SUSPECT;
 
     /* The next client could read this id with LAST_INSERT_ID(), and the server does not report it. */
     if (mysql_insert_id (conn->my) != 0)
@@ -293,13 +283,15 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
         good = rc == 0;
     }
     if (good)
-        good = s_check_engines (conn, error) && s_check_not_skipped (conn, kind, outcome, error);
+        good = s_check_not_skipped (conn, kind, outcome, error);
     if (good && check)
         good = check->passes (check->arg, error);
     if (good)
         return TXC_RM_OK;
 
     conn->failed = true;
+    if (!conn->lost && !mysql_more_results (conn->my))
+        my_note_failure (conn, kind, error);
     if (conn->can_undo_failure)
         conn->can_undo_failure = s_is_ordinary_failure (conn, kind, outcome);
 
@@ -345,6 +337,7 @@ typedef struct s_work {
     const txc_rm_sink_t *sinks;
     bool prepares; /* the branch is still to be prepared after the last statement */
     txc_rm_status_t vote;
+    int n_safe; /* statements that cannot have written to a table without transactions */
 } s_work_t;
 
 static const txc_rm_sink_t *s_sink (const s_work_t *work)
@@ -374,6 +367,13 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
 
     s_preamble_t preamble;
     s_preamble_init (&preamble, conn, verdict.kind);
+    bool has_witness = verdict.kind == MY_CALLS && my_needs_witness (conn, statement);
+    if (has_witness) {
+        int rc = s_preamble_run (conn, &preamble, error);
+        if (rc != 0 || (rc = my_insert_witness (conn, error)) != 0)
+            return s_after_statement (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, NULL, error);
+        preamble.n = 0;
+    }
     my_outcome_t outcome = s_runs_as_text (statement)
                                ? s_execute_text (conn, &preamble, &verdict, statement, sink, error)
                                : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
@@ -382,6 +382,13 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
     txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, sink->check, error);
     if (status != TXC_RM_OK)
         return status;
+    if (verdict.kind == MY_CALLS && !my_check_witness (conn, statement, has_witness, error)) {
+        conn->failed = true;
+        conn->can_undo_failure = false;
+        return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+    }
+    if (outcome.rows && my_note_query (conn, statement, error) == MY_LOST)
+        return TXC_RM_LOST;
 
     if (verdict.savepoint == MY_SETS_SAVEPOINT)
         conn->can_undo_failure = true;
@@ -436,7 +443,8 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
 static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int n)
 {
     bool is_last_chain = work->n_done + n == work->n;
-    if (!work->prepares || !is_last_chain || conn->awaits_report || conn->refuses_writes)
+    if (!work->prepares || !is_last_chain || conn->awaits_report || conn->refuses_writes ||
+        conn->engines != MY_ENGINES_SAFE)
         return false;
 
     for (int i = work->n_done; i < work->n; i++)
@@ -489,7 +497,8 @@ static int s_read_steps (txc_rm_conn_t *conn, my_chain_t *chain, const my_steps_
 
 /* The plugin has refused statement i, but the server has gone on.  If the chain has steps, the branch may be
  * prepared: my_vote rolls it back. */
-static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int i, const my_steps_t *steps)
+static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int i, const my_steps_t *steps,
+                                    txc_rm_error_t *error)
 {
     txc_rm_error_t ignored = {0};
     int rc = 0;
@@ -505,6 +514,10 @@ static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int 
 
     if (steps->n > 0)
         my_vote (conn, rc, &ignored);
+    else if (!conn->lost && rc != 0)
+        my_note_failure (conn, MY_WRITES, &ignored);
+    if (ignored.native == MY_INCOMPLETE_ROLLBACK)
+        *error = ignored;
     return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
 }
 
@@ -519,7 +532,9 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
         my_outcome_t outcome = rc == 0 ? my_result_chained (conn, statement, s_sink (work)) : s_failed (rc);
         txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, s_sink (work)->check, error);
         if (status != TXC_RM_OK)
-            return rc == 0 ? s_skip_rest (conn, chain, i, steps) : status;
+            return rc == 0 ? s_skip_rest (conn, chain, i, steps, error) : status;
+        if (conn->engines == MY_ENGINES_SAFE)
+            work->n_safe = work->n_done + 1;
     }
     return TXC_RM_OK;
 }
@@ -548,8 +563,27 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
     if (status == TXC_RM_OK && steps.n > 0) {
         work->prepares = false;
         work->vote = my_vote (conn, s_read_steps (conn, chain, &steps, error), error);
+        if (conn->engines != MY_ENGINES_SAFE)
+            return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
     }
     return status;
+}
+
+/* Refuses the next statement if it would write to a table without transactions. */
+static txc_rm_status_t s_vet (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    my_target_t target;
+    if (!my_needs_vetting (conn, statement, &target) ||
+        my_sql_filter (statement->sql, statement->size).kind == MY_REFUSED)
+        return TXC_RM_OK;
+
+    s_preamble_t preamble;
+    s_preamble_init (&preamble, conn, MY_WRITES);
+    int rc = s_preamble_run (conn, &preamble, error);
+    my_outcome_t outcome = rc == 0 ? my_vet (conn, &target, error) : s_failed (rc);
+    if (outcome.rc == 0 && !outcome.refused)
+        return TXC_RM_OK;
+    return s_after_statement (conn, MY_WRITES, &outcome, NULL, error);
 }
 
 /* Runs the next statement, or as many as fit into a chain. */
@@ -559,6 +593,9 @@ static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_e
         return s_run_after_failure (conn, work, error);
     if (conn->phase == MY_SNAPSHOT)
         return s_run_in_snapshot (conn, work, error);
+    txc_rm_status_t status = s_vet (conn, &work->statements[work->n_done], error);
+    if (status != TXC_RM_OK)
+        return status;
     bool is_single = work->n == 1 && !s_may_prepare (conn, work, 1);
     if (is_single) /* a chain would save no round trip */
         return s_run_alone (conn, work, error);
@@ -568,11 +605,15 @@ static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_e
     s_preamble_init (&preamble, conn, MY_WRITES);
     for (int i = 0; i < preamble.n; i++)
         my_chain_add_own (&chain, preamble.sqls[i]);
-    for (int i = work->n_done; i < work->n; i++)
+    for (int i = work->n_done; i < work->n; i++) {
+        my_target_t target;
+        if (i > work->n_done && my_needs_vetting (conn, &work->statements[i], &target))
+            break;
         if (!my_chain_add (conn, &chain, &work->statements[i]))
             break;
+    }
 
-    txc_rm_status_t status =
+    status =
         chain.n > 0 ? s_run_chain (conn, work, &chain, &preamble, error) : s_run_alone (conn, work, error);
     free (chain.sql.bytes);
     return status;
@@ -591,8 +632,14 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
     txc_rm_status_t status = s_admit (conn, error);
     if (status == TXC_RM_OK)
         status = s_set_up (conn, error);
-    while (status == TXC_RM_OK && work.n_done < n)
+    while (status == TXC_RM_OK && work.n_done < n) {
+        work.n_safe = work.n_done;
         status = s_run_next (conn, &work, error);
+        if (!my_check_engines (conn, error))
+            status = conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+        if (status != TXC_RM_OK && error->native == MY_INCOMPLETE_ROLLBACK)
+            work.n_done = work.n_safe;
+    }
 
     if (status == TXC_RM_OK && work.prepares)
         work.vote = my_prepare (conn, NULL, error);

@@ -3,7 +3,9 @@
  * branch.h - a branch on its own connection, from its start to its vote.
  *
  *     branch.c    start and execute
+ *     bulk.c      notices if a procedure has hidden the loss of its branch
  *     chain.c     several statements in one request, which stops at the first error
+ *     engines.c   finds writes to tables without transactions
  *     result.c    a statement's result into the agent's sink
  *     snapshot.c  branches that only read, from a snapshot
  *     prepare.c   prepares a branch, or ends it without preparing
@@ -68,6 +70,31 @@ void my_chain_add_own (my_chain_t *chain, const char *sql);
 int my_chain_send (txc_rm_conn_t *conn, const my_chain_t *chain, txc_rm_error_t *error);
 /* Reads the next answer: 0, an error number, or MY_LOST.  An error is the last answer. */
 int my_chain_read (txc_rm_conn_t *conn, my_chain_t *chain, const char *context, txc_rm_error_t *error);
+
+/* --- bulk.c --------------------------------------------------------------- */
+
+/* True if my_insert_witness must run before this CALL. */
+bool my_needs_witness (const txc_rm_conn_t *conn, const txc_rm_statement_t *call);
+/* The branch must be active.  Returns 0, an error number, or MY_LOST. */
+int my_insert_witness (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Follows a CALL that has succeeded.  Returns false, with error, unless the branch is known to be whole. */
+bool my_check_witness (txc_rm_conn_t *conn, const txc_rm_statement_t *call, bool was_inserted,
+                       txc_rm_error_t *error);
+
+/* --- engines.c ------------------------------------------------------------ */
+
+/* True if my_vet must run before this statement.  It then fills target. */
+bool my_needs_vetting (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_target_t *target);
+/* Refuses a target whose change would write to a table without transactions.  The branch must be active. */
+my_outcome_t my_vet (txc_rm_conn_t *conn, const my_target_t *target, txc_rm_error_t *error);
+/* Follows a statement that has returned rows.  Returns 0 or MY_LOST. */
+int my_note_query (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error);
+/* Follows a statement that has failed with this error, which it can replace by a graver or a truer one. */
+void my_note_failure (txc_rm_conn_t *conn, my_kind_t kind, txc_rm_error_t *error);
+/* Returns false after my_fail_lasting, unless the branch is known to have written to no such table. */
+bool my_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Fails the branch with the error that makes its transaction mixed, or a hazard. */
+void my_fail_lasting (txc_rm_conn_t *conn, bool is_proven, txc_rm_error_t *error);
 
 /* --- branch.c ------------------------------------------------------------ */
 

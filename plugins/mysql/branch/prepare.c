@@ -85,29 +85,11 @@ static txc_rm_status_t s_vote_no (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return s_roll_back (conn, error->code ? &ignored : error) == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
 }
 
-/* Votes no for a branch that has written to a table without transactions.  These writes stay despite the
- * rollback. */
-static txc_rm_status_t s_vote_no_after_irrevocable_write (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch wrote to a table without transactions");
-    return s_vote_no (conn, error);
-}
-
 /* --- finding out whether the branch has written ----------------------------------------- */
-
-/* These two statements ask whether the branch has opened tables for writing.  A change of
- * session_track_transaction_info makes the server report the transaction's state, including the writes of
- * statements that returned rows.  The first statement also turns session_track_state_change off, so that it
- * does not count as a change of the session; a pending report still arrives with its answer.  It fails (2 is
- * not a valid value) if a function has already turned these reports off. */
-#define S_ASK_FIRST                                                                                          \
-    "SET SESSION session_track_state_change=IF(@@session_track_state_change, 0, 2),"                         \
-    " session_track_transaction_info='CHARACTERISTICS'"
-#define S_ASK_THEN "SET SESSION session_track_transaction_info='STATE'"
 
 static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    static const char *const sqls[] = {S_ASK_FIRST, S_ASK_THEN};
+    static const char *const sqls[] = {MY_ASK_FIRST, MY_ASK_THEN};
     int rcs[2];
     conn->tracks_changes = false;
     if (my_batch (conn, 2, sqls, rcs, error) != 0)
@@ -130,7 +112,7 @@ static int s_fetch_report (txc_rm_conn_t *conn, txc_rm_error_t *error)
     /* The server never reports the user variables and locks of a statement that has returned rows. */
     my_note_dirt (conn, MY_MAYBE_DIRTY);
     int rc = s_ask_state (conn, error);
-    if (rc == 0) /* MySQL can answer without a report, and S_ASK_FIRST would fail a second time. */
+    if (rc == 0) /* MySQL can answer without a report, and MY_ASK_FIRST would fail a second time. */
         conn->awaits_report = false;
     return rc == MY_LOST ? MY_LOST : 0;
 }
@@ -257,10 +239,10 @@ void my_prepare_steps (const txc_rm_conn_t *conn, my_steps_t *steps)
 
 txc_rm_status_t my_vote (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
+    if (conn->engines == MY_ENGINES_SUSPECT) /* The branch may be prepared, so it is too late for a check. */
+        my_fail_lasting (conn, false, error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
-    if (conn->writes == MY_WROTE_IRREVOCABLY)
-        return s_vote_no_after_irrevocable_write (conn, error);
     if (conn->failed)
         return s_vote_no (conn, error);
     if (rc != 0) {
@@ -287,8 +269,8 @@ static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *
     if (asks_for_report) {
         my_note_dirt (conn, MY_MAYBE_DIRTY);
         conn->tracks_changes = false;
-        sqls[n++] = S_ASK_FIRST;
-        sqls[n++] = S_ASK_THEN;
+        sqls[n++] = MY_ASK_FIRST;
+        sqls[n++] = MY_ASK_THEN;
     }
 
     s_ending_t ending;
@@ -350,8 +332,8 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
 
     if (change == S_CHANGED && conn->refuses_writes && conn->keeps_order)
         return s_vote_no_after_forbidden_write (conn, error);
-    if (conn->writes == MY_WROTE_IRREVOCABLY)
-        return s_vote_no_after_irrevocable_write (conn, error);
+    if (!my_check_engines (conn, error))
+        return s_vote_no (conn, error);
     return s_mark_and_prepare (conn, error);
 }
 
@@ -400,6 +382,8 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     bool was_clean = s_is_known_clean (conn);
     if (wrote && s_fetch_report (conn, error) == MY_LOST)
         return TXC_RM_LOST;
+    if (!my_check_engines (conn, error))
+        return s_vote_no (conn, error);
 
     ending.steps.n = 0;
     if (wrote)

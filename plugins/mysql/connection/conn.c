@@ -491,6 +491,7 @@ void my_disconnect (txc_rm_conn_t **conn_p)
     my_thread_begin();
     my_cache_destroy (&conn->cache);
     free (conn->live.below.bytes);
+    free (conn->neighbours.bytes);
     s_conn_remove (conn);
     mysql_close (conn->my);
     if (conn->wire >= 0)

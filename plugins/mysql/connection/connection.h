@@ -66,7 +66,9 @@ enum {
     MY_LOCK_NAME_SIZE = 65,
     MY_LOCK_TIMEOUT_UNSET = 0,
     MY_TEXTS_MAX = 256,
-    MY_NEW_TEXTS_MAX = 16
+    MY_NEW_TEXTS_MAX = 16,
+    MY_VETTED_MAX = 2048,
+    MY_BULK_CALLS_MAX = 256
 };
 
 /* The server's error numbers that the plugin handles.  They are listed here, because mysqld_error.h differs
@@ -92,6 +94,16 @@ enum {
 };
 
 #define MY_REPORTS_ON "SET SESSION session_track_state_change=1"
+
+/* These two statements ask whether the branch has opened tables for writing.  A change of
+ * session_track_transaction_info makes the server report the transaction's state, including the writes of
+ * statements that returned rows.  The first statement also turns session_track_state_change off, so that it
+ * does not count as a change of the session; a pending report still arrives with its answer.  It fails (2 is
+ * not a valid value) if a function has already turned these reports off. */
+#define MY_ASK_FIRST                                                                                         \
+    "SET SESSION session_track_state_change=IF(@@session_track_state_change, 0, 2),"                         \
+    " session_track_transaction_info='CHARACTERISTICS'"
+#define MY_ASK_THEN "SET SESSION session_track_transaction_info='STATE'"
 
 /* Functions that run a statement return 0, the server's error number, or MY_LOST if the connection is
  * lost. */
@@ -119,6 +131,10 @@ struct txc_rm {
 
     shared_secret_t secret;     /* for the proofs of markers */
     shared_secret_t row_secret; /* for the proofs of the participants' rows */
+
+    /* The digests of the latest calls whose procedures have set unique_checks (branch/bulk.c). */
+    _Atomic uint64_t bulk_calls[MY_BULK_CALLS_MAX];
+    atomic_uint n_bulk_calls;
 
     pthread_mutex_t lock;
     txc_rm_conn_t *conns; /* the open connections; protected by lock */
@@ -153,13 +169,18 @@ typedef enum my_dirt {
 /* What the server has reported about the writes of a branch.  From MY_WROTE_MAYBE on, the value only
  * rises. */
 typedef enum my_writes {
-    MY_WROTE_UNKNOWN,    /* the server has not reported the state of the branch's transaction */
-    MY_WROTE_NOTHING,    /* the last report showed no table that was opened for writing */
-    MY_WROTE_MAYBE,      /* a table was opened for writing */
-    MY_WROTE_ROWS,       /* a statement has changed rows */
-    MY_WROTE_IRREVOCABLY /* a table without transactions was opened for writing, so a rollback is incomplete
-                          */
+    MY_WROTE_UNKNOWN, /* the server has not reported the state of the branch's transaction */
+    MY_WROTE_NOTHING, /* the last report showed no table that was opened for writing */
+    MY_WROTE_MAYBE,   /* a table was opened for writing */
+    MY_WROTE_ROWS     /* a statement has changed rows */
 } my_writes_t;
+
+/* Whether a branch may have written to a table without transactions (branch/engines.c). */
+typedef enum my_engines {
+    MY_ENGINES_SAFE,    /* the server has not reported that such a table was opened for writing */
+    MY_ENGINES_SUSPECT, /* it has, so my_check_engines is due */
+    MY_ENGINES_CHECKED  /* that check has run since the application's last statement */
+} my_engines_t;
 
 /* The kind of an application's statement, as sql_filter.c sees it. */
 typedef enum my_kind {
@@ -245,6 +266,9 @@ struct txc_rm_conn {
     char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
     uint64_t lock;                 /* the number of the agent's lock, from ping or check */
     bool owes_order_lock; /* this session holds the agent's lock, but not yet that of my_sql_order_lock */
+    bool knows_neighbours;
+    buffer_t neighbours; /* the prepared branches of other databases that keep it from that lock
+                            (recovery/neighbours.c) */
 
     /* The session, and the settings that the plugin has given it. */
     my_session_state_t session_state;
@@ -253,12 +277,16 @@ struct txc_rm_conn {
     uint32_t lock_timeout_s;     /* MY_LOCK_TIMEOUT_UNSET: the server's default */
     bool tracks_changes;         /* session_track_state_change is on */
     bool has_snapshot_isolation; /* innodb_snapshot_isolation is on */
+    bool may_load_in_bulk;       /* a statement has set unique_checks (branch/bulk.c) */
+    bool has_witness;            /* the session has the temporary table of branch/bulk.c */
 
     /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
     uint64_t harmless[MY_TEXTS_MAX];
     uint64_t texts[MY_NEW_TEXTS_MAX];
     uint32_t n_texts;
     uint32_t n_unchecked; /* branches since the cleaning query last ran */
+    /* Digests of the changed tables and of the queries that have opened no table without transactions. */
+    uint32_t vetted[MY_VETTED_MAX];
     my_cache_t *cache;
 
     /* Another thread counts the calls of my_cancel.  A branch may have been hit by every cancel that had not
@@ -274,7 +302,9 @@ struct txc_rm_conn {
     int refuses_writes; /* the option read_only of the branch */
     bool keeps_order;   /* see txc_rm_branch_options_t */
     uint32_t wanted_lock_timeout_s;
+    uint64_t began_ms;
     my_writes_t writes;
+    my_engines_t engines;
     bool failed;           /* a statement has failed, so the branch votes no */
     bool can_undo_failure; /* the branch has a savepoint, and the server has undone each failed statement */
     /* The server appends a report of the session's state to each OK packet, but not to an answer with rows.
@@ -439,6 +469,19 @@ typedef struct my_verdict {
 
 /* Classifies a statement by the text alone.  A statement of an unknown kind is refused. */
 my_verdict_t my_sql_filter (const char *sql, size_t size);
+
+enum { MY_NAME_SIZE = 200 };
+
+/* The table that a statement changes. */
+typedef struct my_target {
+    char table[MY_NAME_SIZE];                /* as SQL */
+    char empty_write[2 * MY_NAME_SIZE + 48]; /* a statement of the same kind, for EXPLAIN */
+} my_target_t;
+
+/* False unless the text is an INSERT, REPLACE, UPDATE or DELETE of one table with a plain name. */
+bool my_find_target (const char *sql, size_t size, my_target_t *target);
+/* Returns a digest of the text's words, which is the same for texts that differ only in their values. */
+uint64_t my_form_digest (const char *sql, size_t size);
 /* True for a query that locks no rows.  Other statements could end a snapshot, or read newer rows. */
 bool my_fits_snapshot (const char *sql, size_t size);
 /* True if an asterisk in the text may stand for all columns of a table. */

@@ -100,6 +100,7 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
 
     conn->lock = lock;
     conn->owes_order_lock = true;
+    conn->knows_neighbours = false;
     return my_status (conn, rc, error);
 }
 

@@ -284,6 +284,9 @@ static void s_note_session_change (txc_rm_conn_t *conn)
     size_t size;
     if (s_find_report (conn, SESSION_TRACK_STATE_CHANGE, &text, &size))
         conn->dirt = MY_DIRTY;
+    if (conn->mariadb && s_find_report (conn, SESSION_TRACK_SYSTEM_VARIABLES, &text, &size) &&
+        size == strlen ("unique_checks") && memcmp (text, "unique_checks", size) == 0)
+        conn->may_load_in_bulk = true;
 }
 
 /* The server reports the state of a transaction as eight letters; see session_track_transaction_info in its
@@ -301,9 +304,9 @@ static void s_note_transaction_state (txc_rm_conn_t *conn)
     if (state[UNSAFE] == 's')
         my_note_dirt (conn, MY_MAYBE_DIRTY);
 
-    if (state[UNTRANSACTIONAL_WRITE] == 'w')
-        my_note_writes (conn, MY_WROTE_IRREVOCABLY);
-    else if (state[TRANSACTIONAL_WRITE] == 'W')
+    if (state[UNTRANSACTIONAL_WRITE] == 'w' && conn->engines == MY_ENGINES_SAFE)
+        conn->engines = MY_ENGINES_SUSPECT;
+    if (state[UNTRANSACTIONAL_WRITE] == 'w' || state[TRANSACTIONAL_WRITE] == 'W')
         my_note_writes (conn, MY_WROTE_MAYBE);
     else if (conn->writes <= MY_WROTE_NOTHING)
         conn->writes = state[TRANSACTION] == 'T' ? MY_WROTE_NOTHING : MY_WROTE_UNKNOWN;
@@ -369,7 +372,7 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
      * that as a change of the session.  The report is ignored, unless an earlier answer with rows has
      * withheld its own, which this one then includes. */
     bool is_only_about_marker = !conn->awaits_report && strstr (context, "CALL txcoord_");
-    if (!is_only_about_marker)
+    if (!is_only_about_marker && strcmp (context, MY_REPORTS_ON) != 0)
         s_note_session_change (conn);
     s_note_transaction_state (conn);
 

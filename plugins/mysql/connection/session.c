@@ -33,16 +33,16 @@ enum { S_ENDS_MAX = 2, S_CLEAN_SIZE = 384, S_TRUSTED_MAX = 64 };
 
 /* Sets up a session for branches.  The server's idle time-outs are turned off, because they would end a
  * branch that waits for the coordinator.  max_delayed_threads=0 makes INSERT DELAYED an ordinary insert;
- * otherwise another thread would write rows that no rollback removes.  SPACE(0) is the empty string even with
- * the sql_mode EMPTY_STRING_IS_NULL. */
+ * otherwise another thread would write rows that no rollback removes.  branch/bulk.c explains unique_checks.
+ */
 int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     const char *sqls[] = {"SET NAMES utf8mb4",
                           conn->mariadb
                               ? "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
                                 "session_track_transaction_info='STATE', session_track_state_change=1, "
-                                "session_track_system_variables=SPACE(0), max_delayed_threads=0, "
-                                "idle_transaction_timeout=0, "
+                                "session_track_system_variables='unique_checks', max_delayed_threads=0, "
+                                "unique_checks=1, idle_transaction_timeout=0, "
                                 "idle_readonly_transaction_timeout=0, idle_write_transaction_timeout=0"
                               : "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
                                 "session_track_transaction_info='STATE', session_track_state_change=1"};
@@ -54,6 +54,7 @@ int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (my_batch (conn, 2, sqls, rcs, error) != 0)
         return MY_LOST;
 
+    conn->may_load_in_bulk = conn->has_witness = false;
     conn->tracks_changes = true;
     conn->dirt = MY_CLEAN;
 

@@ -20,8 +20,11 @@
  */
 #include "config.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
+
+#include "base/id.h"
 
 #include "mysql/connection/connection.h"
 
@@ -364,6 +367,96 @@ my_verdict_t my_sql_filter (const char *sql, size_t size)
     while ((token = s_next (&rest)).type == ';')
         scan = rest;
     return s_is (&token, "SET") ? s_set (rest) : s_classify (scan);
+}
+
+/* True for a name that can be copied into a statement of the plugin, whatever the sql_mode is. */
+static bool s_is_plain_name (const s_token_t *token)
+{
+    if (token->type != '`' && token->type != '"')
+        return token->type == 'w';
+    for (size_t i = 1; i + 1 < token->size; i++)
+        if (!s_is_word (token->text[i]) && token->text[i] != '-' && token->text[i] != ' ')
+            return false;
+    return true;
+}
+
+/* Copies the name that begins at *token, with its dots.  *token becomes the token after it. */
+static bool s_take_name (s_scan_t *scan, s_token_t *token, char name[MY_NAME_SIZE])
+{
+    for (size_t size = 0; s_is_plain_name (token) && size + token->size + 1 < MY_NAME_SIZE;) {
+        memcpy (name + size, token->text, token->size);
+        size += token->size;
+        name[size] = '\0';
+        *token = s_next (scan);
+        if (token->type != '.')
+            return token->type != '`' || token->text[-1] != '`'; /* Two of them are a part of the name. */
+        name[size++] = '.';
+        *token = s_next (scan);
+    }
+    return false;
+}
+
+/* Reads "[[AS] alias] SET column", and keeps the column's own name.  A join may only read its first table. */
+static bool s_take_column (s_scan_t *scan, s_token_t token, char column[MY_NAME_SIZE])
+{
+    if (s_is (&token, "AS"))
+        token = s_next (scan);
+    if (!s_is (&token, "SET"))
+        token = s_next (scan);
+    if (!s_is (&token, "SET"))
+        return false;
+
+    token = s_next (scan);
+    if (!s_take_name (scan, &token, column))
+        return false;
+    const char *dot = strrchr (column, '.');
+    if (dot)
+        memmove (column, dot + 1, strlen (dot));
+    return true;
+}
+
+bool my_find_target (const char *sql, size_t size, my_target_t *target)
+{
+    static const char *const options[] = {"LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED",
+                                          "QUICK",        "IGNORE",        NULL};
+    s_scan_t scan = {sql, sql + size};
+    s_token_t verb = s_next (&scan), token = s_next (&scan);
+    while (s_is_one_of (&token, options))
+        token = s_next (&scan);
+
+    char column[MY_NAME_SIZE], *write = target->empty_write;
+    const size_t room = sizeof target->empty_write;
+    if (s_is (&verb, "UPDATE")) {
+        if (!s_take_name (&scan, &token, target->table) || !s_take_column (&scan, token, column))
+            return false;
+        return snprintf (write, room, "UPDATE %s SET %s = NULL WHERE 0", target->table, column) > 0;
+    }
+
+    bool is_delete = s_is (&verb, "DELETE") && s_is (&token, "FROM");
+    if (!is_delete && !s_is (&verb, "INSERT") && !s_is (&verb, "REPLACE"))
+        return false;
+    if (is_delete || s_is (&token, "INTO"))
+        token = s_next (&scan);
+    if (!s_take_name (&scan, &token, target->table))
+        return false;
+    if (is_delete) /* With USING, the name can be an alias. */
+        return token.type != ',' && !s_is (&token, "USING") &&
+               snprintf (write, room, "DELETE FROM %s WHERE 0", target->table) > 0;
+    return snprintf (write, room, "%.*s %s VALUES ()", (int) verb.size, verb.text, target->table) > 0;
+}
+
+uint64_t my_form_digest (const char *sql, size_t size)
+{
+    uint64_t digest = 0;
+    s_scan_t scan = {sql, sql + size};
+    for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
+        if (token.type == S_AMBIGUOUS)
+            return digest64 (0, sql, size);
+        bool is_number = token.type == 'w' && *token.text >= '0' && *token.text <= '9';
+        if ((token.type == 'w' && !is_number) || token.type == '`')
+            digest = digest64 (digest, token.text, token.size);
+    }
+    return digest;
 }
 
 /* True if the token can follow the sign of a multiplication. */

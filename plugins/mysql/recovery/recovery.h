@@ -157,6 +157,9 @@ void my_name_blockers (txc_rm_conn_t *conn);
 int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
                     txc_rm_error_t *error);
 
+/* Sets conn->neighbours, and waits a moment until it is empty.  Returns 0, an error number, or MY_LOST. */
+int my_await_neighbours (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
 /* On the connection with the agent's lock, takes the lock of my_sql_order_lock if that is due.  Returns 0,
  * the server's error number, or MY_LOST. */
 int my_admit_serializable (txc_rm_conn_t *conn, txc_rm_error_t *error);

@@ -71,7 +71,9 @@ int my_admit_serializable (txc_rm_conn_t *conn, txc_rm_error_t *error)
     int rc = my_query_uncommitted (conn, sql, "1i", s_count_row, &n_all, error);
     if (rc == 0)
         rc = my_query (conn, sql, "1i", s_count_row, &n_committed, error);
-    if (rc != 0 || n_committed != n_all)
+    if (rc == 0)
+        rc = my_await_neighbours (conn, error);
+    if (rc != 0 || n_committed != n_all || conn->neighbours.size > 0)
         return rc;
 
     snprintf (sql, sizeof sql, "SELECT GET_LOCK(" MY_DATABASE_LOCK ("DATABASE()") ", 0)",

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/client/handlers/operations.h"
+#include "core/client/protocols/mixed.h"
 #include "core/client/protocols/report.h"
 #include "core/client/tables/lanes.h"
 #include "core/client/tables/sessions.h"
@@ -194,6 +195,16 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
         return;
     }
 
+    /* After an agent's lasting write, all else is rolled back.  The statements before it have left nothing.
+     */
+    bool is_torn = (answer->code == TXC_MIXED || answer->code == TXC_HAZARD) &&
+                   mixed_of_lasting_write (&answer->error) != TXC_OK;
+    if (is_torn && failed >= seat->n) {
+        caller->call.is_alone = true;
+        s_wait (self, caller);
+        return;
+    }
+
     caller->call.set->batch = report->gtrid;
     caller->report = *report;
     caller->report.failed_statement = has_failed ? failed : -1;
@@ -201,10 +212,12 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
     if (!batch->tx && answer->error.code == TXC_OK)
         caller->error.code = answer->code;
     int code = batch->tx ? answer->code : TXC_ROLLED_BACK;
+    if (is_torn && !has_failed && batch->n > 1)
+        code = TXC_HAZARD;
 
     /* The text could be about the statement of another caller. */
     char gtrid[GTRID_MAX + 1];
-    if (batch->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK)
+    if (batch->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK && !(is_torn && has_failed))
         error_set (&caller->error, code, "%s; %d callers share the transaction %s", txc_strerror (code),
                    batch->n, gtrid_format (&report->gtrid, gtrid));
 

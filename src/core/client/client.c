@@ -548,6 +548,7 @@ client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, co
     if (entry) {
         memcpy (facts.schema, entry->schema, sizeof facts.schema);
         facts.is_mariadb = entry->is_mariadb;
+        facts.schema_version = entry->schema_version;
     }
     return facts;
 }

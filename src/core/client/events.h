@@ -297,6 +297,7 @@ typedef struct client_enlistment {
     bool markers;
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
+    uint32_t schema_version;     /* see rm_entry_t */
     uint64_t left_ms;            /* of the transaction's time; at least 1 */
 } client_enlistment_t;
 

@@ -251,6 +251,9 @@ typedef struct work_done {
     bool must_roll_back;
     /* The prepare of an enlisted branch: it is prepared only because it is serializable. */
     bool has_only_read;
+    /* The rollback of an enlisted branch: the database had done that by itself, as `error` says.  So the
+     * errors of later statements were only consequences. */
+    bool is_cause;
 } work_done_t;
 
 #endif

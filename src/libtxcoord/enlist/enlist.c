@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "libtxcoord/transaction.h"
 
 static enlisted_t *s_find (const txc_tx_t *tx, const char *rm)
@@ -123,6 +124,7 @@ void enlist_start_begin (txc_tx_t *tx)
     my_sql_quote_schema (facts.schema, script->my.schema);
     my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
     script->my.is_mariadb = facts.is_mariadb;
+    script->my.has_checks = facts.schema_version >= SCHEMA_0_7;
 
     script_start (script, SCRIPT_BEGIN, false);
     tx->enlisted->state = CONNECTION_DUE;

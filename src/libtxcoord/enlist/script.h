@@ -53,12 +53,22 @@ typedef struct pg_session {
     char role[SCRIPT_ROLE_SIZE];  /* of SET ROLE, or "none" */
 } pg_session_t;
 
+/* What a script knows of writes to tables without transactions, which outlast a rollback. */
+typedef enum my_lasting {
+    LASTING_UNKNOWN,  /* only the warnings of the rollback will tell */
+    LASTING_UNWARNED, /* the server has rolled the branch back by itself, without a warning */
+    LASTING_WARNED,   /* a rollback has warned of such a write, which may have been to a temporary table */
+    LASTING_PROVEN
+} my_lasting_t;
+
 /* The state of a branch in MariaDB or MySQL. */
 typedef struct my_branch {
     char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
     char xid[MY_XID_SIZE];
     bool is_mariadb;  /* false: the server is MySQL */
+    bool has_checks;  /* the schema has txcoord_check_branch and txcoord_check_rollback */
     bool marked;      /* the branch has inserted its marker */
+    uint8_t lasting;  /* my_lasting_t */
     uint64_t changes; /* the rows that its session had changed at the begin; 0: not known, or not needed */
     uint64_t tested_lock; /* the agent's lock that was held when the branch began */
     int warnings;         /* the running script has read so many */

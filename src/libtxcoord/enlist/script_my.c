@@ -17,7 +17,9 @@
  * needs none of this: it votes after the last statement and the last prepare of a writer.
  *
  * A failed statement of the application follows the server's own rule: the server undoes
- * this statement, and the branch can commit the others.
+ * this statement, and the branch can commit the others.  But InnoDB can also undo the whole branch and leave
+ * it active, and no rollback undoes a write to a table without transactions.  So a procedure checks for both
+ * before the vote, and the script reads the warnings of each rollback.
  *
  * The procedures have a database of their own.  Its name comes from the directory.  The script must not look
  * it up: in MySQL a query of information_schema fixes the transaction's snapshot, and the application would
@@ -34,7 +36,7 @@
 
 enum {
     TRIES = 3,
-    WARNINGS_MAX = 8 /* so many are read after a commit has failed */
+    WARNINGS_MAX = 8 /* so many of one statement are read */
 };
 
 enum {
@@ -62,11 +64,15 @@ enum {
     STEP_ORDER,     /* the same, after the lock of my_sql_order_lock was not held */
     STEP_VERB,      /* ends with XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
-    STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
+    STEP_LAST_WARNING, /* one of the application's last statement */
+    STEP_ABANDON,      /* XA END before a rollback; the rollback follows in any case */
     STEP_ROLLBACK,
     STEP_KILL,
-    STEP_COUNT,      /* asks how many rows the session has changed */
-    STEP_IS_DETACHED /* has MySQL freed the session of a callee's prepared branch? */
+    STEP_COUNT,            /* asks how many rows the session has changed */
+    STEP_WRITES,           /* asks how many tables the branch has opened for writing */
+    STEP_IS_DETACHED,      /* has MySQL freed the session of a callee's prepared branch? */
+    STEP_ROLLBACK_WARNING, /* these last two follow a rollback that has succeeded */
+    STEP_CHECK_ROLLBACK
 };
 
 static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
@@ -166,11 +172,128 @@ static void s_send_xa (script_t *self, int state, const char *verb, const char *
     self->step.is_last = state == STEP_VERB;
 }
 
+static void s_ask_warning (script_t *self, int state)
+{
+    script_step (self, state);
+    script_add (self, "SHOW WARNINGS LIMIT %d, 1", self->my.warnings++);
+}
+
+/* Returns the number in a reply to s_ask_warning, or 0 if there is no further warning. */
+static int s_warning_number (const txc_sql_reply_t *reply)
+{
+    return script_ok (reply) && reply->n_values > 1 ? atoi (reply->values[1]) : 0;
+}
+
+/* --- what a rollback has left ------------------------------------------------------------------------- */
+
+/* The server no longer has the branch, and nothing of it is left. */
+static void s_end_clean (script_t *self)
+{
+    if (self->op == SCRIPT_BEGIN)
+        script_end (self, WORK_ERROR);
+    else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)
+        script_end (self, WORK_ROLLED_BACK);
+    else {
+        self->done.is_cause = self->gone;
+        script_end (self, WORK_OK);
+    }
+}
+
+static void s_end_lasting (script_t *self)
+{
+    if (self->my.lasting == LASTING_PROVEN)
+        script_end_mixed (self, HEUR_MIXED, MY_SQL_LASTING_TEXT ("has"));
+    else
+        script_end_mixed (self, HEUR_HAZARD, MY_SQL_LASTING_TEXT ("may have"));
+    self->done.error.native = MY_INCOMPLETE_ROLLBACK;
+}
+
+/* Ends the script with what is known, because the server can tell no more. */
+static void s_end_as_known (script_t *self)
+{
+    if (self->my.lasting >= LASTING_WARNED)
+        s_end_lasting (self);
+    else
+        s_end_clean (self);
+}
+
+static void s_read_rollback_warning (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (s_warning_number (reply) == MY_INCOMPLETE_ROLLBACK)
+        self->my.lasting = LASTING_WARNED;
+
+    bool has_lost_warnings = self->gone && self->my.lasting == LASTING_UNKNOWN;
+    if (!self->my.has_checks || !(has_lost_warnings || self->my.lasting == LASTING_WARNED)) {
+        s_end_as_known (self);
+        return;
+    }
+
+    my_steps_t steps = {0};
+    my_sql_check_rollback (&steps, self->my.schema, !has_lost_warnings, self->now_ms - self->began_ms);
+    s_send (self, STEP_CHECK_ROLLBACK, &steps);
+}
+
+/* Reads the reply to one of the two steps that follow a rollback. */
+static void s_rollback_examined (script_t *self, const txc_sql_reply_t *reply)
+{
+    self->is_reusable = !s_is_lost (reply);
+    if (!self->is_reusable)
+        s_end_as_known (self);
+    else if (self->state == STEP_ROLLBACK_WARNING)
+        s_read_rollback_warning (self, reply);
+    else if (reply->native == MY_LASTING_WRITE) {
+        self->my.lasting = LASTING_PROVEN;
+        s_end_lasting (self);
+    } else if (reply->native == MY_POSSIBLE_LASTING_WRITE)
+        s_end_lasting (self);
+    else if (script_ok (reply))
+        s_end_clean (self);
+    else
+        s_end_as_known (self);
+}
+
+/* Continues when the server no longer has the branch.  A branch without a marker has not written. */
+static void s_examine_rollback (script_t *self)
+{
+    if (self->op == SCRIPT_BEGIN || !self->my.marked || self->my.lasting == LASTING_PROVEN) {
+        self->is_reusable = true;
+        s_end_as_known (self);
+        return;
+    }
+    self->my.warnings = 0;
+    s_ask_warning (self, STEP_ROLLBACK_WARNING);
+}
+
 /* --- rolling an open branch back ---------------------------------------------------------------------- */
 
 static void s_abandon (script_t *self)
 {
     s_send_xa (self, STEP_ABANDON, "END", "");
+}
+
+/* If the server has rolled the branch back by itself, only the warnings of the failed statement tell why, and
+ * whether a write has stayed.  XA END would replace them. */
+static void s_read_last_warning (script_t *self, const txc_sql_reply_t *reply)
+{
+    int number = s_warning_number (reply);
+    if (my_sql_may_roll_back (number))
+        self->my.lasting = LASTING_UNWARNED;
+
+    if (number == MY_INCOMPLETE_ROLLBACK && self->my.lasting == LASTING_UNWARNED) {
+        self->my.lasting = LASTING_WARNED;
+        s_abandon (self);
+    } else if (number == MY_INCOMPLETE_ROLLBACK) {
+        /* This warning of ROLLBACK TO proves nothing, and would stay until a statement uses a table. */
+        script_step (self, STEP_ABANDON);
+        script_add (self, "DO (SELECT 1 FROM (SELECT 1) t)");
+        script_add (self, "XA END %s", self->my.xid);
+    } else if (number && self->my.warnings < WARNINGS_MAX)
+        s_ask_warning (self, STEP_LAST_WARNING);
+    else {
+        if (number) /* The unread warnings are as good as lost. */
+            self->my.lasting = LASTING_UNKNOWN;
+        s_abandon (self);
+    }
 }
 
 /* A server that has become read-only, as in a switchover, refuses to end a branch that has written.  The
@@ -183,40 +306,35 @@ static void s_end_session (script_t *self, const txc_sql_reply_t *reply)
     script_add (self, "KILL CONNECTION CONNECTION_ID()");
 }
 
-/* Returns the result of the script, after the server has said that it no longer has the branch. */
-static work_status_t s_rolled_back (const script_t *self, const txc_sql_reply_t *reply)
-{
-    switch (self->op) {
-    case SCRIPT_BEGIN:
-        return WORK_ERROR;
-    case WORK_PREPARE:
-        return WORK_ROLLED_BACK;
-    case WORK_COMMIT_ONE_PHASE: /* the server does not know a committed branch either */
-        return self->may_have_ended && reply->native == XA_NOTA ? WORK_LOST : WORK_ROLLED_BACK;
-    default:
-        return WORK_OK;
-    }
-}
-
 static void s_abandoned (script_t *self, const txc_sql_reply_t *reply)
 {
     if (script_ok (reply))
         self->may_have_ended = false; /* the branch was still active, so no commit has reached it */
-    if (self->op == WORK_ROLLBACK)
+    if (self->op == WORK_ROLLBACK || self->done.error.native == MY_UNDONE)
         self->gone = s_is_gone (reply);
+    if (s_is_rollback (reply)) { /* Only MySQL tells why it has rolled the branch back. */
+        script_set_reason (self, TXC_EBRANCH, reply, NULL);
+        self->gone = true;
+    }
     s_send_xa (self, STEP_ROLLBACK, "ROLLBACK", "");
 }
 
 static void s_end_rolled_back (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->gone && !s_is_gone (reply)) { /* nothing of the branch is committed, so another try is safe */
+    /* Nothing of the branch is committed, so another try is safe. */
+    if (self->gone && !s_is_gone (reply) && self->done.error.code != TXC_EBRANCH) {
         self->done.error.code = TXC_OK;
         script_set_reason (
             self, TXC_EBRANCH, NULL,
             "the enlisted branch was no longer active: the server had rolled it back, as after "
             "a deadlock, or the application had run XA END");
     }
-    script_end_reusable (self, s_rolled_back (self, reply));
+
+    /* The server does not know a committed branch either. */
+    if (self->op == WORK_COMMIT_ONE_PHASE && self->may_have_ended && reply->native == XA_NOTA)
+        script_end_reusable (self, WORK_LOST);
+    else
+        s_examine_rollback (self);
 }
 
 /* The server keeps a branch that it has rolled back by itself, as after a deadlock.  So if the branch was not
@@ -240,8 +358,6 @@ static void s_rollback_answered (script_t *self, const txc_sql_reply_t *reply)
 
 /* --- beginning ------------------------------------------------------------------------------------------ */
 
-/* A count that is too high, as after a query with a temporary table in MySQL, only costs a needless prepare.
- */
 static void s_ask_count (script_t *self)
 {
     script_step (self, STEP_COUNT);
@@ -423,11 +539,14 @@ static bool s_is_read_only (const script_t *self)
     return !self->my.marked;
 }
 
-/* Sends a prepare or a one-phase commit. */
+/* Sends a prepare or a one-phase commit.  The counters of a reader can miss a DELETE of all rows in a table
+ * without transactions, so it is checked, too. */
 static void s_send_end (script_t *self)
 {
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
+    if ((self->my.marked || self->my.changes > 0) && self->my.has_checks)
+        my_sql_check_branch (&steps, self->my.schema, &self->key);
     if (self->op == WORK_COMMIT_ONE_PHASE) {
         if (self->my.marked)
             my_sql_mark_one_phase (&steps, &marking);
@@ -474,19 +593,13 @@ static void s_asked_if_detached (script_t *self, const txc_sql_reply_t *reply)
 
 /* A one-phase commit that was killed, or ran out of time, may have been done.  If the server has rolled the
  * branch back instead, it says so in a warning behind the error. */
-static void s_ask_warning (script_t *self)
-{
-    script_step (self, STEP_WARNING);
-    script_add (self, "SHOW WARNINGS LIMIT %d, 1", self->my.warnings++);
-}
-
 static void s_read_warning (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool has_row = script_ok (reply) && reply->n_values > 1;
-    if (has_row && atoi (reply->values[1]) == XA_RBROLLBACK)
+    int number = s_warning_number (reply);
+    if (number == XA_RBROLLBACK)
         script_end_reusable (self, WORK_ROLLED_BACK);
-    else if (has_row && self->my.warnings < WARNINGS_MAX)
-        s_ask_warning (self);
+    else if (number && self->my.warnings < WARNINGS_MAX)
+        s_ask_warning (self, STEP_WARNING);
     else
         s_abandon (self);
 }
@@ -508,14 +621,34 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
     if (self->gone || s_is_misplaced (reply) || s_is_rollback (reply))
         self->may_have_ended = false;
     if (self->op == WORK_COMMIT_ONE_PHASE && self->may_have_ended)
-        s_ask_warning (self);
+        s_ask_warning (self, STEP_WARNING);
     else
         s_abandon (self);
 }
 
+/* txcoord_check_branch has failed, so nothing after it has run. */
+static void s_refused (script_t *self, const txc_sql_reply_t *reply)
+{
+    self->may_have_ended = false;
+    if (reply->native == MY_LASTING_WRITE)
+        self->my.lasting = LASTING_PROVEN;
+    else
+        script_set_reason (self, TXC_EBRANCH, reply, MY_SQL_UNDONE_TEXT);
+    s_abandon (self);
+}
+
 static void s_counted (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool has_only_read = s_read_count (reply) == self->my.changes;
+    /* The marker's table is the only one that a reader has opened for writing. */
+    bool has_only_read = s_read_count (reply) == (self->state == STEP_COUNT ? self->my.changes : 1);
+
+    /* MySQL also counts the rows of the temporary tables with which it runs GROUP BY, DISTINCT and UNION. */
+    if (!has_only_read && self->state == STEP_COUNT && !self->my.is_mariadb && self->my.has_checks) {
+        script_step (self, STEP_WRITES);
+        script_add (self, "SELECT COUNT(*) FROM %s." MY_OWN_WRITES " LIMIT 1", self->my.schema);
+        return;
+    }
+
     if (!has_only_read && self->connection.read_only) {
         script_set_reason (self, TXC_EREFUSED, NULL, MY_SQL_HAS_WRITTEN_TEXT);
         s_abandon (self);
@@ -535,10 +668,12 @@ static void s_end (script_t *self, const txc_sql_reply_t *reply)
         s_ask_count (self);
     else if (self->state == 0)
         s_send_end (self);
-    else if (self->state == STEP_COUNT)
+    else if (self->state == STEP_COUNT || self->state == STEP_WRITES)
         s_counted (self, reply);
     else if (self->state == STEP_WARNING)
         s_read_warning (self, reply);
+    else if (reply->native == MY_UNDONE || reply->native == MY_LASTING_WRITE)
+        s_refused (self, reply);
     else if (!script_ok (reply))
         s_end_failed (self, reply);
     else
@@ -554,6 +689,10 @@ static void s_finish_open (script_t *self, const txc_sql_reply_t *reply)
         s_send_xa (self, STEP_VERB, "COMMIT", " ONE PHASE");
     else if (self->state == STEP_VERB && script_ok (reply))
         script_end_reusable (self, WORK_OK);
+    else if (self->state == STEP_LAST_WARNING)
+        s_read_last_warning (self, reply);
+    else if (self->state == 0 && self->my.marked)
+        s_ask_warning (self, STEP_LAST_WARNING);
     else
         s_abandon (self);
 }
@@ -580,7 +719,9 @@ static bool s_is_absent (const txc_sql_reply_t *reply)
 static void s_finish_prepared (script_t *self, const txc_sql_reply_t *reply)
 {
     bool commit = self->op == WORK_COMMIT;
-    if (reply && script_ok (reply))
+    if (reply && script_ok (reply) && !commit && self->my.is_mariadb)
+        s_examine_rollback (self); /* The check before the vote passes a session with temporary tables. */
+    else if (reply && script_ok (reply))
         script_end_reusable (self, WORK_OK);
     else if (reply && s_is_absent (reply))
         script_end_reusable (self, WORK_ABSENT);
@@ -611,6 +752,8 @@ void script_my (script_t *self, const txc_sql_reply_t *reply)
 {
     if (reply && self->state == STEP_IS_DETACHED)
         s_asked_if_detached (self, reply);
+    else if (self->state == STEP_ROLLBACK_WARNING || self->state == STEP_CHECK_ROLLBACK)
+        s_rollback_examined (self, reply);
     else if (reply && reply->native == OUT_OF_SYNC)
         s_end_unread (self, reply);
     else if (reply && (s_is_lost (reply) || self->state == STEP_KILL))
@@ -627,4 +770,8 @@ void script_my (script_t *self, const txc_sql_reply_t *reply)
         s_finish_prepared (self, reply);
     else
         s_finish_open (self, reply);
+
+    /* A rollback that fails does not take back what is known. */
+    if (self->over && self->my.lasting >= LASTING_WARNED && self->state < STEP_ROLLBACK_WARNING)
+        s_end_lasting (self);
 }

@@ -84,7 +84,7 @@ void script_end (script_t *self, work_status_t status)
     bool commit_was_not_sent = self->op == WORK_COMMIT_ONE_PHASE && !self->may_have_ended && !self->gone;
     self->over = true;
     self->done.status = (uint8_t) (status == WORK_LOST && commit_was_not_sent ? WORK_ERROR : status);
-    if ((status == WORK_OK || status == WORK_READ_ONLY) && !self->done.must_roll_back)
+    if ((status == WORK_OK || status == WORK_READ_ONLY) && !self->done.must_roll_back && !self->done.is_cause)
         memset (&self->done.error, 0, sizeof self->done.error);
 }
 

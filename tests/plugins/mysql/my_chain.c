@@ -571,7 +571,7 @@ static void write_without_transactions_is_not_prepared_when_its_answer_is_lost (
     for (int loses = 0; loses < 2; loses++) {
         s_warm_up (&branch);
         s_push (s_add, "1", "0");
-        s_push ("INSERT INTO plain VALUES (?)", "1", NULL);
+        s_push ("INSERT /*! */ INTO plain VALUES (?)", "1", NULL); /* The comment hides the table. */
         s_push (s_add, "1", "1");
         relay.loses = loses;
         assert_status (s_run (&branch, &vote), loses ? TXC_RM_LOST : TXC_RM_ERROR);

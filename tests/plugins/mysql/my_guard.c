@@ -293,18 +293,12 @@ static void write_without_transactions_votes_no (void **state)
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
     assert_status (fx_exec (&branch, "INSERT INTO plain VALUES (1)"), TXC_RM_ERROR);
-    if (fx_is_mysql && branch.error.native == 1785) { /* with GTIDs the server itself refuses the write */
-        assert_status (fx_rollback_active (&branch), TXC_RM_OK);
-        fx_end (&branch);
-        return;
-    }
-    assert_int_equal (branch.error.code, TXC_EBRANCH);
-    assert_int_equal (branch.error.native, 1196);
+    assert_int_equal (branch.error.code, TXC_EREFUSED);
     assert_status (fx_prepare (&branch), TXC_RM_ROLLED_BACK);
     assert_balance (0, "100");
     fx_begin (&branch, branch.conn);
     assert_status (fx_exec_params (&branch, "INSERT INTO plain VALUES (?)", 1, params), TXC_RM_ERROR);
-    assert_int_equal (branch.error.native, 1196);
+    assert_int_equal (branch.error.code, TXC_EREFUSED);
     assert_status (fx_rollback_active (&branch), TXC_RM_OK);
     fx_begin (&branch, branch.conn);
     assert_status (fx_exec (&branch, "SELECT * FROM plain"), TXC_RM_OK); /* reading is no harm */

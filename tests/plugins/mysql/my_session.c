@@ -200,7 +200,7 @@ static void delayed_insert_is_seen_for_what_it_is (void **state)
     fx_begin (&branch, NULL);
     for (size_t i = 0; i < sizeof inserts / sizeof *inserts; i++) {
         assert_status (fx_exec (&branch, inserts[i]), TXC_RM_ERROR);
-        assert_int_equal (branch.error.native, 1196);
+        assert_non_null (strstr (branch.error.text, "without transactions"));
         s_roll_back (&branch);
         fx_begin (&branch, branch.conn);
     }

@@ -16,6 +16,7 @@
 #define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL"
 #define MARK     "CALL `bank`.txcoord_mark("
 #define CHANGE   "CALL `bank`.txcoord_one_phase("
+#define WARNING  "SHOW WARNINGS LIMIT 0, 1"
 #define JOINED   "BEGIN NOT ATOMIC "
 
 static script_t s_new (bool mariadb)
@@ -216,6 +217,7 @@ static void branch_that_the_server_rolled_back_can_be_tried_again (void **state)
     s_error (&self, END, 1399); /* after a deadlock, for example */
     s_error (&self, END, 1399);
     s_ok (&self, ROLLBACK);
+    s_ok (&self, WARNING);
     s_over (&self, WORK_ROLLED_BACK);
     assert_int_equal (self.done.error.code, TXC_EBRANCH);
     assert_int_equal (self.done.error.native, 0);
@@ -232,6 +234,8 @@ static void branch_that_neither_end_nor_rollback_finds_is_a_hazard (void **state
         s_run (&self, ops[i / 9], false);
         if (self.op != WORK_ROLLBACK)
             s_error (&self, JOINED, gone[i % 3]);
+        else
+            s_ok (&self, WARNING);
         s_error (&self, END, gone[i % 3]);
         s_error (&self, ROLLBACK, gone[i / 3 % 3]);
         s_over (&self, WORK_HEURISTIC);
@@ -265,6 +269,7 @@ static void mysql_does_not_commit_after_its_marker_has_failed (void **state)
     s_ok (&self, "SHOW WARNINGS");
     s_ok (&self, END);
     s_ok (&self, ROLLBACK);
+    s_ok (&self, WARNING);
     s_over (&self, WORK_ROLLED_BACK);
 }
 
@@ -333,6 +338,7 @@ static void one_phase_commit_is_a_no_if_the_server_says_rolled_back (void **stat
     s_error (&self, JOINED CHANGE, 1402);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
+    s_ok (&self, WARNING);
     s_over (&self, WORK_ROLLED_BACK);
 }
 
@@ -356,16 +362,47 @@ static void only_the_first_rollback_shows_a_hazard (void **state)
     (void) state;
     script_t self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
+    s_ok (&self, WARNING);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
     s_over (&self, WORK_HEURISTIC);
     assert_int_equal (self.done.heur, HEUR_HAZARD);
+    self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
+    s_ok (&self, WARNING);
     s_ok (&self, END);
     s_error (&self, ROLLBACK, 1317);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
+    s_ok (&self, WARNING);
     s_over (&self, WORK_OK);
+}
+
+static void lost_connection_does_not_hide_a_lasting_write (void **state)
+{
+    (void) state;
+    script_t self = s_begun (true);
+    self.my.has_checks = true;
+    s_run (&self, WORK_PREPARE, false);
+    s_error (&self, JOINED "CALL `bank`.txcoord_check_branch(-1,2,3,4); " END, MY_LASTING_WRITE);
+    s_lost (&self, END);
+    s_over (&self, WORK_HEURISTIC);
+    assert_int_equal (self.done.heur, HEUR_MIXED);
+    assert_false (self.is_reusable);
+}
+
+static void warning_of_the_rollback_counts_on_an_older_schema (void **state)
+{
+    (void) state;
+    script_t self = s_begun (true);
+    s_run (&self, WORK_ROLLBACK, false);
+    s_ok (&self, WARNING);
+    s_ok (&self, END);
+    s_ok (&self, ROLLBACK);
+    s_warning (&self, WARNING, "1196");
+    s_over (&self, WORK_HEURISTIC);
+    assert_int_equal (self.done.heur, HEUR_HAZARD);
+    assert_true (self.is_reusable);
 }
 
 static void killed_commit_is_left_to_the_marker (void **state)
@@ -447,6 +484,8 @@ int main (void)
         cmocka_unit_test (one_phase_commit_is_a_no_if_the_server_says_rolled_back),
         cmocka_unit_test (commit_that_is_answered_rolled_back_is_no_commit),
         cmocka_unit_test (only_the_first_rollback_shows_a_hazard),
+        cmocka_unit_test (lost_connection_does_not_hide_a_lasting_write),
+        cmocka_unit_test (warning_of_the_rollback_counts_on_an_older_schema),
         cmocka_unit_test (killed_commit_is_left_to_the_marker),
         cmocka_unit_test (lost_connection_is_never_an_outcome),
         cmocka_unit_test (raw_code_of_an_ended_session_counts_as_lost),

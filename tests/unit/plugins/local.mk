@@ -12,7 +12,7 @@ tests_unit_plugins_test_mysql_sql_filter_SOURCES = tests/unit/plugins/test_mysql
 	plugins/mysql/connection/sql_filter.c
 tests_unit_plugins_test_mysql_sql_filter_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 tests_unit_plugins_test_mysql_sql_filter_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_CFLAGS)
-tests_unit_plugins_test_mysql_sql_filter_LDADD = $(CMOCKA_LIBS)
+tests_unit_plugins_test_mysql_sql_filter_LDADD = src/base/libbase.la $(CMOCKA_LIBS)
 
 tests_unit_plugins_test_xa_codes_SOURCES = tests/unit/plugins/test_xa_codes.c
 tests_unit_plugins_test_xa_codes_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib -I$(top_srcdir)/plugins/xa

@@ -103,6 +103,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
     tx_table_end_carrying (self->table, tx);
     tx->stopwatch.ended_ms = self->context->now_ms;
     tx->code = enlisted_outcome (tx, code, &tx->error);
+    mixed_take_lasting_write (tx);
     mixed_take_from_callees (tx);
 
     if (tx->code == TXC_ROLLED_BACK && client_tx_lacks_receipt (tx))
@@ -593,7 +594,8 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
 
     /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known mixed outcome
      * instead. client_commit_end makes this outcome "mixed" or "hazard". */
-    bool is_mixed = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_outcome != TXC_OK;
+    bool is_mixed = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_outcome != TXC_OK ||
+                    mixed_of_lasting_write (&tx->error) != TXC_OK;
     if (is_mixed && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;
 

@@ -660,7 +660,8 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
 
     bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
     bool is_mixed = to == ENLISTED_HEURISTIC || done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD;
-    if (is_mixed || (was_to_commit && tx->error.code == TXC_OK))
+    bool is_cause = done->is_cause && tx->error.code == TXC_ERM && strcmp (tx->error.rm, done->error.rm) == 0;
+    if (is_mixed || is_cause || (was_to_commit && tx->error.code == TXC_OK))
         tx->error = done->error;
 }
 

@@ -16,6 +16,31 @@ bool mixed_is_unreported (const client_tx_t *tx)
     return s_is_mixed (tx->code) && !s_is_mixed (tx->outcome);
 }
 
+int mixed_of_lasting_write (const errinfo_t *error)
+{
+    if (strcmp (error->sqlstate, SQLSTATE_LASTING_WRITE) == 0)
+        return TXC_MIXED;
+    return strcmp (error->sqlstate, SQLSTATE_POSSIBLE_LASTING_WRITE) == 0 ? TXC_HAZARD : TXC_OK;
+}
+
+/* Returns the branch whose lasting write is the reason of the rollback, or NULL. */
+static const client_branch_t *s_lasting_writer (client_tx_t *tx)
+{
+    return mixed_of_lasting_write (&tx->error) != TXC_OK ? client_tx_branch (tx, tx->error.rm) : NULL;
+}
+
+void mixed_take_lasting_write (client_tx_t *tx)
+{
+    const client_branch_t *branch = s_lasting_writer (tx);
+    if (tx->code != TXC_ROLLED_BACK || !branch)
+        return;
+
+    tx->code = mixed_of_lasting_write (&tx->error);
+    bool can_report = tx->gtrid.mode == MODE_2PC && branch->ref.token && (!tx->joined || branch->ref.voucher);
+    if (!can_report) /* The leader would refuse the report. */
+        tx->outcome = tx->code;
+}
+
 void mixed_take_from_callees (client_tx_t *tx)
 {
     if (tx->callee_outcome == TXC_OK)
@@ -39,7 +64,9 @@ uint64_t mixed_send_due (client_parts_t *self, client_tx_t *tx)
         context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
 
-    const client_branch_t *branch = enlisted_mixed_branch (tx);
+    const client_branch_t *branch = s_lasting_writer (tx);
+    if (!branch)
+        branch = enlisted_mixed_branch (tx);
     errinfo_t *why = update_alloc (self->context->update, sizeof *why);
     *why = tx->error;
     msg_t *message = update_message (self->context->update, MSG_MIXED_REPORT, ROUTE_LEADER);

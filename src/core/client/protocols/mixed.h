@@ -28,4 +28,11 @@ void mixed_answered (client_tx_t *tx, int code);
  * outcome itself. */
 void mixed_take_from_callees (client_tx_t *tx);
 
+/* Returns TXC_MIXED or TXC_HAZARD if an agent's error says that a write stays despite a rollback, or may
+ * stay. Otherwise returns TXC_OK. */
+int mixed_of_lasting_write (const errinfo_t *error);
+
+/* Corrects the answer "rolled back" if its reason is such a write. */
+void mixed_take_lasting_write (client_tx_t *tx);
+
 #endif

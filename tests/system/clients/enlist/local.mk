@@ -3,6 +3,7 @@ if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/clients/enlist/enlist_calls tests/system/clients/enlist/enlist_misuse tests/system/clients/enlist/enlist_lost \
 	tests/system/clients/enlist/enlist_borrowed tests/system/clients/enlist/enlist_steps \
+	tests/system/clients/enlist/enlist_savepoint \
 	tests/system/clients/enlist/enlist_commands
 endif
 endif
@@ -37,3 +38,8 @@ tests_system_clients_enlist_enlist_commands_SOURCES = tests/system/clients/enlis
 	tests/system/clients/enlist/enlist_fixture.c tests/system/clients/enlist/enlist_fixture.h
 tests_system_clients_enlist_enlist_commands_CPPFLAGS = $(tests_system_clients_enlist_enlist_calls_CPPFLAGS)
 tests_system_clients_enlist_enlist_commands_LDADD = $(tests_system_clients_enlist_enlist_calls_LDADD)
+
+tests_system_clients_enlist_enlist_savepoint_SOURCES = tests/system/clients/enlist/enlist_savepoint.c \
+	tests/system/clients/enlist/enlist_fixture.c tests/system/clients/enlist/enlist_fixture.h
+tests_system_clients_enlist_enlist_savepoint_CPPFLAGS = $(tests_system_clients_enlist_enlist_calls_CPPFLAGS)
+tests_system_clients_enlist_enlist_savepoint_LDADD = $(tests_system_clients_enlist_enlist_calls_LDADD)

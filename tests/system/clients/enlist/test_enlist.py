@@ -64,7 +64,7 @@ def test_no_connection_is_enlisted_whose_session_the_agent_may_not_end(cluster):
         poll(lambda: says().endswith(": committed\n"), 20, f"with {right}, the transfer commits")
 
 
-@pytest.mark.parametrize("name", ["enlist_calls", "enlist_misuse", "enlist_lost"])
+@pytest.mark.parametrize("name", ["enlist_calls", "enlist_misuse", "enlist_lost", "enlist_savepoint"])
 @pytest.mark.parametrize("role", ["app", "member"])  # The second one is also a member of the agent's work role.
 def test_the_calls_of_a_program(cluster, role, name):
     status, out, errors = cluster.tool(f"tests/system/clients/enlist/{name}", cluster.endpoint,

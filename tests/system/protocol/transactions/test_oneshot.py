@@ -253,12 +253,16 @@ def test_results_that_are_too_large_only_together(cluster):
     assert verdict(run(cluster, large + large[-1:])) == ("TXC_ROLLED_BACK", "TXC_ELIMIT", 3)
 
 
+@pytest.mark.damages
 def test_a_write_that_cannot_be_rolled_back_is_not_repeated(cluster):
-    answers = run_batch(cluster,
-                        [transfer(37), [*transfer(37), ["bank_my", "INSERT INTO note VALUES (1)"]], transfer(37)])
-    assert [(answer["outcome"], answer["native"]) for answer in answers] == [
-        ("TXC_OK", 0), ("TXC_ROLLED_BACK", 1196), ("TXC_OK", 0)]
-    assert len(cluster.mariadb.rows("SELECT n FROM note")) == 1
+    def outcomes(sql):
+        answers = run_batch(cluster, [transfer(37), [*transfer(37), ["bank_my", sql]], transfer(37)])
+        return [answer["outcome"] for answer in answers], len(cluster.mariadb.rows("SELECT n FROM note"))
+
+    assert outcomes("INSERT INTO note VALUES (1)") == (["TXC_OK", "TXC_ROLLED_BACK", "TXC_OK"], 0)
+
+    # The comment hides the table.  The server may also have run the third caller's statements, with such a write.
+    assert outcomes("INSERT /*! */ INTO note VALUES (1)") == (["TXC_OK", "TXC_MIXED", "TXC_HAZARD"], 1)
 
 
 # --- resource managers that must not be prepared early

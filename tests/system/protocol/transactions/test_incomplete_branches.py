@@ -1,0 +1,293 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Branches that MariaDB or MySQL cannot roll back, or rolls back without being asked, get a true answer."""
+import concurrent.futures
+import contextlib
+import os
+
+import pymysql
+import pytest
+
+import txcoord
+from databases import MYSQLD, procedures_of
+from isolation import ERRORS, Statements, ThreeDatabases
+from programs import from_conda, run_tests
+
+pytestmark = pytest.mark.damages
+only_mariadb = pytest.mark.skipif(bool(MYSQLD), reason="MySQL lacks this feature, or refuses it in a branch")
+
+ENGINES = ["MyISAM", "MEMORY", "CSV", *([] if MYSQLD else ["Aria"])]
+WAYS = ["agents", "own"]
+DEBIT, CREDIT = (f"UPDATE entry SET amount = amount {sign} 1 WHERE id = 1" for sign in "-+")
+CONTESTED = "UPDATE entry SET amount = amount + 0 WHERE id = 2"
+HIDDEN = "DO note(1)"  # No text shows that this writes to MyISAM.
+CHECKS_OFF = "SET unique_checks = 0, foreign_key_checks = 0"
+OBJECTS = "".join(f"CREATE TABLE in_{engine} (n INT NOT NULL) ENGINE = {engine};" for engine in ENGINES) + """
+    CREATE TABLE audited (n INT);
+    CREATE TABLE unused (n INT PRIMARY KEY);
+    CREATE TABLE keyed (n INT PRIMARY KEY) ENGINE = MyISAM;
+    CREATE DATABASE rival; CREATE TABLE rival.plain (n INT) ENGINE = MyISAM; CREATE TABLE rival.weight (n INT);
+    CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO in_MyISAM VALUES (1);
+    DELIMITER //
+    CREATE FUNCTION note (n INT) RETURNS INT BEGIN INSERT INTO in_MyISAM VALUES (n); RETURN n; END//
+    CREATE PROCEDURE note_and_fail () BEGIN INSERT INTO keyed VALUES (1); INSERT INTO keyed VALUES (1); END//
+    CREATE PROCEDURE contest_in_savepoint () BEGIN
+        DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK TO inner_work;
+        SAVEPOINT inner_work;
+        UPDATE entry SET amount = amount + 0 WHERE id = 2;
+    END//
+    CREATE PROCEDURE load_twice (turns_checks_off BOOL, second INT) BEGIN
+        DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+        IF turns_checks_off THEN SET unique_checks = 0, foreign_key_checks = 0; END IF;
+        INSERT INTO unused VALUES (1), (second);
+        SET unique_checks = 1, foreign_key_checks = 1;
+    END//"""
+PLAIN_TABLES = ["keyed", *(f"in_{engine}" for engine in ENGINES)]
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with ThreeDatabases("CREATE TABLE entry (id int PRIMARY KEY, amount int)", {"lock_timeout": "300s"}) as cluster:
+        cluster.start()
+        cluster.mariadb.sql("GRANT ALL ON bank.* TO app@localhost;" + OBJECTS)
+        yield cluster
+
+
+@pytest.fixture
+def client(cluster):
+    reset = "DELETE FROM entry; INSERT INTO entry VALUES (1, 50), (2, 50);"
+    cluster.run("bank_pg", reset)
+    cluster.run("bank_my", reset + "".join(f"TRUNCATE {table};" for table in ("unused", *PLAIN_TABLES)))
+    with txcoord.Client(cluster.endpoint) as client, contextlib.ExitStack() as stack:
+        def connect(rm):
+            connection = cluster.connect(rm)
+            stack.callback(close, connection)
+            return connection
+
+        client.connect, client.tries = connect, 0
+        yield client
+
+
+def close(connection):
+    with contextlib.suppress(*ERRORS):  # PyMySQL refuses to close a connection that txcoord has closed.
+        connection.close()
+
+
+def transfer(client, way, *steps, is_alone=False, **options):
+    """Runs a transfer, and then the steps: statements for MariaDB, or functions that get the Statements."""
+    def work(tx):
+        client.tries += 1
+        statements = Statements(tx, client.connect if way == "own" else None)
+        if not is_alone:
+            statements.run("bank_pg", DEBIT)
+        for step in (CREDIT, *steps):
+            _ = step(statements) if callable(step) else statements.run("bank_my", step)
+
+    txcoord.run(client, work, timeout=300, **options)
+
+
+def state(cluster):
+    """Returns both amounts, and the number of rows in tables without transactions."""
+    amounts = [int(cluster.run(rm, "SELECT amount FROM entry WHERE id = 1")[0][0]) for rm in ("bank_pg", "bank_my")]
+    return *amounts, len(cluster.run("bank_my", " UNION ALL ".join(f"SELECT n FROM {name}" for name in PLAIN_TABLES)))
+
+
+def swallowed(sql):
+    def step(statements):
+        with pytest.raises(ERRORS):
+            statements.run("bank_my", sql)
+    return step
+
+
+def conflict(statements):
+    statements.run("bank_pg", "DO $$ BEGIN RAISE serialization_failure; END $$")
+
+
+def deadlock(cluster, client, sql=CONTESTED, then=None):
+    """Returns a step whose statement is the victim of a deadlock, in the first try.  then: follows its error, which the
+    program ignores."""
+    def step(statements):
+        if client.tries > 1:
+            statements.run("bank_my", sql)
+            return
+
+        # InnoDB spares the transaction that has changed more, above all in tables without transactions.
+        with pymysql.connect(unix_socket=cluster.mariadb.socket, user="root", database="bank") as rival, \
+                concurrent.futures.ThreadPoolExecutor() as pool:
+            cursor = rival.cursor()
+            cursor.execute("INSERT INTO rival.weight VALUES (0)" + ", (0)" * 50)
+            cursor.execute("INSERT INTO rival.plain VALUES (0)")
+            cursor.execute(CONTESTED)
+            pool.submit(cursor.execute, CREDIT)
+            try:
+                statements.run("bank_my", sql)
+            except ERRORS:
+                if not then:
+                    raise
+            else:
+                pytest.fail("the branch has survived")
+        with contextlib.suppress(*ERRORS):
+            statements.run("bank_my", then)
+    return step
+
+
+# --- writes that no rollback undoes
+
+
+@pytest.mark.parametrize("sql", [*(f"INSERT INTO in_{engine} VALUES (1)" for engine in ENGINES),
+                                 "replace `bank`.`keyed` SET n = 1", "UPDATE keyed AS k SET k.n = 2",
+                                 "DELETE FROM keyed", "INSERT INTO audited VALUES (1)"])
+def test_an_agent_refuses_the_write_before_it_runs(cluster, client, sql):
+    cluster.run("bank_my", "INSERT INTO keyed VALUES (7)")
+    with pytest.raises(txcoord.Error, match="refused: .* without transactions") as failure:
+        transfer(client, "agents", sql)
+    assert not failure.value.retryable
+
+    with pytest.raises(txcoord.RolledBack, match="refused: .* without transactions"):
+        client.oneshot([("bank_pg", DEBIT), ("bank_my", CREDIT), ("bank_my", sql)])
+    assert state(cluster) == (50, 50, 1) and cluster.run("bank_my", "SELECT n FROM keyed") == [["7"]]
+
+
+@pytest.mark.parametrize("is_alone", [False, True])
+@pytest.mark.parametrize("engine", ENGINES)
+def test_an_enlisted_branch_that_has_written_does_not_commit(cluster, client, engine, is_alone):
+    with pytest.raises(txcoord.Mixed, match="ENGINE=InnoDB") as failure:
+        transfer(client, "own", f"INSERT INTO in_{engine} VALUES (1)", is_alone=is_alone)
+    assert (client.tries, state(cluster)) == (1, (50, 50, 1))
+    assert failure.value.gtrid in cluster.txctl("damage")[1]
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("steps", [[HIDDEN], [HIDDEN, conflict], ["SELECT note(1)", conflict], ["CALL note_and_fail()"],
+                                   ["SAVEPOINT s", HIDDEN, "ROLLBACK TO s"]], ids=range(5))
+def test_a_write_of_a_routine_is_never_called_rolled_back(cluster, client, way, steps):
+    with pytest.raises(txcoord.Mixed, match="ENGINE=InnoDB") as failure:
+        transfer(client, way, *steps)
+    assert (client.tries, state(cluster)) == (1, (50, 50, 1))
+    assert failure.value.gtrid in cluster.txctl("damage")[1]
+
+
+@pytest.mark.parametrize("options", [{}, {"mode": "3pc"}, {"batch": True}], ids=["2pc", "3pc", "batch"])
+@pytest.mark.parametrize("first", [[], [("bank_pg", DEBIT)]], ids=["alone", "second"])
+def test_a_write_in_a_list_is_never_called_rolled_back(cluster, client, first, options):
+    with pytest.raises(txcoord.Mixed, match="ENGINE=InnoDB"):
+        client.oneshot([*first, ("bank_my", CREDIT), ("bank_my", "UPDATE entry SET amount = note(1) WHERE id = 2")],
+                       **options)
+    assert state(cluster) == (50, 50, 1)
+
+
+@pytest.mark.parametrize("then, outcome", [(None, txcoord.Mixed), ("ROLLBACK TO s", txcoord.Hazard),
+                                           ("DO 0", txcoord.Hazard)])
+def test_a_deadlock_after_such_a_write_is_not_tried_again(cluster, client, then, outcome):
+    with pytest.raises(outcome, match="ENGINE=InnoDB"):
+        transfer(client, "own", HIDDEN, "SAVEPOINT s", deadlock(cluster, client, then=then))
+    assert (client.tries, state(cluster)) == (1, (50, 50, 1))
+
+
+@only_mariadb
+def test_a_temporary_table_hides_no_write_from_a_late_rollback(cluster, client):
+    def fail_the_prepare(statements):
+        statements.run("bank_pg", "NOTIFY somebody")
+
+    with pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
+        transfer(client, "own", "CREATE TEMPORARY TABLE t (n INT)", HIDDEN, fail_the_prepare)
+    assert state(cluster) == (50, 50, 1)
+
+
+# --- what only looks like such a write
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_readers_commit(cluster, client, way):
+    cluster.run("bank_my", "".join(f"INSERT INTO {table} VALUES (1);" for table in PLAIN_TABLES))
+    transfer(client, way, *(f"SELECT * FROM {table}" for table in PLAIN_TABLES), "SELECT * FROM keyed FOR UPDATE",
+             "UPDATE keyed JOIN entry ON n = id SET amount = amount + 1", "SELECT n FROM keyed GROUP BY n UNION SELECT 2")
+    assert state(cluster) == (49, 52, len(PLAIN_TABLES))
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("engine", ["InnoDB", "MEMORY", "Aria"])
+def test_a_temporary_table_is_no_obstacle(cluster, client, way, engine):
+    def conflict_once(statements):
+        if client.tries == 1:
+            conflict(statements)
+
+    cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = InnoDB")  # A table of CSV never says that it is empty.
+    try:
+        transfer(client, way, "SAVEPOINT s", f"CREATE TEMPORARY TABLE t (n INT) ENGINE = {engine}",
+                 "INSERT INTO t VALUES (1)", "ROLLBACK TO s", conflict_once)
+    finally:
+        cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = CSV")
+    assert (client.tries, state(cluster)) == (2, (49, 51, 0))
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+def test_a_sequence_is_no_obstacle(cluster, client, way):
+    cluster.run("bank_my", "CREATE OR REPLACE SEQUENCE numbers NOCACHE ENGINE = MyISAM")
+    transfer(client, way, "SELECT NEXTVAL(numbers)", "INSERT INTO unused VALUES (NEXTVAL(numbers))")
+    assert state(cluster) == (49, 51, 0)
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_serializable_reader_may_group_its_rows(client, way):
+    with client.begin(isolation="serializable", read_only=True) as tx:
+        statements = Statements(tx, client.connect if way == "own" else None)
+        statements.run("bank_pg", "SELECT 1")
+        assert statements.run("bank_my", "SELECT DISTINCT amount FROM entry GROUP BY amount UNION SELECT 1") == [50, 1]
+
+
+# --- branches that the server undoes
+
+
+@only_mariadb
+@pytest.mark.parametrize("is_alone", [False, True])
+def test_a_branch_that_a_failed_bulk_insert_has_undone_does_not_commit(cluster, client, is_alone):
+    with pytest.raises(txcoord.RolledBack, match="has undone the whole branch"):
+        transfer(client, "own", CHECKS_OFF, swallowed("INSERT INTO unused VALUES (1), (1)"), CONTESTED,
+                 is_alone=is_alone)
+    assert (client.tries, state(cluster)) == (1, (50, 50, 0))
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("steps", [["SAVEPOINT s", CHECKS_OFF, swallowed("INSERT INTO unused VALUES (1), (1)"),
+                                    swallowed("ROLLBACK TO s")],
+                                   [CHECKS_OFF, "CALL load_twice(FALSE, 1)"], ["CALL load_twice(TRUE, 1)"]],
+                         ids=["savepoint", "handler", "settings of the procedure"])
+def test_a_hidden_failure_of_a_bulk_insert_does_not_commit_either(cluster, client, way, steps):
+    with pytest.raises(txcoord.Error) as failure:
+        transfer(client, way, *steps)
+    assert not failure.value.retryable and state(cluster) == (50, 50, 0)
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_bulk_insert_that_succeeds_commits(cluster, client, way):
+    transfer(client, way, CHECKS_OFF, "CALL load_twice(TRUE, 2)", CHECKS_OFF, "INSERT INTO unused VALUES (3)")
+    assert state(cluster) == (49, 51, 0) and len(cluster.run("bank_my", "SELECT n FROM unused")) == 3
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("sql, then", [(CONTESTED, "ROLLBACK TO s"), ("CALL contest_in_savepoint()", "DO 0")])
+def test_a_deadlock_inside_of_a_savepoint_is_tried_again(cluster, client, way, sql, then):
+    cluster.run("bank_my", "INSERT INTO keyed VALUES (1); INSERT INTO in_MEMORY VALUES (1)")
+    os.utime(f"{cluster.mariadb.data}/bank/keyed.MYD", (0, 1e9))  # This table was changed long ago.
+    transfer(client, way, "SAVEPOINT s", deadlock(cluster, client, sql, then))
+    assert (client.tries, state(cluster)) == (2, (49, 51, 2))
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_the_check_needs_no_function_for_other_engines_than_aria(cluster, client, way):
+    cluster.run("bank_my", f"DROP FUNCTION IF EXISTS {procedures_of('bank')}.txcoord_savepoint_warns")
+    try:
+        transfer(client, way, *(f"SELECT * FROM {table}" for table in PLAIN_TABLES))
+        with pytest.raises(txcoord.Mixed):
+            transfer(client, way, HIDDEN)
+    finally:
+        cluster.mariadb.install(app="app")
+    assert state(cluster) == (49, 51, 1)
+
+
+@pytest.mark.environment
+def test_all_of_this_with_mysql():
+    run_tests(__file__, "-m", "not environment", TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")
