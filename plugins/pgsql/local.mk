@@ -6,6 +6,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/switch.c plugins/pgsql/connection/connection.h plugins/pgsql/connection/conn.c \
 	plugins/pgsql/connection/hosts.c plugins/pgsql/connection/deadline.c \
 	plugins/pgsql/connection/side_connection.c plugins/pgsql/connection/pipe.c plugins/pgsql/connection/cache.c \
+	plugins/pgsql/connection/silence.c \
 	plugins/pgsql/connection/sql_filter.c plugins/pgsql/connection/session.c plugins/pgsql/connection/lock.c \
 	plugins/pgsql/connection/fence.c plugins/pgsql/recovery/recovery.h plugins/pgsql/recovery/finish.c \
 	plugins/pgsql/recovery/markers.c plugins/pgsql/recovery/participants.c plugins/pgsql/recovery/waits.c \

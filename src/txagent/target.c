@@ -120,6 +120,7 @@ txc_rm_branch_options_t job_branch_options (const job_t *self)
     return (txc_rm_branch_options_t){.isolation = self->item->work.isolation,
                                      .read_only = self->item->work.read_only,
                                      .keeps_order = self->item->work.keeps_order,
+                                     .timeout_ms = self->item->work.timeout_ms,
                                      .lock_timeout_ms = self->target->lock_timeout_ms};
 }
 

@@ -43,7 +43,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 
 /* --- the preamble: the statements that are sent before a statement of the application ----- */
 
-enum { S_PREAMBLE_MAX = 7 };
+enum { S_PREAMBLE_MAX = 7, S_PIPELINED_MAX = 32 << 10 };
 enum { S_WRONG_ARGUMENTS = 1210 }; /* ER_WRONG_ARGUMENTS */
 
 typedef struct s_preamble {
@@ -154,8 +154,9 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_preamble_t *pre
 
     /* A CALL waits for the answer to the preamble.  If the preamble failed, the procedure would run outside
      * of the branch, where it could commit.  No other statement can commit, so the others share a round trip
-     * with the preamble. */
-    bool together = MY_PIPELINE && verdict->kind != MY_CALLS;
+     * with the preamble.  A large one does not: while the preamble waits for a lock, the server reads
+     * nothing, and TCP would take it for dead. */
+    bool together = MY_PIPELINE && verdict->kind != MY_CALLS && statement->size < S_PIPELINED_MAX;
     if (!together && (rc = s_preamble_run (conn, preamble, error)) != 0)
         return s_failed (rc);
     if (together && s_preamble_send (conn, preamble, error) != 0)

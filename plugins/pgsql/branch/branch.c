@@ -67,6 +67,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->refuses_writes = options->read_only;
     conn->keeps_order = options->keeps_order;
     conn->lock_timeout_ms = options->lock_timeout_ms;
+    conn->is_long = options->timeout_ms > PG_AGENT_SILENCE_MS;
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->has_untried_sql = conn->has_savepoint = false;
     conn->is_snapshot = false;
@@ -132,10 +133,13 @@ void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
 {
     char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
     s_name_session (conn, name);
-    const char *params[] = {conn->gid, name, pg_int8 (conn->lock_timeout_ms, timeout)};
+    const char *params[] = {conn->gid, name,
+                            conn->lock_timeout_ms ? pg_int8 (conn->lock_timeout_ms, timeout) : NULL};
 
     pg_send_own (conn, begin, 0, NULL);
-    if (conn->lock_timeout_ms)
+    if (conn->is_long)
+        pg_send_own (conn, PG_OPEN_LONG, 3, params);
+    else if (conn->lock_timeout_ms)
         pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
     else
         pg_send_own (conn, PG_OPEN, 2, params);
@@ -159,7 +163,9 @@ static int s_send_open_without_snapshot (txc_rm_conn_t *conn, unsigned begin)
         snprintf (sql, sizeof sql, "SET LOCAL %s = $txc$%s$txc$", settings[i][0], settings[i][1]);
         pg_send_sql (conn, sql, 0, NULL);
     }
-    return 1 + n;
+    if (conn->is_long)
+        pg_send_sql (conn, "SET LOCAL tcp_user_timeout = 0", 0, NULL);
+    return 1 + n + conn->is_long;
 }
 
 /* Returns the first error of the n commands that begin the branch, or NULL.  The caller clears it. */

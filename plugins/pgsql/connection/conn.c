@@ -279,6 +279,8 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);
+    if (status == TXC_RM_OK && account != TXC_RM_RECOVERY)
+        pg_allow_pauses (pg);
     if (status == TXC_RM_OK)
         conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0);
     if (status == TXC_RM_OK && conn->wire < 0)

@@ -108,6 +108,7 @@ typedef enum pg_own {
     PG_BEGIN_READ_ONLY = PG_BEGIN + 4, /* + txc_isolation_t */
     PG_OPEN = PG_BEGIN_READ_ONLY + 4,  /* sets the branch's gid and settings */
     PG_OPEN_WITH_TIMEOUT,              /* also sets lock_timeout */
+    PG_OPEN_LONG,                      /* also turns tcp_user_timeout off */
     PG_HAS_WRITTEN, /* true if the branch has written; fails if the open transaction is not the branch */
     PG_MARK,        /* inserts the marker, and makes the end of the branch durable */
     PG_MARK_SERIALIZABLE, /* the same for a branch with keeps_order */
@@ -168,6 +169,7 @@ struct txc_rm_conn {
     int refuses_writes; /* the option read_only of the branch */
     bool keeps_order;   /* see txc_rm_branch_options_t */
     uint32_t lock_timeout_ms;
+    bool is_long; /* the branch's program may leave a result unread for longer than PG_AGENT_SILENCE_MS */
     bool is_snapshot;
     bool doomed; /* a result was refused, or data was incomplete, so the branch can only be rolled back */
     bool has_savepoint;   /* the branch has sent a SAVEPOINT */
@@ -258,6 +260,18 @@ bool pg_flush (PGconn *pg);
 
 void pg_cancel (txc_rm_conn_t *conn);
 void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
+
+/* --- silence.c ------------------------------------------------------ */
+
+/* Lets a connection outlive a server that does not read for a while. */
+void pg_allow_pauses (PGconn *pg);
+
+/* Shuts the socket down if the server's machine has been silent for the time of tcp_user_timeout.  waited_ms:
+ * how long the plugin has been waiting for the socket. */
+void pg_end_if_silent (PGconn *pg, uint64_t waited_ms);
+
+/* After this time, the server gives up an agent that takes none of its data. */
+enum { PG_AGENT_SILENCE_MS = 60000 }; /* see S_SERVER_OPTIONS in conn.c */
 
 /* --- pipe.c --------------------------------------------------------- */
 

@@ -15,10 +15,15 @@ void pg_sleep_ms (uint32_t ms)
 
 bool pg_wait (PGconn *pg, short events, uint64_t until_ms)
 {
-    uint64_t now = waiting_now_ms();
-    if (PQsocket (pg) < 0 || now >= until_ms)
-        return false;
-    return waiting_for (PQsocket (pg), events, until_ms == UINT64_MAX ? -1 : (int) (until_ms - now));
+    enum { LOOK_MS = 1000 };
+    uint64_t began_ms = waiting_now_ms();
+    for (uint64_t now = began_ms; PQsocket (pg) >= 0 && now < until_ms; now = waiting_now_ms()) {
+        if (now > began_ms)
+            pg_end_if_silent (pg, now - began_ms);
+        if (waiting_for (PQsocket (pg), events, until_ms - now < LOOK_MS ? (int) (until_ms - now) : LOOK_MS))
+            return true;
+    }
+    return false;
 }
 
 /* Reserves some of the agent's memory for a row that is arriving.  libpq does not tell the size of a row in

@@ -71,6 +71,8 @@ enum { S_ANSWER_MS = 10000 };
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
+    [PG_OPEN_LONG] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true),"
+                            " pg_catalog.set_config('tcp_user_timeout', '0', true)",
     [PG_HAS_WRITTEN] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
     [PG_MARK] = "SELECT " S_MARK,
     [PG_MARK_SERIALIZABLE] = "SELECT txcoord.mark_serializable(" S_MARK ", $11)",

@@ -325,6 +325,7 @@ typedef struct txc_rm_branch_options {
      * plugin has `validate`, it never commits in one phase.  Only a plugin with `can_keep_order` gets this
      * option. */
     bool keeps_order;
+    uint32_t timeout_ms; /* what is left of the transaction's time; 0: not known */
 } txc_rm_branch_options_t;
 
 typedef enum txc_rm_end {
