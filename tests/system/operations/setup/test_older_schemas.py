@@ -45,7 +45,8 @@ def drop_the_repair(cluster):
 
 def return_to_0_6(cluster):
     cluster.postgres.rows("CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1'")
-    cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_version_3")
+    for name in "version_3", "check_branch", "check_rollback":
+        cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_{name}")
 
 
 def return_to_0_5(cluster):

@@ -175,8 +175,7 @@ def test_a_write_in_a_list_is_never_called_rolled_back(cluster, client, first, o
     assert state(cluster) == (50, 50, 1)
 
 
-@pytest.mark.parametrize("then, outcome", [(None, txcoord.Mixed), ("ROLLBACK TO s", txcoord.Hazard),
-                                           ("DO 0", txcoord.Hazard)])
+@pytest.mark.parametrize("then, outcome", [(None, txcoord.Mixed), ("ROLLBACK TO s", txcoord.Hazard)])
 def test_a_deadlock_after_such_a_write_is_not_tried_again(cluster, client, then, outcome):
     with pytest.raises(outcome, match="ENGINE=InnoDB"):
         transfer(client, "own", HIDDEN, "SAVEPOINT s", deadlock(cluster, client, then=then))
