@@ -43,10 +43,10 @@ TRIPS = {
     "django": {"both": (8, 4, 12), "only_pg": (5, 0, 5), "only_my": (4, 3, 7)},
 }
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
-MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
+MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
-STATEMENTS = {"libpq_libmariadb": (12, 6), "jdbc": (12, 6), "psycopg_mysqlclient": (12, 6), "psycopg_aiomysql": (12, 6),
-              "go_pq": (10, 6), "go_pgx": (10, 6), "sqlalchemy": (15, 8), "django": (15, 6)}
+STATEMENTS = {"libpq_libmariadb": (12, 7), "jdbc": (12, 7), "psycopg_mysqlclient": (12, 7), "psycopg_aiomysql": (12, 7),
+              "go_pq": (10, 7), "go_pgx": (10, 7), "sqlalchemy": (15, 9), "django": (15, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
