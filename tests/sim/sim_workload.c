@@ -443,10 +443,12 @@ static const char *s_wrong_reason (const sim_slot_t *slot, const errinfo_t *reas
 {
     if (slot->lacks_receipt && reason->code == TXC_ERM)
         return "invites another try, although a call may have committed";
-    if (slot->was_refused && !slot->lacks_receipt)
-        return reason->code == TXC_EREFUSED ? NULL : "hides that the program's own COMMIT was refused";
-    if (slot->was_refused)
-        return NULL;
+    if (slot->was_refused) { /* A call without a receipt changes the code, which is not retryable either. */
+        bool is_final = reason->code == TXC_EREFUSED || (reason->code == TXC_ECALL && slot->has_exported);
+        return is_final && strstr (reason->text, "own COMMIT")
+                   ? NULL
+                   : "hides that the program's own COMMIT was refused";
+    }
     if (slot->script.is_canceled && reason->code != TXC_ECANCELED)
         return "hides the cancellation";
     if (slot->script.failure && !slot->has_exported && reason->native != slot->script.failure)
