@@ -150,7 +150,8 @@ END;
 -- InnoDB can undo a branch, and leave it active.  Its marker is then gone.
 --
 -- A rollback to a new savepoint undoes nothing, but warns if the branch has changed a table without transactions.  It
--- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.
+-- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.  The
+-- library then learns more from a rollback, and only the agent, which gives no marker, gets an error.
 CREATE PROCEDURE txcoord_check_branch (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
 READS SQL DATA SQL SECURITY DEFINER
 BEGIN
@@ -174,6 +175,9 @@ BEGIN
         IF NOT {may_have_temporary_tables} THEN
             SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
                 MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
+        ELSEIF rm_id IS NULL THEN
+            SIGNAL SQLSTATE 'TXC12' SET MYSQL_ERRNO = 31007,
+                MESSAGE_TEXT = 'txcoord: the branch may have written to a table without transactions';
         END IF;
     END IF;
 END;

@@ -267,6 +267,7 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
         my_note_writes (conn, MY_WROTE_ROWS);
     if (outcome->rows)
         conn->awaits_report = true;
+    conn->has_called = kind == MY_CALLS;
     if (conn->engines == MY_ENGINES_CHECKED)
         conn->engines = MY_ENGINES_SUSPECT;
 

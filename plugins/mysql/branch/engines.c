@@ -174,6 +174,13 @@ static int s_call (txc_rm_conn_t *conn, const my_steps_t *steps)
     return rc;
 }
 
+static int s_look_at_tables (txc_rm_conn_t *conn, bool has_warned)
+{
+    my_steps_t steps = {0};
+    my_sql_check_rollback (&steps, conn->schema, has_warned, waiting_now_ms() - conn->began_ms);
+    return s_call (conn, &steps);
+}
+
 bool my_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->engines != MY_ENGINES_SUSPECT)
@@ -184,8 +191,11 @@ bool my_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     my_steps_t steps = {0};
     my_sql_check_branch (&steps, conn->schema, NULL);
 
-    /* The procedure passes a session with temporary tables, and the witness is not the application's. */
-    int rc = conn->has_witness ? MY_POSSIBLE_LASTING_WRITE : s_call (conn, &steps);
+    /* The write may have been to a temporary table, so the other tables must tell.  Only after a procedure
+     * do those count that have no time of their last change. */
+    int rc = s_call (conn, &steps);
+    if (rc == MY_POSSIBLE_LASTING_WRITE && !conn->has_witness)
+        rc = s_look_at_tables (conn, conn->has_called);
     conn->engines = MY_ENGINES_CHECKED;
     if (rc != 0)
         my_fail_lasting (conn, rc == MY_LASTING_WRITE, error);
@@ -216,9 +226,7 @@ static void s_warning_row (void *arg, char **values, const unsigned long *sizes)
 /* The server has rolled the branch back by itself.  That has also cleared its report. */
 static void s_check_rollback (txc_rm_conn_t *conn, bool has_warned, txc_rm_error_t *error)
 {
-    my_steps_t steps = {0};
-    my_sql_check_rollback (&steps, conn->schema, has_warned, waiting_now_ms() - conn->began_ms);
-    int rc = s_call (conn, &steps);
+    int rc = s_look_at_tables (conn, has_warned);
     if (rc == MY_POSSIBLE_LASTING_WRITE || (rc != 0 && has_warned))
         my_fail_lasting (conn, rc == MY_LASTING_WRITE, error);
 }

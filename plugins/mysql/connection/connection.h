@@ -305,6 +305,7 @@ struct txc_rm_conn {
     uint64_t began_ms;
     my_writes_t writes;
     my_engines_t engines;
+    bool has_called;       /* the application's last statement was a CALL */
     bool failed;           /* a statement has failed, so the branch votes no */
     bool can_undo_failure; /* the branch has a savepoint, and the server has undone each failed statement */
     /* The server appends a report of the session's state to each OK packet, but not to an answer with rows.

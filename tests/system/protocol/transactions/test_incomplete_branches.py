@@ -183,12 +183,13 @@ def test_a_deadlock_after_such_a_write_is_not_tried_again(cluster, client, then,
 
 
 @only_mariadb
-def test_a_temporary_table_hides_no_write_from_a_late_rollback(cluster, client):
+@pytest.mark.parametrize("way", WAYS)
+def test_a_temporary_table_hides_no_write(cluster, client, way):
     def fail_the_prepare(statements):
         statements.run("bank_pg", "NOTIFY somebody")
 
     with pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
-        transfer(client, "own", "CREATE TEMPORARY TABLE t (n INT)", HIDDEN, fail_the_prepare)
+        transfer(client, way, "CREATE TEMPORARY TABLE t (n INT)", HIDDEN, fail_the_prepare)
     assert state(cluster) == (50, 50, 1)
 
 
@@ -199,7 +200,8 @@ def test_a_temporary_table_hides_no_write_from_a_late_rollback(cluster, client):
 def test_readers_commit(cluster, client, way):
     cluster.run("bank_my", "".join(f"INSERT INTO {table} VALUES (1);" for table in PLAIN_TABLES))
     transfer(client, way, *(f"SELECT * FROM {table}" for table in PLAIN_TABLES), "SELECT * FROM keyed FOR UPDATE",
-             "UPDATE keyed JOIN entry ON n = id SET amount = amount + 1", "SELECT n FROM keyed GROUP BY n UNION SELECT 2")
+             "UPDATE keyed JOIN entry ON n = id SET amount = amount + 1",
+             "SELECT n FROM keyed GROUP BY n UNION SELECT 2")
     assert state(cluster) == (49, 52, len(PLAIN_TABLES))
 
 
