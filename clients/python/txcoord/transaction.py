@@ -77,6 +77,11 @@ def _blocks(data: Iterable[Union[bytes, str]]) -> Iterator[bytes]:
     yield bytes(block)
 
 
+def _info_of(error: BaseException, rm: str) -> ErrorInfo:
+    """Describes an error of MariaDB or MySQL for the library."""
+    return ErrorInfo(Code.ERM, server_number(error), b"", rm.encode(), database_text(error).encode())
+
+
 def _is_of_framework(error: BaseException) -> bool:
     """True for the errors with which Django and SQLAlchemy refuse to go on after a failure."""
     return type(error).__name__ in ("TransactionManagementError", "PendingRollbackError")
@@ -169,7 +174,7 @@ class Transaction:
                 self._note_rollback(code)
                 if code in (Code.MIXED, Code.HAZARD):
                     self.mixed_error = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
-                info: ErrorInfo = lib.txc_tx_error(self._handle)
+                info = self._reason()
                 self._forbids_retry = info.code == Code.ECALL
                 self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
@@ -177,8 +182,16 @@ class Transaction:
         """Makes the error with which a server has rolled a branch back the reason.  The caller holds the lock."""
         for one in self.enlisted:
             if (abort := one.driver.watcher.abort) and one.is_held and self._handle.value and self.outcome is None:
-                cause = ErrorInfo(Code.ERM, server_number(abort), b"", b"", database_text(abort).encode())
-                lib.txc_tx_enlist_failed(self._handle, one.rm.encode(), byref(cause))
+                lib.txc_tx_enlist_failed(self._handle, one.rm.encode(), byref(_info_of(abort, one.rm)))
+
+    def _reason(self) -> ErrorInfo:
+        """Returns the library's error.  Where that says only that a branch is gone, returns the server's own."""
+        info: ErrorInfo = lib.txc_tx_error(self._handle)
+        if info.code != Code.EBRANCH or info.native or info.sqlstate:
+            return info
+        aborts = (one.driver.watcher.abort for one in self.enlisted if one.rm == text(info.rm))
+        abort = next(filter(None, aborts), None)
+        return info if abort is None else _info_of(abort, text(info.rm))
 
     def _note_rollback(self, code: int) -> None:
         """Notes the result of txc_tx_rollback.
@@ -280,7 +293,7 @@ class Transaction:
 
     def _error(self, code: Optional[int] = None, first: Optional[int] = None) -> BaseException:
         """first: after a list, the index that its first statement has for the program."""
-        info: ErrorInfo = lib.txc_tx_error(self._handle)
+        info = self._reason()
         error = make_error(info, self.gtrid, code)
         index = lib.txc_tx_report(self._handle).contents.failed_statement
         is_of_this_list = first is not None and info.code != Code.EBRANCH  # That code follows an earlier failure.
