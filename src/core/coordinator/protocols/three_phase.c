@@ -463,6 +463,8 @@ static void s_on_answer (leadership_t *self, gtx_t *gtx, const msg_t *message)
         /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
         if (s_believes (self, gtx, message))
             s_learn (self, gtx, message->participant.vote);
+        else if (gtx->state == GTX_PRECOMMITTING && log_trust (self->trust, &gtx->gtrid) < TRUST_UNCHECKED)
+            s_terminate (self, gtx); /* PreCommit has no time-out, and would hold snapshots back for ever. */
         else if (!message->participant.is_refusal)
             heuristic_tell_if_torn (self, gtx, &gtx->branches[index]);
         return;

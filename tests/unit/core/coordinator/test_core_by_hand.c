@@ -97,6 +97,29 @@ static void commits_against_the_participants_abort_are_told_mixed (void **state)
     assert_int_equal (s_told(), TXC_MIXED);
 }
 
+static void a_precommit_whose_abort_cannot_be_recorded_does_not_run_for_ever (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restart_questioned (s_gtrid (2));
+    s_accept (B);
+    marker_t other = marker_of (&(gtrid_t){CLUSTER, w.session, 2, MODE_2PC, false}, 77, MARKER_COMMITTED);
+    s_request (A, &other, 1);
+    s_ask (MSG_COMMIT, gtrid, s_executed);
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    s_vote (B, gtrid, VOTE_YES, LOCK);
+    s_expect (MSG_PRE_DECIDE);
+
+    msg_t aborted = s_about (MSG_PARTICIPANT_STATE, B, gtrid);
+    aborted.participant = (msg_participant_t){.final = true, .vote = VOTE_NO};
+    s_send (AGENT, aborted);
+    s_pass (30000);
+    s_pass (30000);
+    assert_null (s_sent (MSG_PRE_DECIDE));
+    assert_null (s_sent (MSG_TERMINATE));
+}
+
 static int s_told_after_resolve (uint64_t n, uint32_t n_shown)
 {
     const branch_ref_t shown[] = {{.rm = "bank_a", .token = 10, .marked = true},
@@ -201,6 +224,7 @@ int main (void)
         TEST (opposite_ends_before_the_decision_are_told_mixed),
         TEST (a_missing_branch_alone_is_not_told_mixed),
         TEST (commits_against_the_participants_abort_are_told_mixed),
+        TEST (a_precommit_whose_abort_cannot_be_recorded_does_not_run_for_ever),
         TEST (an_operators_commit_tells_the_application_what_is_known),
         TEST (a_new_leader_that_misses_one_branch_waits_for_the_others),
         TEST (a_yes_during_the_abort_is_waited_for),
