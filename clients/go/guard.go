@@ -3,6 +3,7 @@
 package txcoord
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"strings"
@@ -14,7 +15,6 @@ const (
 	changedRow         = 1020
 	lockTimeOut        = 1205
 	deadlock           = 1213
-	noSavepoint        = 1305
 	lateSetTransaction = 1568
 )
 
@@ -29,7 +29,6 @@ type Guard struct {
 	isIdle  func() bool           // tells that the driver sees no transaction; nil if it hides that
 	hasLeft atomic.Bool           // isIdle has been true
 	stopped atomic.Pointer[error] // why the branch takes no more statements
-	timeOut atomic.Pointer[error] // of the latest statement, if that has waited too long for a lock
 }
 
 // Guard returns the Guard of the branch in the resource manager rm, or nil if no such branch has begun. It is valid
@@ -62,22 +61,30 @@ func (g *Guard) Before(text string) error {
 
 // After takes the error of a statement, which can be nil, and returns the error for the program.
 func (g *Guard) After(err error) error {
-	before := g.timeOut.Swap(nil)
 	if err == nil {
 		return nil
 	}
 	switch server := replyOf(err); {
-	case server.Number == deadlock || server.Number == changedRow:
+	case server.Number == deadlock, server.Number == changedRow, server.Number == lockTimeOut && g.rollsBackOnTimeOut():
 		return g.stop(err) // InnoDB has rolled the whole transaction back, and has dropped its savepoints.
-	case server.Number == lockTimeOut:
-		g.timeOut.Store(&err)
-	case server.Number == noSavepoint && before != nil:
-		return g.stop(*before) // With innodb_rollback_on_timeout, it does the same after a time-out.
 	case server.Number == lateSetTransaction,
 		server.SQLState == "25001" && strings.Contains(server.Error, "SET TRANSACTION"):
 		return fmt.Errorf("the branch has already begun, so ask for its level in Client.Isolation: %w", err)
 	}
 	return err
+}
+
+// rollsBackOnTimeOut asks the server, right after a statement has failed.
+func (g *Guard) rollsBackOnTimeOut() bool {
+	own, _ := belowWrappers(g.branch.loan.Conn)
+	conn, ok := own.(bareConn)
+	if !ok {
+		return false // The commit notices such a rollback, too.
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), g.branch.tx.deadline)
+	defer cancel()
+	row, err := runBare(ctx, conn, "SELECT @@innodb_rollback_on_timeout + 0", true)
+	return err == nil && len(row) == 1 && row[0] == "1"
 }
 
 // stop gives all later statements this reason, and leaves the transaction only a rollback.

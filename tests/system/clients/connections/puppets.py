@@ -160,9 +160,9 @@ class Session:
 
 
 @contextlib.contextmanager
-def stage(postgres=()):
+def stage(postgres=(), mariadb=()):
     """A cluster with txgate, and the tables t and held.  cluster.other has a Session in each database."""
-    settings = {"lease": "30s", "postgres": ["autovacuum=off", *postgres]}
+    settings = {"lease": "30s", "postgres": ["autovacuum=off", *postgres], "mariadb": mariadb}
     with jdbc_cluster(rows=1, agents=("both",), settings=settings) as cluster:
         cluster.ports = {database: int(re.search(r":(\d+)/", cluster.properties[name])[1])
                          for database, name in zip(DATABASES, ("test.postgres", "test.mariadb"))}

@@ -152,9 +152,7 @@ final class ConnectionHandle {
             }
             try {
                 if (runs) held.requireLevel(requiredLevel());
-                Object result = forward(self, method, args);
-                if (runs) held.noteSuccess();
-                return result;
+                return forward(self, method, args);
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);

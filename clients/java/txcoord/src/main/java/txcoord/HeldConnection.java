@@ -23,7 +23,7 @@ abstract class HeldConnection {
             "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
     /** Error numbers of MariaDB and MySQL. The drivers of PostgreSQL have none. */
     private static final int CHANGED_ROW = 1020, LOCK_TIME_OUT = 1205, DEADLOCK = 1213, READ_ONLY_SERVER = 1290,
-            NO_SAVEPOINT = 1305, LATE_SET_TRANSACTION = 1568;
+            LATE_SET_TRANSACTION = 1568;
 
     final TxcTransaction tx;
     final DataSource pool;
@@ -39,8 +39,6 @@ abstract class HeldConnection {
     volatile Statement running;
     /** Why the connection takes no more statements of the program, or null. */
     private SQLException stopped;
-    /** The failure of the program's latest statement, or null. */
-    private SQLException lastFailure;
     /** The server has refused a write. A former primary would do that again, to the connection's next user. */
     private boolean isOnReadOnlyServer;
     /** The connection is known to have at least this level. */
@@ -104,10 +102,6 @@ abstract class HeldConnection {
         return null;
     }
 
-    final void noteSuccess() {
-        lastFailure = null;
-    }
-
     /** Takes note of a failed call, and returns the exception that the program gets for it. */
     SQLException explain(SQLException failure) {
         if (tx.isOver()) {
@@ -115,16 +109,12 @@ abstract class HeldConnection {
             over.addSuppressed(failure);
             return over;
         }
-        SQLException before = lastFailure;
-        lastFailure = failure;
         int number = failure.getErrorCode();
         String state = failure.getSQLState();
 
         // InnoDB has rolled the whole transaction back, and has dropped its savepoints.
-        if (number == DEADLOCK || number == CHANGED_ROW) return stop(failure);
-        // With innodb_rollback_on_timeout, it does the same after a time-out. Only the missing savepoint shows that.
-        if (number == NO_SAVEPOINT && before != null && before.getErrorCode() == LOCK_TIME_OUT) {
-            return stop(new SQLTransactionRollbackException(before.getMessage(), "40001", LOCK_TIME_OUT, before));
+        if (number == DEADLOCK || number == CHANGED_ROW || number == LOCK_TIME_OUT && rollsBackOnTimeOut()) {
+            return stop(failure);
         }
 
         if ("25006".equals(state) && isReadOnly()) {
@@ -136,6 +126,14 @@ abstract class HeldConnection {
         boolean isLate = "25001".equals(state) && String.valueOf(failure.getMessage()).contains("SET TRANSACTION");
         if (!isLate && number != LATE_SET_TRANSACTION) return failure;
         return new SQLException(failure.getMessage() + ": " + TxcTransaction.ASK_AT_BEGIN, state, number, failure);
+    }
+
+    private boolean rollsBackOnTimeOut() {
+        try (Statement statement = driverOf(connection).createStatement()) {
+            return !JdbcBranch.lastRow(statement, "SELECT @@innodb_rollback_on_timeout + 0").equals(List.of("0"));
+        } catch (SQLException e) {
+            return true; // The connection is lost, with the same result.
+        }
     }
 
     /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
