@@ -257,7 +257,9 @@ class Django(Framework):
         return run(connections[database], sql)
 
 
-def answer_for(error):
+def answer_for(verb, error):
+    if isinstance(error, txcoord.RolledBack) and verb in ("query", "exec"):
+        return f"error {error.sqlstate}"
     if isinstance(error, txcoord.RolledBack):
         return "retry" if error.retryable else f"rolled back {error.sqlstate}"
     if isinstance(error, txcoord.OutcomeError):
@@ -275,7 +277,7 @@ def main(endpoint, kind, *drivers):
         try:
             answer = getattr(puppet, verb)(*arguments) or []
         except Exception as error:
-            answer = f"{answer_for(error)}\t{error!r}".replace("\n", " ")
+            answer = f"{answer_for(verb, error)}\t{error!r}".replace("\n", " ")
         print(answer if isinstance(answer, str) else " ".join(map(str, ["ok", *answer])), flush=True)
 
 

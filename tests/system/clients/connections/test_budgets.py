@@ -45,8 +45,8 @@ TRIPS = {
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
-STATEMENTS = {"libpq_libmariadb": (12, 7), "jdbc": (12, 7), "psycopg_mysqlclient": (12, 7), "psycopg_aiomysql": (12, 7),
-              "go_pq": (10, 7), "go_pgx": (10, 7), "sqlalchemy": (15, 9), "django": (15, 7)}
+STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
+              "go_pq": (11, 7), "go_pgx": (11, 7), "sqlalchemy": (16, 9), "django": (16, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")

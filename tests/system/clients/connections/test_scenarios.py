@@ -3,6 +3,7 @@
 
 After each scenario, the connections must be as they were: the same sessions and settings, and no open transaction.
 """
+import re
 from typing import NamedTuple
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from cases import slow_except
 from cluster import poll
 from databases import MYSQLD
-from puppets import CLIENTS, DATABASES, GO, reset, stage
+from puppets import CLIENTS, DATABASES, reset, stage
 
 pytestmark = pytest.mark.damages
 
@@ -20,7 +21,7 @@ class Scenario(NamedTuple):
     The program enlists a database at its first use, and goes on after errors."""
 
     steps: list
-    answer: str
+    answer: str  # a pattern
     data: str  # n of row 1 in PostgreSQL and in MariaDB
     end: str = "commit"
     settings: tuple = ()
@@ -30,6 +31,7 @@ ADD, READ = "UPDATE t SET n = n + 1 WHERE id = 1", "SELECT n FROM t WHERE id = 1
 P, M = f"run pg {ADD} -> ok 1", f"run my {ADD} -> ok 1"
 DUPLICATE = "run my INSERT INTO t VALUES (1, 0) -> error 1062"
 PG_ERROR = "run pg SELECT 1 / 0 -> error 22012"
+REFUSED = "rolled back( [0-9A-Z]{5})?"  # Each client has its own code for this.
 REPEATABLE = "run pg SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"
 # InnoDB rolls back the transaction that has changed fewer rows.
 DEADLOCK = ["other my BEGIN", "other my INSERT INTO t VALUES " + ", ".join(f"({i}, 0)" for i in range(10, 60)),
@@ -37,15 +39,17 @@ DEADLOCK = ["other my BEGIN", "other my INSERT INTO t VALUES " + ", ".join(f"({i
             "resume my -> error 1213", "other my ROLLBACK"]
 
 SCENARIOS = {
-    # txcoord's own SQL takes no snapshot.  The first scenario is also each client's first transaction.
+    # No transaction commits with a snapshot from before its wait.  The first scenario is also each client's first one.
     "a read after a wait for a row": Scenario(
         ["other my BEGIN", f"other my {ADD}", f"wait my {READ} FOR UPDATE", "other my COMMIT", "resume my -> ok 1",
          f"run my {READ} -> ok 1", P], "committed", "1/1"),
     "a read after a wait for a table": Scenario(
+        ["other pg BEGIN", f"other pg {ADD}", "wait pg LOCK TABLE t", "other pg COMMIT", "resume pg",
+         f"run pg {READ} -> ok 1", P, M], "committed", "2/1"),
+    "an old read after a wait for a table": Scenario(
         ["session pg SET default_transaction_isolation = 'repeatable read'", "other pg BEGIN", f"other pg {ADD}",
-         "wait pg LOCK TABLE t", "other pg COMMIT", "resume pg", f"run pg {READ} -> ok 1", P, M], "committed", "2/1"),
-    "an isolation level as SQL": Scenario(
-        [REPEATABLE, P, M, "run pg SHOW transaction_isolation -> ok repeatable read"], "committed", "1/1"),
+         "wait pg LOCK TABLE t", "other pg COMMIT", "resume pg", f"run pg {READ} -> ok 0", M], "retry", "1/0"),
+    "an isolation level as SQL": Scenario([f"{REPEATABLE} -> error 25001", M], REFUSED, "0/0"),
 
     "a transfer": Scenario([P, M], "committed", "1/1"),
     "a rollback": Scenario([P, M], "rolled back", "0/0", end="rollback"),
@@ -62,21 +66,30 @@ SCENARIOS = {
         ["other my BEGIN", "other my SELECT id FROM held FOR UPDATE", P, "run my SAVEPOINT a",
          f"run my SELECT id FROM held FOR UPDATE NOWAIT -> error {3572 if MYSQLD else 1205}", "run my ROLLBACK TO a", M,
          "other my COMMIT"], "committed", "1/1"),
+    "a failed NOWAIT and an unknown savepoint": Scenario(
+        ["other my BEGIN", "other my SELECT id FROM held FOR UPDATE", P, M,
+         "run my SELECT id FROM held FOR UPDATE NOWAIT -> error", "run my ROLLBACK TO a -> error 1305",
+         "other my COMMIT"], "committed", "1/1"),
     "an error in PostgreSQL": Scenario([P, M, PG_ERROR], "rolled back 25P02", "0/0"),
     "an error in PostgreSQL and a rollback": Scenario([P, M, PG_ERROR], "rolled back", "0/0", end="rollback"),
     "an error in PostgreSQL and ROLLBACK TO": Scenario(
         ["run pg SAVEPOINT a", PG_ERROR, "run pg ROLLBACK TO a", P, M], "committed", "1/1"),
     "a deadlock": Scenario([P, M, *DEADLOCK], "retry", "0/0"),
     "a deadlock before more work": Scenario([P, M, *DEADLOCK, f"run my {ADD} -> error"], "retry", "0/0"),
+    "a deadlock in a savepoint": Scenario(
+        [P, M, "run my SAVEPOINT a", *DEADLOCK, "run my ROLLBACK TO a -> error"], "retry", "0/0"),
     "a deadlock in one database": Scenario([M, *DEADLOCK], "retry", "0/0"),
 
-    # A branch that the program has ended is never called "rolled back".
+    # The program cannot end its branch.  Only libpq lets its ROLLBACK reach the server.  In Python, the branch
+    # stays open for later statements, until it rolls back.
     "ROLLBACK as SQL in MariaDB": Scenario([P, M, "run my ROLLBACK -> error 1399", M], "committed", "1/2"),
-    "COMMIT as SQL": Scenario([P, M, "run pg COMMIT"], "mixed", "1/0"),
-    "COMMIT as SQL and a rollback": Scenario([P, M, "run pg COMMIT"], "mixed", "1/0", end="rollback"),
-    "COMMIT as SQL and a failed transaction": Scenario([P, M, "run pg COMMIT AND CHAIN", PG_ERROR], "mixed", "1/0"),
-    # Some drivers send a new BEGIN before the last statement.
-    "ROLLBACK as SQL in PostgreSQL": Scenario([P, M, "run pg ROLLBACK", P], "hazard", "1/0 or 0/0"),
+    "COMMIT as SQL": Scenario([P, M, "run pg BEGIN", "run pg COMMIT -> error"], REFUSED, "0/0"),
+    "COMMIT as SQL and a rollback": Scenario([P, M, "run pg COMMIT -> error"], "rolled back", "0/0", end="rollback"),
+    "COMMIT as SQL before more work": Scenario(
+        [P, M, "run pg COMMIT AND CHAIN -> error", f"run pg {ADD} -> error or ok"], REFUSED, "0/0"),
+    "ROLLBACK as SQL in PostgreSQL": Scenario(
+        [P, M, "run pg ROLLBACK -> error or ok", f"run pg {ADD} -> error or ok"], REFUSED, "0/0"),
+
     "a lost session": Scenario([P, M, "kill pg"], "retry", "0/0"),
     "a reconnect": Scenario(
         [P, M, "kill my", "ping my", f"run my {ADD} -> error"], "retry", "0/0", settings=("reconnect",)),
@@ -112,7 +125,7 @@ class Play:
         command, _, expected = text.partition(" -> ")
         verb, *arguments = command.split(" ", 2)
         answer = getattr(self, verb)(*arguments)
-        assert answer is None or (expected or "ok") in (answer, answer.split()[0]), text
+        assert answer is None or {*(expected or "ok").split(" or ")} & {answer, answer.split()[0]}, text
 
     def _send(self, database, sql):
         if not self.enlisted:
@@ -169,9 +182,9 @@ def play(puppet, scenario):
     running = Play(puppet)
     for step in scenario.steps:
         running.step(step)
-    is_torn = scenario.answer in ("mixed", "hazard") and puppet.client in ("jdbc", *GO)
-    assert puppet.ask(scenario.end) == ("torn" if is_torn else scenario.answer)
-    assert "/".join(str(session.run(READ)[0]) for session in others) in scenario.data.split(" or ")
+    answer = puppet.ask(scenario.end)
+    assert re.fullmatch(scenario.answer, answer), answer
+    assert "/".join(str(session.run(READ)[0]) for session in others) == scenario.data
     running.check_connections()
 
 

@@ -81,6 +81,8 @@ USE_INNODB = "SELECT id FROM acct LOCK IN SHARE MODE"  # Like the marker, this s
 # These clients tell txcoord the driver's level, so their branch is serializable across databases.
 ACROSS = r"^(?=(psycopg2?|go)_\w+, \[[^]]*'serializable')"
 
+ABOVE_READ_COMMITTED = "('serializable'|(REPEATABLE READ|SERIALIZABLE), )"
+
 # After these two differences, no local transaction behaves like the branch.  So `compare` checks them itself.
 REFUSED_LATE = "A write in a read-only transaction"
 SETTINGS_STAY = "Settings after a failed commit"
@@ -99,8 +101,9 @@ DIFFERENCES = {
     "A late SET TRANSACTION": Difference("my", ".*", ".*", "jdbc.*TRANSACTION", first=USE_INNODB),
     "An early savepoint": Difference("my", ".*", ".*", "SAVEPOINT a;.*ROLLBACK TO", first=USE_INNODB),
     "More conflicts": Difference("pg", "commit", "retry", f"{ACROSS}.* other "),
-    "A lower level": Difference("pg", "commit", "rolled back TXC05", f"{ACROSS}.*ISOLATION LEVEL (READ|REPEATABLE)"),
     "SET TRANSACTION READ ONLY": Difference("pg", "commit", "rolled back TXC02", f"{ACROSS}.*TRANSACTION READ ONLY"),
+    "Table locks above READ COMMITTED": Difference("pg", "commit", "retry", f"{ABOVE_READ_COMMITTED}.*LOCK TABLE"),
+    "An early snapshot": Difference("pg", ".*", ".*", f"ISOLATION LEVEL|{ABOVE_READ_COMMITTED}.* other ", "SELECT 1"),
 }
 
 
@@ -181,6 +184,8 @@ class Comparison:
             cause = [answer for answer in own if answer.startswith("error") and answer != end][-1]
             if self.puppet.client == "libpq_libmariadb" and cause in ("error 40001", "error 55P03", "error 25006"):
                 end = "retry"  # libpq shows the error to the library, so that txc_run can try again.
+            elif self.puppet.client == "libpq_libmariadb" and cause == "error 25001":
+                end = cause  # The library adds the remedy.
         end = "committed" if end.startswith("ok") else "retry" if end == "error 40001" \
             else end.replace("error", "rolled back")
         return [*answers, end, *self.remains()]
@@ -276,19 +281,19 @@ def test_a_branch_behaves_like_a_local_transaction(puppet, database, rng, rounds
     print(f"\n    {puppet.client}, {database}: {count} sequences; {dict(sorted(seen.items()))}")
 
 
-class EarlySnapshot(Comparison):
-    """Acts like a library whose own query takes the snapshot."""
+class Meddling(Comparison):
+    """Acts like a library whose own SQL takes a lock in PostgreSQL, or the snapshot in MariaDB."""
 
     def begin_branch(self):
         super().begin_branch()
-        self.step("SELECT id FROM acct")
+        self.step("LOCK TABLE t IN SHARE MODE" if self.database == "pg" else "SELECT id FROM acct")
 
 
-@pytest.mark.parametrize("database", DATABASES)
+@pytest.mark.parametrize("database, step", [("pg", "other"), ("my", "SELECT|UPDATE|SET TRANSACTION")], ids=DATABASES)
 @pytest.mark.parametrize("client", CLIENTS[:1])
-def test_the_comparison_notices_an_early_snapshot(puppet, database):
-    seen = compare_many(puppet, database, random.Random(1), 300, EarlySnapshot)
-    assert any(re.match(rf"{UNLISTED}.*\nstep \d+, (SELECT|UPDATE|SET TRANSACTION)", text) for text in seen)
+def test_the_comparison_notices_a_library_that_meddles(puppet, database, step):
+    seen = compare_many(puppet, database, random.Random(1), 300, Meddling)
+    assert any(re.match(rf"{UNLISTED}.*\nstep \d+, ({step})", text) for text in seen)
 
 
 def test_the_page_lists_each_difference():
