@@ -154,8 +154,8 @@ func (b *bank) loseDeadlock(my *txcoord.Conn, run func(query string) error) erro
 	other, err := myAdmin.Begin()
 	b.must(err)
 	defer other.Rollback()
-	_, err = other.Exec("UPDATE acct SET bal = bal + 1 WHERE id >= 6") // The smaller one loses.
-	b.must(err)
+	b.must(execute(other, "INSERT INTO booked VALUES (0)"+strings.Repeat(", (0)", 100))) // The smaller one loses.
+	b.must(execute(other, "UPDATE acct SET bal = bal WHERE id = 6"))
 	b.must(execute(my, "UPDATE acct SET bal = bal WHERE id = 4"))
 	waited := make(chan error)
 	go func() { _, err := other.Exec("UPDATE acct SET bal = bal WHERE id = 4"); waited <- err }()

@@ -27,6 +27,7 @@ def test_pools_of_postgresql_and_mariadb(tmp_path):
         cluster.properties |= {
             "test.postgres.former": f"jdbc:postgresql://127.0.0.1:{former_pg}/bank?user=app",
             "test.mariadb.former": f"jdbc:mariadb://127.0.0.1:{former_my}/bank?user=app",
+            "test.pooler": pooler.conninfo("app").replace("dbname=bank", "dbname=pgbouncer"),
             "test.pooled": f"jdbc:postgresql://127.0.0.1:{pooler.port}/bank?user=app&prepareThreshold=0"}
         cluster.start_daemons()
         properties = {name: value.replace("jdbc:mariadb:", f"jdbc:{scheme}:")

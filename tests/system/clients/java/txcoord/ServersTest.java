@@ -4,7 +4,6 @@ package txcoord;
 import static org.junit.jupiter.api.Assertions.*;
 
 import java.lang.reflect.Proxy;
-import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.util.concurrent.FutureTask;
@@ -24,11 +23,10 @@ class ServersTest extends JdbcFixture {
         long session = Db.PG.run(Db.PG.session);
         FutureTask<?> kill = start(() -> {
             await(() -> Db.PG.asAdmin("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") > 0);
-            String url = POOLED.replace("/bank", "/pgbouncer") + "&preferQueryMode=simple&assumeMinServerVersion=15";
-            try (Connection console = DriverManager.getConnection(url)) {
-                query(console, "KILL bank");
-                query(console, "RESUME bank");
-            }
+            // The console refuses the settings that pgjdbc sends.
+            var console = new ProcessBuilder("psql", "-X", "-d", System.getProperty("test.pooler"), "-c", "KILL bank",
+                    "-c", "RESUME bank");
+            assertEquals(0, console.inheritIO().start().waitFor());
             return Db.PG.asAdmin(Db.PG.kill.formatted(session));
         });
         SQLException failure = assertThrows(SQLException.class, () -> Db.PG.run("SELECT pg_sleep(100)"));
