@@ -402,7 +402,8 @@ class SpringTest extends SpringFixture {
         var failure = assertThrows(HeuristicCompletionException.class, () -> run(template, status -> {
             listen();
             book("x");
-            pg.execute("COMMIT");
+            pg.execute((java.sql.Connection guarded) -> guarded.unwrap(org.postgresql.jdbc.PgConnection.class)
+                    .createStatement().execute("CLOSE ALL; COMMIT")); // Nothing can refuse this one.
         }));
         assertEquals(HeuristicCompletionException.STATE_MIXED, failure.getOutcomeState());
     }
