@@ -185,13 +185,15 @@ class Transaction:
                 lib.txc_tx_enlist_failed(self._handle, one.rm.encode(), byref(_info_of(abort, one.rm)))
 
     def _reason(self) -> ErrorInfo:
-        """Returns the library's error.  Where that says only that a branch is gone, returns the server's own."""
+        """Returns the library's error.  Where that says only that a branch is gone, returns what has ended it."""
         info: ErrorInfo = lib.txc_tx_error(self._handle)
-        if info.code != Code.EBRANCH or info.native or info.sqlstate:
-            return info
-        aborts = (one.driver.watcher.abort for one in self.enlisted if one.rm == text(info.rm))
-        abort = next(filter(None, aborts), None)
-        return info if abort is None else _info_of(abort, text(info.rm))
+        for one in (one for one in self.enlisted if one.rm == text(info.rm)):
+            watcher = one.driver.watcher
+            if watcher.abort and info.code == Code.EBRANCH and not info.native and not info.sqlstate:
+                return _info_of(watcher.abort, one.rm)
+            if watcher.is_rolled_back and info.code == Code.EREFUSED and self.outcome == Code.ROLLED_BACK:
+                return ErrorInfo(Code.EREFUSED, 0, b"", info.rm, one.refusal.encode())
+        return info
 
     def _note_rollback(self, code: int) -> None:
         """Notes the result of txc_tx_rollback.
