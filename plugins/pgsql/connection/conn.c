@@ -113,7 +113,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
 
     /* For target_session_attrs=read-write, libpq refuses a frozen database.  If no server is writable, the
      * agent takes the primary, because the prepared branches there must still end. */
-    if (PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "session is read-only")) {
+    if (PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "failed: session is read-only")) {
         PQfinish (pg);
         values[N - 1] = "primary";
         pg = dial (keys, values, 1);

@@ -244,7 +244,12 @@ static void the_programs_own_commit (void)
     s_move (7, 5);
     CHECK (s_on_pg (s_pg, "ROLLBACK"));
     CHECK (s_state() == TX_ROLLBACK_ONLY);
-    CHECK (tx_commit() == TX_HAZARD);
+    CHECK (!s_on_pg (s_pg, "UPDATE acct SET bal = bal + 1 WHERE id = 7")); /* it would commit alone */
+    CHECK (tx_commit() == TX_ROLLBACK);
+    CHECK (tx_begin() == TX_OK);
+    s_move (7, 5);
+    CHECK (!s_on_pg (s_pg, "COMMIT"));
+    CHECK (tx_commit() == TX_ROLLBACK);
     CHECK (tx_begin() == TX_OK);
     s_move (7, 5);
     CHECK (!s_on_my (s_my, "COMMIT")); /* the server refuses it */
