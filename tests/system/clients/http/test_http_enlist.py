@@ -299,6 +299,8 @@ class Repeating(Own):
 def test_a_repeated_or_late_request_runs_no_sql_twice(shop, end, amount):
     with moves(shop, 1, amount), Repeating(shop).transfer() as own:
         ok(getattr(own, end)())
+        if end == "rollback":  # MariaDB is asked for its warnings before and after XA ROLLBACK.
+            own.statements.remove("SHOW WARNINGS LIMIT 0, 1")
         assert len(own.statements) == len(set(own.statements))
 
 
