@@ -24,6 +24,11 @@ int txc_tx_rollback_to_savepoint (txc_tx_t *tx, const char *rm, const char *name
 /* Removes a savepoint.  Returns TXC_OK or an error, as txc_tx_exec. */
 int txc_tx_release_savepoint (txc_tx_t *tx, const char *rm, const char *name);
 
+/* Returns the random pause before another try of a transaction, in ms, as txc_run chooses it; or -1 if too
+ * little time would be left for that try.  tries: how many have failed, from 1.  left_ms: the time that is
+ * left for all further tries.  Any thread. */
+int txc_retry_pause_ms (uint32_t tries, uint32_t left_ms);
+
 /* Returns 1 if the transaction can only be rolled back: a statement has failed that no savepoint can undo, a
  * call has found that the time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in
  * a forked child. */

@@ -69,6 +69,51 @@ int txc_tx_reattach (txc_tx_t *tx, const char *receipt);
  * the transaction can only be rolled back.  TXC_EINVAL: the call has succeeded, or was already dropped. */
 int txc_tx_drop (txc_tx_t *tx, const char *ticket);
 
+/* Refuses a rollback to a savepoint that would keep the work of a call.  Before the program's own SQL runs on
+ * an enlisted connection, pass its text here; statements other than SAVEPOINT, RELEASE and ROLLBACK TO are
+ * ignored.  This is needless before the transaction's first call, and for the statements of agents.  scope:
+ * the resource manager, or another name for savepoints that belong together, such as those of an ORM.  Sends
+ * nothing.  Returns TXC_OK, or an error, after which the transaction can only be rolled back.  TXC_EPROTO: a
+ * call that began after the savepoint has written, or is still running. */
+int txc_tx_check_savepoints (txc_tx_t *tx, const char *scope, const char *sql);
+
+/* --- calls over HTTP: these functions add the rules of doc/guide/propagation.md to those above --- */
+
+/* With the value "true", the transaction commits without this call if the call fails. */
+#define TXC_OPTIONAL_HEADER "Txcoord-Optional"
+/* Requests with the same value repeat each other, even if their URLs or bodies differ. */
+#define TXC_CALL_HEADER "Txcoord-Call"
+
+/* Begins a call, as txc_tx_export does.  If the request repeats one that has failed, that one is dropped.
+ * body: its bytes, or a digest of them; NULL if they are not known, so that only a name makes a repetition.
+ * name and optional: the values of TXC_CALL_HEADER and TXC_OPTIONAL_HEADER, or NULL.  All arguments are only
+ * read during the call.  Give each ticket to txc_tx_take_response, also if no response arrives. */
+int txc_tx_begin_request (txc_tx_t *tx, const char *method, const char *url, const void *body,
+                          size_t body_size, const char *name, const char *optional, char **ticket);
+
+/* Ends the call of this ticket, and sends nothing.  status: of the response; 0 if none has arrived.  receipt:
+ * its header, or NULL.  After a failed call that is not optional, the transaction commits only if the request
+ * is repeated.
+ *
+ * TXC_OK: the program may have the response, or the error of its client, because that tells truly whether the
+ * call has succeeded.  Any other code: the status tells of success although the call has failed, or its
+ * transaction has ended, so give the program this error in place of the response. */
+int txc_tx_take_response (txc_tx_t *tx, const char *ticket, int status, const char *receipt);
+
+/* Tells the part of a called service how its request will be answered.  Call txc_tx_detach next, whatever the
+ * result.  failure: NULL, or the first error that has ended one of the service's own transactions; its text,
+ * sqlstate and native count, and are copied.
+ *
+ * TXC_OK: the detach will prepare the work; after a GET or a HEAD with the status 404, only if nothing was
+ * written.  TXC_ECALL: it will roll back, because of the failure or of a status from 400 on.  TXC_EPROTO: tx
+ * is no open part of a called service. */
+int txc_tx_respond (txc_tx_t *tx, const char *method, int status, const txc_error_info_t *failure);
+
+/* Returns the status with which a called service answers.  status: the one that it has chosen, or 0 if its
+ * code has not run.  code: the result of its join or its detach.  If the result differs from status, send the
+ * error's text as the body.  Any thread. */
+int txc_response_status (int status, int code);
+
 /* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
 
 /* Implements txc_tx_join.  size: of the caller's *options, in bytes. */
