@@ -113,6 +113,9 @@ client_sources = \
 	src/core/client/context.c src/core/client/context.h src/core/client/events.h src/core/client/parts.h \
 	src/core/client/client.c src/core/client/client.h src/core/client/handlers/answers.c \
 	src/core/client/handlers/answers.h src/core/client/handlers/join.c src/core/client/handlers/join.h \
+	src/core/client/handlers/calls.c src/core/client/handlers/calls.h \
+	src/core/client/tables/http_status.c src/core/client/tables/http_status.h \
+	src/core/client/tables/savepoints.c src/core/client/tables/savepoints.h \
 	src/core/client/protocols/callee.c src/core/client/protocols/callee.h \
 	src/core/client/tables/stopwatch.c src/core/client/tables/stopwatch.h \
 	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \

@@ -2,6 +2,7 @@
 /* commit.c - the calls that end a transaction.  steps.c does their work. */
 #include "config.h"
 
+#include "libtxcoord/savepoints.h"
 #include "libtxcoord/transaction.h"
 
 static int s_enter_commit (txc_tx_t *self)
@@ -51,8 +52,10 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
 
     /* If an enlisted connection has had a temporary error, such as a deadlock, that error becomes the reason
      * of a rollback. */
-    if (self->stage == STAGE_OPEN)
+    if (self->stage == STAGE_OPEN) {
         tx_adopt_errors (self, true);
+        savepoints_check_own (self);
+    }
     tx_set_limit (self, wait_ms);
     self->pending = OP_COMMIT;
     return TXC_OK;

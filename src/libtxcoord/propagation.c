@@ -3,19 +3,23 @@
 #include "config.h"
 
 #include <string.h>
+#include <strings.h>
 
+#include "base/mem.h"
+#include "core/client/tables/http_status.h"
 #include "core/client/tables/ticket.h"
 #include "libtxcoord/client.h"
 #include "libtxcoord/options.h"
+#include "libtxcoord/savepoints.h"
 #include "libtxcoord/transaction.h"
 
 /* Runs an operation that gives a ticket or a receipt. */
-static int s_get_text (txc_tx_t *self, op_t op, char **text)
+static int s_get_text (txc_tx_t *self, client_event_t event, char **text)
 {
     if (!text)
         return tx_fail (self, TXC_EINVAL, "the argument for the ticket or the receipt is missing");
     blob_t *body = NULL;
-    int rc = tx_run (self, &(client_event_t){.op = (uint8_t) op}, &body);
+    int rc = tx_run (self, &event, &body);
     if (rc == TXC_OK) {
         *text = strdup ((const char *) blob_data (body));
         if (!*text)
@@ -27,7 +31,7 @@ static int s_get_text (txc_tx_t *self, op_t op, char **text)
 
 /* --- the caller ------------------------------------------------------------------------ */
 
-int txc_tx_export (txc_tx_t *self, char **ticket)
+static int s_export (txc_tx_t *self, const call_request_t *request, char **ticket)
 {
     if (ticket)
         *ticket = NULL;
@@ -36,7 +40,45 @@ int txc_tx_export (txc_tx_t *self, char **ticket)
         return rc;
     if (self->role == TX_ALONE)
         self->role = TX_ROOT;
-    return s_get_text (self, OP_EXPORT, ticket) == TXC_OK ? TXC_OK : tx_set_rollback_only (self);
+    savepoints_note_call (self);
+    client_event_t event = {.op = OP_EXPORT, .request = request};
+    return s_get_text (self, event, ticket) == TXC_OK ? TXC_OK : tx_set_rollback_only (self);
+}
+
+int txc_tx_export (txc_tx_t *self, char **ticket)
+{
+    return s_export (self, NULL, ticket);
+}
+
+int txc_tx_begin_request (txc_tx_t *self, const char *method, const char *url, const void *body,
+                          size_t body_size, const char *name, const char *optional, char **ticket)
+{
+    if (!method || !url) {
+        int rc = tx_enter (self);
+        if (rc != TXC_OK)
+            return rc;
+        tx_fail (self, TXC_EINVAL, "the method or the URL of the request is missing");
+        return tx_set_rollback_only (self);
+    }
+
+    call_request_t request = {.is_optional = optional && strcasecmp (optional, "true") == 0,
+                              .is_lookup = http_is_lookup (method)};
+    if (name && *name)
+        proof_of_request (request.identity, "", "", name, strlen (name));
+    else if (body)
+        proof_of_request (request.identity, method, url, body, body_size);
+    return s_export (self, &request, ticket);
+}
+
+int txc_tx_take_response (txc_tx_t *self, const char *ticket, int status, const char *receipt)
+{
+    int rc = tx_enter (self);
+    if (rc == TXC_EPROTO && http_verdict (false, status) != HTTP_SUCCESS)
+        return TXC_OK;
+
+    call_response_t response = {status, receipt};
+    client_event_t event = {.op = OP_RESPONSE, .text = ticket, .response = &response};
+    return rc == TXC_OK ? tx_run (self, &event, NULL) : rc;
 }
 
 int txc_tx_reattach (txc_tx_t *self, const char *receipt)
@@ -127,6 +169,40 @@ int txc_tx_forbid_writes (txc_tx_t *self, const char *reason)
     return tx_run (self, &(client_event_t){.op = OP_FORBID_WRITES, .error = &error}, NULL);
 }
 
+int txc_tx_respond (txc_tx_t *self, const char *method, int status, const txc_error_info_t *failure)
+{
+    int rc = tx_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    if (self->role != TX_CALLEE)
+        return tx_fail (self, TXC_EPROTO, "only a called service responds: commit this transaction");
+
+    /* A look-up may well end one of its transactions with an exception that means "not found". */
+    http_verdict_t verdict = http_verdict (method && http_is_lookup (method), status);
+    if (verdict == HTTP_FOUND_NOTHING)
+        return txc_tx_forbid_writes (self, "it has written, and then answered with the status 404");
+    if (verdict == HTTP_SUCCESS && !failure)
+        return TXC_OK;
+
+    /* The error of a database tells the caller whether another try can help. */
+    tx_adopt_errors (self, false);
+    error_set (&self->error, TXC_EPROTO, "it has answered with the status %d", status);
+    if (failure && failure->text && *failure->text)
+        copy_text (self->error.text, sizeof self->error.text, failure->text);
+    if (failure && (failure->native || (failure->sqlstate && *failure->sqlstate))) {
+        self->error.code = TXC_ERM;
+        self->error.native = failure->native;
+        copy_text (self->error.sqlstate, sizeof self->error.sqlstate, failure->sqlstate);
+    }
+    tx_set_rollback_only (self);
+    return self->error.code = TXC_ECALL;
+}
+
+int txc_response_status (int status, int code)
+{
+    return http_status_after (status, code);
+}
+
 int txc_tx_detach_start (txc_tx_t *self)
 {
     int rc = tx_enter (self);
@@ -137,6 +213,7 @@ int txc_tx_detach_start (txc_tx_t *self)
 
     bool is_commit = true; /* Detaching prepares the branches, as a commit does. */
     tx_adopt_errors (self, is_commit);
+    savepoints_check_own (self);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->pending = OP_DETACH;
     return TXC_OK;
@@ -162,7 +239,7 @@ int txc_tx_detach (txc_tx_t *self, char **receipt)
             return code;
     }
 
-    int rc = s_get_text (self, OP_RECEIPT, receipt);
+    int rc = s_get_text (self, (client_event_t){.op = OP_RECEIPT}, receipt);
     if (rc != TXC_OK)
         return rc;
     self->error = self->reason;

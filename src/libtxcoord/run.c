@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/random.h>
 #include <time.h>
 
 #include "base/mem.h"
@@ -14,7 +15,7 @@
 #include "os/guest.h"
 
 /* The pause is random.  Its bound begins with this value, and doubles so many times. */
-enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
+enum { FIRST_PAUSE_MS = 10, PAUSE_DOUBLINGS = 6 };
 
 /* A try with less time would only replace the real error with a time-out. */
 enum { LEAST_TRY_MS = 10 };
@@ -114,18 +115,19 @@ static void s_leave_guest (const int *state)
     guest_leave (*state);
 }
 
-/* The gtrid differs for each try of each program, and so serves as the random number. */
-static uint64_t s_pause_us (uint32_t tries)
+int txc_retry_pause_ms (uint32_t tries, uint32_t left_ms)
 {
-    const char *gtrid = txc_last_error().gtrid;
-    uint64_t bound_us = (uint64_t) FIRST_PAUSE_US << (tries <= PAUSE_DOUBLINGS ? tries - 1 : PAUSE_DOUBLINGS);
-    uint64_t random = mix64 (digest64 (shell_now_ms(), gtrid, strlen (gtrid)));
-    return random % bound_us;
+    uint32_t doublings = tries > PAUSE_DOUBLINGS ? PAUSE_DOUBLINGS : tries ? tries - 1 : 0;
+    uint32_t random = 0;
+    if (getentropy (&random, sizeof random) != 0)
+        return -1;
+    uint32_t pause_ms = random % ((uint32_t) FIRST_PAUSE_MS << doublings);
+    return pause_ms + LEAST_TRY_MS < left_ms ? (int) pause_ms : -1;
 }
 
-static void s_sleep (uint64_t pause_us)
+static void s_sleep (int pause_ms)
 {
-    struct timespec left = {.tv_nsec = (long) pause_us * 1000};
+    struct timespec left = {.tv_nsec = pause_ms * 1000000L};
     while (nanosleep (&left, &left) != 0 && errno == EINTR)
         continue;
 }
@@ -149,10 +151,10 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         if (rc != TXC_ROLLED_BACK || !s_report.public.may_retry || tries == options.tries)
             break;
 
-        uint64_t pause_us = s_pause_us (tries);
-        if (shell_now_ms() + pause_us / 1000 + LEAST_TRY_MS >= deadline_ms)
+        int pause_ms = txc_retry_pause_ms (tries, shell_left_ms (deadline_ms));
+        if (pause_ms < 0)
             break;
-        s_sleep (pause_us);
+        s_sleep (pause_ms);
         options.timeout_ms = shell_left_ms (deadline_ms);
     }
     return rc;

@@ -11,6 +11,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/sized.h"
+#include "libtxcoord/savepoints.h"
 #include "wire/statement.h"
 
 enum { FEW_PARAMS = 16 };
@@ -90,6 +91,8 @@ static int s_encode (txc_tx_t *tx, const txc_statement_t *statement, blob_t **bo
         return error_set (error, TXC_EINVAL, "the statement or its list of parameters is missing");
     if (n_params > PARAMS_MAX)
         return s_pack_failed (error, TXC_ELIMIT);
+    if (savepoints_check (tx, statement->rm, sql) != TXC_OK)
+        return error->code;
 
     value_t few[FEW_PARAMS] = {0};
     value_t *values = s_values (n_params, params, few);

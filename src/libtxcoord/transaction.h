@@ -5,6 +5,7 @@
  * Each file calls only those above it:
  *
  *   transaction.c     keeps the errors, and calls the client's core
+ *   savepoints.c      follows the savepoints of a transaction that calls services
  *   statements.c      copies the program's statements
  *   snapshot.c        keeps the facts of a transaction that reads a snapshot
  *   steps.c           drives each operation, and waits for it
@@ -63,6 +64,7 @@ struct txc_tx {
     tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
     bool is_in_work;                            /* txc_run has called its work, which must not commit */
+    bool has_called;                            /* it has made a ticket */
     bool has_statements;                        /* a function that runs statements was called */
 
     /* The started operation */

@@ -9,6 +9,7 @@
 #include "core/client/batches.h"
 #include "core/client/context.h"
 #include "core/client/handlers/answers.h"
+#include "core/client/handlers/calls.h"
 #include "core/client/handlers/join.h"
 #include "core/client/handlers/operations.h"
 #include "core/client/protocols/commit.h"
@@ -393,7 +394,7 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
         operations_forget (self, event);
         break;
     case OP_EXPORT:
-        join_export (self, event);
+        calls_export (self, event);
         break;
     case OP_JOIN:
         *handle = join_attach (self, event);
@@ -402,10 +403,16 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
         join_receipt (self, event);
         break;
     case OP_REATTACH:
-        join_reattach (self, event);
+        calls_reattach (self, event);
         break;
     case OP_DROP:
-        join_drop (self, event);
+        calls_drop (self, event);
+        break;
+    case OP_RESPONSE:
+        calls_take_response (self, event);
+        break;
+    case OP_SAVEPOINT:
+        calls_check_savepoint (self, event);
         break;
     case OP_FORBID_WRITES:
         join_forbid_writes (self, event);

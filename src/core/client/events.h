@@ -6,6 +6,7 @@
 #ifndef CORE_CLIENT_EVENTS_H
 #define CORE_CLIENT_EVENTS_H
 
+#include "core/client/tables/savepoints.h"
 #include "core/protocol/kv_items.h"
 #include "core/protocol/update.h"
 #include "core/protocol/work.h"
@@ -107,7 +108,8 @@ typedef enum op {
     /* Releases the handle tx.  Its pending operations complete at once. */
     OP_FORGET,
 
-    /* Makes a ticket, with which a callee can join tx.  Completes at once, with the text in its body. */
+    /* Makes a ticket, with which a callee can join tx.  With `request`, it first drops a failed call which
+       that request repeats.  Completes at once, with the text in its body. */
     OP_EXPORT,
 
     /* Joins the transaction of the ticket in `text`, with timeout_ms, isolation and read_only.  The step
@@ -128,6 +130,14 @@ typedef enum op {
 
     /* Gives up the call with the ticket in `text`, so that tx can commit without it.  Completes at once. */
     OP_DROP,
+
+    /* Ends the call with the ticket in `text` by its `response`.  Completes at once, as txc_tx_take_response.
+     */
+    OP_RESPONSE,
+
+    /* Notes `savepoint`, and fails if it is a rollback that would keep the work of a call.  Completes at
+       once. */
+    OP_SAVEPOINT,
 
     /* Makes the DETACH of tx fail with `error` if there is work to commit.  Completes at once. */
     OP_FORBID_WRITES,
@@ -194,6 +204,18 @@ typedef enum op {
 
 typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 
+/* The request of a call over HTTP. */
+typedef struct call_request {
+    uint8_t identity[16]; /* is equal for requests that repeat each other; all 0: none repeats this one */
+    bool is_optional;
+    bool is_lookup;
+} call_request_t;
+
+typedef struct call_response {
+    int status;          /* or HTTP_NO_RESPONSE */
+    const char *receipt; /* NULL: it has none */
+} call_response_t;
+
 typedef struct client_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
@@ -217,8 +239,11 @@ typedef struct client_event {
     struct statement_set *set;
     gtrid_t gtrid;
     const msg_t *message;
-    const char *label;       /* BEGIN: for logs and operators; NULL: none */
-    const char *text;        /* JOIN, REATTACH; NULL: the other service has sent none */
+    const char *label;             /* BEGIN: for logs and operators; NULL: none */
+    const char *text;              /* JOIN, REATTACH; NULL: the other service has sent none */
+    const call_request_t *request; /* EXPORT; NULL: the program applies its own rules */
+    const call_response_t *response;
+    const savepoint_statement_t *savepoint;
     const work_done_t *done; /* WORK_DONE: the result (client_work_t) */
     const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
     const errinfo_t *error;  /* SET_ROLLBACK_ONLY, REFUSED: the reason */

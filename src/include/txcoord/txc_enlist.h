@@ -88,6 +88,11 @@ typedef struct txc_enlist_driver {
     int (*receive_pipeline) (void *arg, txc_sql_reply_t *reply);
     /* Returns `is_writable` of txc_connection_t.  Can be NULL. */
     int (*is_writable) (void *arg);
+    /* For a driver that sees the program's savepoints, but not their names.  The first says that a call of a
+     * service begins.  The second returns 1 if a later rollback may have gone to a savepoint from before such
+     * a call (txc_tx_check_savepoints).  Give both or none. */
+    void (*call_begins) (void *arg);
+    int (*may_have_kept_call) (void *arg);
 } txc_enlist_driver_t;
 
 /* Makes the connection that driver and arg stand for a branch of tx at the resource manager rm, and begins

@@ -287,6 +287,16 @@ static void s_begun (void *arg)
     pg_watch_begin (arg);
 }
 
+static void s_call_begins (void *arg)
+{
+    pg_watch_note_call (arg);
+}
+
+static int s_may_have_kept_call (void *arg)
+{
+    return pg_watch_may_have_kept_call (arg);
+}
+
 int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
 {
     static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_POSTGRESQL,
@@ -300,7 +310,9 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
                                                .last_error = s_last_error,
                                                .send_pipeline = s_send_pipeline,
                                                .receive_pipeline = s_receive_pipeline,
-                                               .is_writable = s_is_writable};
+                                               .is_writable = s_is_writable,
+                                               .call_begins = s_call_begins,
+                                               .may_have_kept_call = s_may_have_kept_call};
     bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF;
     if (usable)
         pg_watch_attach (conn);

@@ -22,11 +22,15 @@ typedef enum course {
     LEFT         /* The branch has committed, or a statement outside of it may have. */
 } course_t;
 
+typedef enum call_course { NO_CALL_IN_SAVEPOINT, CALL_IN_SAVEPOINT, CALL_KEPT } call_course_t;
+
 typedef struct watch {
     course_t course;
-    bool stops_writes;  /* the branch has begun with PG_SQL_STOPS_WRITES */
-    bool has_committed; /* the tag COMMIT has come since the tag BEGIN, as it does in such a beginning */
-    bool has_failed;    /* the last result was an error */
+    call_course_t call;
+    unsigned n_savepoints; /* at most so many are open */
+    bool stops_writes;     /* the branch has begun with PG_SQL_STOPS_WRITES */
+    bool has_committed;    /* the tag COMMIT has come since the tag BEGIN, as it does in such a beginning */
+    bool has_failed;       /* the last result was an error */
     txc_sql_reply_t error;
 } watch_t;
 
@@ -105,6 +109,19 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult
     }
 }
 
+static void s_follow_savepoints (watch_t *self, const char *tag)
+{
+    if (s_is (tag, "SAVEPOINT"))
+        self->n_savepoints++;
+    else if (s_is (tag, "RELEASE") && self->n_savepoints > 0)
+        self->n_savepoints--;
+
+    if (self->call == CALL_IN_SAVEPOINT && s_is (tag, "ROLLBACK"))
+        self->call = CALL_KEPT;
+    else if (self->call == CALL_IN_SAVEPOINT && self->n_savepoints == 0)
+        self->call = NO_CALL_IN_SAVEPOINT;
+}
+
 static int s_take_event (PGEventId event, void *info, void *unused)
 {
     (void) unused;
@@ -125,6 +142,7 @@ static int s_take_event (PGEventId event, void *info, void *unused)
 
     const char *tag = PQcmdStatus (made->result);
     self->has_committed = s_is (tag, "COMMIT") || (self->has_committed && !s_begins (tag));
+    s_follow_savepoints (self, tag);
 
     /* 25P02 only says that an earlier statement has failed. */
     if (has_failed && !s_is (sqlstate, "25P02"))
@@ -144,6 +162,19 @@ void pg_watch_begin (PGconn *conn)
     watch_t *self = PQinstanceData (conn, s_take_event);
     if (self)
         *self = (watch_t){.stops_writes = self->has_committed};
+}
+
+void pg_watch_note_call (PGconn *conn)
+{
+    watch_t *self = PQinstanceData (conn, s_take_event);
+    if (self && self->call == NO_CALL_IN_SAVEPOINT && self->n_savepoints > 0)
+        self->call = CALL_IN_SAVEPOINT;
+}
+
+bool pg_watch_may_have_kept_call (PGconn *conn)
+{
+    const watch_t *self = PQinstanceData (conn, s_take_event);
+    return self && self->call == CALL_KEPT;
 }
 
 void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply)

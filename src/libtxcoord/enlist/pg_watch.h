@@ -9,6 +9,7 @@
 #define LIBTXCOORD_ENLIST_PG_WATCH_H
 
 #include <libpq-fe.h>
+#include <stdbool.h>
 
 #include <txcoord/txc_steps.h>
 
@@ -17,6 +18,13 @@ void pg_watch_attach (PGconn *conn);
 
 /* Call this when the branch has begun. */
 void pg_watch_begin (PGconn *conn);
+
+/* Call this when the transaction begins a call of a service. */
+void pg_watch_note_call (PGconn *conn);
+
+/* True if the program has rolled back to a savepoint, while one from before such a call may have been open.
+ */
+bool pg_watch_may_have_kept_call (PGconn *conn);
 
 /* Does what `last_error` of txc_enlist_driver_t must do. */
 void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply);

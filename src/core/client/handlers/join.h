@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * join.h - one transaction across services.
+ * join.h - one transaction across services, and the callee's side of it.  calls.h has the caller's.
  *
  * The root is the process that began the transaction.  A caller is the root, or a callee that calls further.
  *
@@ -24,8 +24,6 @@
 
 #include "core/client/parts.h"
 
-void join_export (client_parts_t *self, const client_event_t *event);
-
 /* Handles OP_JOIN.  Returns the handle of the part, or 0.  If the operation fails, the part frees itself. */
 uint64_t join_attach (client_parts_t *self, const client_event_t *event);
 
@@ -34,10 +32,6 @@ void join_reply (client_parts_t *self, const msg_t *message);
 
 /* Handles OP_RECEIPT. */
 void join_receipt (client_parts_t *self, const client_event_t *event);
-
-void join_reattach (client_parts_t *self, const client_event_t *event);
-
-void join_drop (client_parts_t *self, const client_event_t *event);
 
 void join_forbid_writes (client_parts_t *self, const client_event_t *event);
 

@@ -370,22 +370,6 @@ static client_phase_t s_rollback_phase (const client_branch_t *branch)
     return branch->route ? BRANCH_CANCELING : BRANCH_ENDED; /* without a route no statement has run */
 }
 
-/* Makes the first failure of a call the reason why the transaction does not commit. */
-static void s_blame_failed_call (client_tx_t *tx)
-{
-    const client_call_out_t *calls = ARRAY_OF (client_call_out_t, tx->calls);
-    for (uint32_t i = 0; i < ARRAY_COUNT (client_call_out_t, tx->calls); i++) {
-        if (calls[i].failure.code == TXC_OK)
-            continue;
-
-        /* A program that has set rollback-only has most likely done so because of this failure. */
-        if (tx->error.code == TXC_EPROTO)
-            tx->error.code = TXC_OK;
-        client_tx_set_reason (tx, calls[i].failure.code, &calls[i].failure, NULL);
-        return;
-    }
-}
-
 /* Moves to a state that follows the votes of the library's own branches. */
 static void s_move_after_votes (client_parts_t *self, client_tx_t *tx, client_tx_state_t to)
 {
@@ -405,7 +389,7 @@ static void s_move_after_votes (client_parts_t *self, client_tx_t *tx, client_tx
 
 void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
 {
-    s_blame_failed_call (tx);
+    client_tx_blame_failed_call (tx);
     tx->question = QUESTION_NONE;
 
     errinfo_t error;
@@ -452,9 +436,9 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
     tx->waits.code = TXC_OK;
     tx->stopwatch.requested_ms = self->context->now_ms;
 
-    s_blame_failed_call (tx);
+    client_tx_blame_failed_call (tx);
     if (tx->calls.size > 0)
-        client_tx_set_reason (tx, TXC_ECALL, NULL, CLIENT_TX_NO_RECEIPT);
+        client_tx_blame_missing_receipt (tx);
 
     if (tx->rollback_only)
         client_commit_enter_rollback (self, tx);

@@ -286,9 +286,56 @@ bool client_tx_lacks_receipt (const client_tx_t *tx)
 {
     const client_call_out_t *calls = ARRAY_OF (client_call_out_t, tx->calls);
     for (uint32_t i = 0; i < ARRAY_COUNT (client_call_out_t, tx->calls); i++)
-        if (calls[i].failure.code == TXC_OK)
+        if (calls[i].state != CALL_FAILED)
             return true;
     return false;
+}
+
+/* A later request may have been meant as a repetition, for example at another instance of the service. */
+static void s_set_reason_of_call (client_tx_t *tx, const client_call_out_t *call, errinfo_t reason)
+{
+    static const char remedy[] = "; to repeat a call at another URL or with another body, give all its tries "
+                                 "the same header Txcoord-Call";
+    if (call->has_request && call->state != CALL_RUNNING && call->order < tx->n_calls) {
+        reason.text[sizeof reason.text - sizeof remedy] = '\0';
+        memcpy (reason.text + strlen (reason.text), remedy, sizeof remedy);
+    }
+    client_tx_set_reason (tx, reason.code, &reason, NULL);
+}
+
+void client_tx_blame_failed_call (client_tx_t *tx)
+{
+    const client_call_out_t *calls = ARRAY_OF (client_call_out_t, tx->calls);
+    for (uint32_t i = 0; i < ARRAY_COUNT (client_call_out_t, tx->calls); i++) {
+        if (calls[i].state != CALL_FAILED)
+            continue;
+
+        /* A program that has set rollback-only has most likely done so because of this failure. */
+        if (tx->error.code == TXC_EPROTO)
+            tx->error.code = TXC_OK;
+        s_set_reason_of_call (tx, &calls[i], calls[i].failure);
+        return;
+    }
+}
+
+/* TXC_ECALL is not retryable, because a service that has ignored the ticket has committed alone. */
+void client_tx_blame_missing_receipt (client_tx_t *tx)
+{
+    const client_call_out_t *call = ARRAY_OF (client_call_out_t, tx->calls);
+    errinfo_t reason;
+    if (call->has_request && call->state == CALL_RUNNING)
+        error_set (&reason, TXC_ECALL,
+                   "a call has brought no receipt so far: wait for all calls before the commit");
+    else if (call->status != HTTP_NO_RESPONSE)
+        error_set (&reason, TXC_ECALL,
+                   "a call has brought no receipt, but the status %d from a proxy, or from a service that "
+                   "has not joined the transaction",
+                   call->status);
+    else
+        error_set (&reason, TXC_ECALL,
+                   "a call has brought no receipt: its request or its response was lost, or the service has "
+                   "not joined the transaction");
+    s_set_reason_of_call (tx, call, reason);
 }
 
 bool client_tx_is_busy (const client_tx_t *tx)

@@ -12,6 +12,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "core/client/events.h"
+#include "core/client/tables/http_status.h"
 #include "core/client/tables/statement_set.h"
 #include "core/client/tables/stopwatch.h"
 #include "core/client/tables/ticket.h"
@@ -171,20 +172,22 @@ typedef enum client_request {
     REQUEST_LAST_WORD /* a rollback with FLAG_LAST_WORD */
 } client_request_t;
 
-/* After either of these, another try is not known to be safe, because a service that has ignored the ticket
- * has committed alone. */
-#define CLIENT_TX_NO_RECEIPT                                                                                 \
-    "a call has brought no receipt: its request or its response was lost, or the service has not joined "    \
-    "the transaction"
-#define CLIENT_TX_NOT_JOINED                                                                                 \
-    "a call was answered, but has brought no receipt: the service has not joined the transaction, and may "  \
-    "have "                                                                                                  \
-    "committed by itself, or a proxy has removed the header"
+/* Only a dropped call, and one that has succeeded, has no state. */
+typedef enum call_state {
+    CALL_RUNNING,
+    CALL_UNANSWERED, /* It has ended without a receipt, so its service may have committed alone. */
+    CALL_FAILED      /* Its receipt or its status says so. */
+} call_state_t;
 
-/* A call that stands in the way of a commit: it has brought no receipt so far, or it has failed. */
+/* A call that stands in the way of a commit. */
 typedef struct client_call_out {
     uint64_t number;
-    errinfo_t failure; /* from its receipt; the code TXC_OK: it has brought none */
+    uint32_t order; /* counts the calls of this process from 1 */
+    uint8_t state;  /* call_state_t */
+    int status;     /* of its response, or HTTP_NO_RESPONSE */
+    bool has_request;
+    call_request_t request;
+    errinfo_t failure; /* FAILED */
 } client_call_out_t;
 
 /* What a process must ask the leader with JOIN before it goes on (protocols/callee.h). */
@@ -232,6 +235,9 @@ typedef struct client_tx {
     bool exported;              /* a callee may have a branch, even if no receipt lists it */
     bool has_independent_calls; /* a database may have several branches, which are called siblings */
     buffer_t calls;             /* client_call_out_t */
+    uint32_t n_calls;           /* so many have begun in this process */
+    uint32_t last_writer;       /* the highest `order` of a call that has succeeded, and has written; or 0 */
+    buffer_t savepoints;        /* see savepoints.h */
     uint64_t joined_ms;         /* when the leader has accepted the ticket */
     uint8_t question;           /* client_question_t */
     retry_t question_retry;
@@ -325,6 +331,12 @@ const errinfo_t *client_tx_failure (const client_tx_t *tx);
 
 /* True if a call has neither brought a receipt nor been dropped. */
 bool client_tx_lacks_receipt (const client_tx_t *tx);
+
+/* Makes the first failure of a call the reason why the transaction does not commit. */
+void client_tx_blame_failed_call (client_tx_t *tx);
+
+/* Does the same for a call that has brought no receipt, if there is no other reason. */
+void client_tx_blame_missing_receipt (client_tx_t *tx);
 
 /* True if a statement is running, or an ENLIST waits. */
 bool client_tx_is_busy (const client_tx_t *tx);

@@ -670,13 +670,6 @@ def test_a_connection_that_is_not_enlisted_commits_alone(call):
     assert call.changes() == [0, 1]
 
 
-def test_a_savepoint_does_not_undo_a_call(call):
-    call.tx.savepoint(f"bank_{OTHER[call.kind]}", "before_call")
-    call.tx.reattach(call.serve())
-    call.tx.rollback_to(f"bank_{OTHER[call.kind]}", "before_call")
-    call.commits()
-
-
 def test_whoever_empties_a_receipt_tears(call):
     call.tx.reattach(" ".join([*call.serve().split()[:CALL + 1], "0", "0"]))
     call.tx.commit()
