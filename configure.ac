@@ -20,7 +20,8 @@ PKG_PROG_PKG_CONFIG
 # --- compiler ----------------------------------------------------------------
 AC_DEFUN([TXC_CFLAG], [
     AX_CHECK_COMPILE_FLAG([$1], [TXC_CFLAGS="$TXC_CFLAGS $1"], [], [-Werror])])
-TXC_CFLAGS="-std=c11"
+AX_CHECK_COMPILE_FLAG([-std=c23], [TXC_CFLAGS="-std=c23"],
+    [AC_MSG_ERROR([txcoord is written in C23: set CC to GCC 16, or to another compiler that takes -std=c23])])
 TXC_CFLAG([-Wall])
 TXC_CFLAG([-Wextra])
 TXC_CFLAG([-Wconversion])
@@ -146,8 +147,8 @@ AC_ARG_WITH([go],
 AM_CONDITIONAL([HAVE_GO], [test "x$with_go" != xno])
 
 # --- tests ---------------------------------------------------------------------
-AC_ARG_VAR([PYTHON], [the Python of the tests (default: that of the system, which finds its packages)])
-AC_PATH_PROG([PYTHON], [python3], [python3], [/usr/bin:$PATH])
+AC_ARG_VAR([PYTHON], [Python 3.15 or later, with the libraries of the tests (default: python3)])
+AC_PATH_PROG([PYTHON], [python3], [python3])
 
 # --- documentation ---------------------------------------------------------------
 AC_CHECK_PROG([DOXYGEN], [doxygen], [doxygen])

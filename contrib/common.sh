@@ -2,15 +2,10 @@
 # What the scripts dev, demo, check and packages share.  They source this file.
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# The libraries for Python, Go and Java come from Debian's packages.  Other versions of these languages that come first
-# in PATH would not find those libraries, or could not use them.
-if command -v dpkg-query >/dev/null; then
-    export PATH=/usr/bin:$PATH:/usr/sbin
-    unset PYTHONHOME GOROOT
-    export JAVA_HOME=/usr/lib/jvm/default-java
-    PYTHON=${PYTHON:-/usr/bin/python3}  # contrib/packages may have to install it first
-fi
-export PYTHON=${PYTHON:-$(command -v python3 || echo python3)}
+# contrib/packages makes the virtual environment, unless the user names a Python that has the libraries.
+venv=$top/.venv
+export PYTHON=${PYTHON:-$venv/bin/python3}
+export PATH=${PYTHON%/*}:$PATH:/usr/sbin
 export PYTHONDONTWRITEBYTECODE=1
 # libtool is a shell script that runs for each file and each link.  With dash, a link takes a third less.
 export CONFIG_SHELL=${CONFIG_SHELL:-$(command -v dash || command -v sh)}
