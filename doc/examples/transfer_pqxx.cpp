@@ -1,7 +1,7 @@
 // Moves 5 from an account in PostgreSQL, through libpqxx, to one in MariaDB, through its agent.
 //
 // usage: transfer_pqxx ENDPOINT CONNINFO
-// c++ -std=c++17 transfer_pqxx.cpp $(pkg-config --cflags --libs libpqxx libtxcoord-pg)
+// c++ -std=c++23 transfer_pqxx.cpp $(pkg-config --cflags --libs libpqxx libtxcoord-pg)
 #include <iostream>
 
 #include <pqxx/pqxx>

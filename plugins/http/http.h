@@ -7,7 +7,6 @@
 
 #include <curl/curl.h>
 #include <jansson.h>
-#include <stdbool.h>
 
 #include <txcoord/txc_rm.h>
 

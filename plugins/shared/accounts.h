@@ -9,8 +9,6 @@
 #ifndef SHARED_ACCOUNTS_H
 #define SHARED_ACCOUNTS_H
 
-#include <stdbool.h>
-
 #include <txcoord/txc_rm.h>
 
 enum { ACCOUNT_NAME_SIZE = 520, ACCOUNT_QUOTED_SIZE = 2 * ACCOUNT_NAME_SIZE + 2 };

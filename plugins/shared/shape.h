@@ -20,7 +20,6 @@
 #ifndef SHARED_SHAPE_H
 #define SHARED_SHAPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { SHAPE_NAME_MAX = 256 };

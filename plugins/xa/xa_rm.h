@@ -13,7 +13,6 @@
 #define XA_XA_RM_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <xa.h>
 
 #include <txcoord/txc_rm.h>

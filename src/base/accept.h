@@ -7,8 +7,6 @@
 #ifndef BASE_ACCEPT_H
 #define BASE_ACCEPT_H
 
-#include <stdbool.h>
-
 /* The two statements about failover.  A plugin asks for one with a finding that has the name of the strongest
  * statement which the server's settings allow.  So the first one accepts nothing when these settings change.
  */

@@ -11,7 +11,7 @@ void assert_set_handler (assert_handler_t *handler)
     s_handler = handler;
 }
 
-_Noreturn void assert_failed (const char *kind, const char *what, const char *file, int line)
+[[noreturn]] void assert_failed (const char *kind, const char *what, const char *file, int line)
 {
     char message[512];
     snprintf (message, sizeof message, "%s failed: %s (%s:%d)", kind, what, file, line);

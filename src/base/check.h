@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-_Noreturn void assert_failed (const char *kind, const char *what, const char *file, int line);
+[[noreturn]] void assert_failed (const char *kind, const char *what, const char *file, int line);
 
 /* Tests that expect a failed assertion install a handler, which runs instead of abort () and must not
  * return. */

@@ -8,7 +8,6 @@
 #ifndef BASE_DRAIN_H
 #define BASE_DRAIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { DRAIN_SHORT_MS = 2000 }; /* An ordinary transaction ends within this time. */

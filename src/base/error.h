@@ -5,7 +5,6 @@
 #ifndef BASE_ERROR_H
 #define BASE_ERROR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/bounds.h"

@@ -14,7 +14,6 @@
 #ifndef BASE_ID_H
 #define BASE_ID_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static _Noreturn void s_out_of_memory (size_t size)
+[[noreturn]] static void s_out_of_memory (size_t size)
 {
     fprintf (stderr, "txcoord: out of memory (%zu bytes) in a step that cannot be undone\n", size);
     abort();

@@ -8,7 +8,6 @@
 #define BASE_MEM_H
 
 #include <stddef.h>
-#include <stdbool.h>
 
 void *mem_alloc (size_t size);
 void *mem_calloc (size_t count, size_t size); /* zeroed */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/unit.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -39,7 +40,7 @@ bool unit_parse (const char *text, unit_kind_t kind, int64_t *number)
 
     for (const s_unit_t *unit = s_kinds[kind].units; unit->name; unit++)
         if (strcmp (name, unit->name) == 0)
-            return !__builtin_mul_overflow (*number, unit->factor, number);
+            return !ckd_mul (number, *number, unit->factor);
     return false;
 }
 

@@ -5,7 +5,6 @@
 #ifndef BASE_UNIT_H
 #define BASE_UNIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { UNIT_TEXT_SIZE = 32 };

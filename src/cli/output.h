@@ -3,8 +3,6 @@
 #ifndef CLI_OUTPUT_H
 #define CLI_OUTPUT_H
 
-#include <stdbool.h>
-
 /* Returns the text as one word of a shell, with quotes if it needs them.  The caller frees the word. */
 char *tool_shell_word (const char *text);
 

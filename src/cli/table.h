@@ -9,7 +9,6 @@
 #ifndef CLI_TABLE_H
 #define CLI_TABLE_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 typedef enum tool_format {

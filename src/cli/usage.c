@@ -3,7 +3,6 @@
 
 #include "cli/usage.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,6 @@
 
 #include "config/value.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

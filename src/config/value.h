@@ -5,7 +5,6 @@
 #ifndef CONFIG_VALUE_H
 #define CONFIG_VALUE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "config/settings.h"

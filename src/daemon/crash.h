@@ -15,8 +15,6 @@
 #ifndef DAEMON_CRASH_H
 #define DAEMON_CRASH_H
 
-#include <stdbool.h>
-
 #include "core/protocol/message.h"
 
 /* All points with one WHERE; whats ends with NULL.  A list of sets ends with where NULL.  Both are static. */

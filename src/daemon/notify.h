@@ -7,7 +7,6 @@
 #ifndef DAEMON_NOTIFY_H
 #define DAEMON_NOTIFY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Sends lines such as "READY=1\nSTATUS=serving" in one datagram to $NOTIFY_SOCKET.  False if it could not be

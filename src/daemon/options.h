@@ -5,8 +5,6 @@
 #ifndef DAEMON_OPTIONS_H
 #define DAEMON_OPTIONS_H
 
-#include <stdbool.h>
-
 #include "config/settings.h"
 #include "daemon/crash.h"
 

@@ -10,7 +10,6 @@
 #define DAEMON_REPORT_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/id.h"

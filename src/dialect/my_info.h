@@ -8,8 +8,6 @@
 #ifndef DIALECT_MY_INFO_H
 #define DIALECT_MY_INFO_H
 
-#include <stdbool.h>
-
 #include <mysql.h>
 
 typedef struct my_info {

@@ -9,7 +9,6 @@
 #define DIALECT_MY_LIBRARY_H
 
 #include <dlfcn.h>
-#include <stdbool.h>
 
 #include <mysql.h>
 

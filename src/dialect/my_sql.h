@@ -13,7 +13,6 @@
 #define DIALECT_MY_SQL_H
 
 #include <inttypes.h>
-#include <stdbool.h>
 
 #include <txcoord/txc_rm.h>
 

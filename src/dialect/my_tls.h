@@ -9,8 +9,6 @@
 #ifndef DIALECT_MY_TLS_H
 #define DIALECT_MY_TLS_H
 
-#include <stdbool.h>
-
 #include <mysql.h>
 
 typedef struct my_tls {

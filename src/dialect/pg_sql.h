@@ -22,7 +22,6 @@
 #ifndef DIALECT_PG_SQL_H
 #define DIALECT_PG_SQL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <txcoord/txc_rm.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "dialect/pg_tls.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <unistd.h>
 

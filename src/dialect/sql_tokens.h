@@ -8,7 +8,6 @@
 #ifndef DIALECT_SQL_TOKENS_H
 #define DIALECT_SQL_TOKENS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The type of any other token is its only character. */

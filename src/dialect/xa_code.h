@@ -7,8 +7,6 @@
 #ifndef DIALECT_XA_CODE_H
 #define DIALECT_XA_CODE_H
 
-#include <stdbool.h>
-
 #include <txcoord/txc_rm.h>
 
 typedef enum xa_function {

@@ -7,7 +7,6 @@
  */
 #include "config.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include <fcntl.h>

@@ -6,8 +6,6 @@
 #ifndef LIBTXCOORD_TX_RM_H
 #define LIBTXCOORD_TX_RM_H
 
-#include <stdbool.h>
-
 #include "libtxcoord-tx/settings.h"
 
 typedef struct xo_rm {

@@ -9,8 +9,6 @@
 #ifndef LIBTXCOORD_TX_STATE_H
 #define LIBTXCOORD_TX_STATE_H
 
-#include <stdbool.h>
-
 typedef enum xo_state {
     XO_S0, /* no resource manager is open */
     XO_S1, /* open, not in a transaction; unchained */

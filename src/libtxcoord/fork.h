@@ -8,8 +8,6 @@
 #ifndef LIBTXCOORD_FORK_H
 #define LIBTXCOORD_FORK_H
 
-#include <stdbool.h>
-
 /* Installs the handlers, once.  Call it before the first object is made.  False: there was no memory. */
 bool fork_init (void);
 

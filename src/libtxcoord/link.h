@@ -8,7 +8,6 @@
 #define LIBTXCOORD_LINK_H
 
 #include <poll.h>
-#include <stdbool.h>
 
 #include "core/client/client.h"
 

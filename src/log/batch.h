@@ -5,7 +5,6 @@
 #ifndef LOG_BATCH_H
 #define LOG_BATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

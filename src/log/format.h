@@ -28,7 +28,6 @@
 #ifndef LOG_FORMAT_H
 #define LOG_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

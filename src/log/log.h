@@ -21,7 +21,6 @@
 #ifndef LOG_LOG_H
 #define LOG_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

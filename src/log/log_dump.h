@@ -8,7 +8,6 @@
 #ifndef LOG_LOG_DUMP_H
 #define LOG_LOG_DUMP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef LOG_READER_H
 #define LOG_READER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

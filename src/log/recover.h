@@ -24,7 +24,6 @@
 #ifndef LOG_RECOVER_H
 #define LOG_RECOVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/protocol/message.h"

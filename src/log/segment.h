@@ -7,7 +7,6 @@
 #ifndef LOG_SEGMENT_H
 #define LOG_SEGMENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

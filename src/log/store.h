@@ -13,7 +13,6 @@
 #ifndef LOG_STORE_H
 #define LOG_STORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef LOG_STORE_IMPL_H
 #define LOG_STORE_IMPL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/check.h"

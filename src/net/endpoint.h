@@ -6,7 +6,6 @@
 #ifndef NET_ENDPOINT_H
 #define NET_ENDPOINT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/protocol/message.h"

@@ -15,7 +15,6 @@
 #define NET_NET_H
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,7 +12,6 @@
 #ifndef NET_SOCKET_H
 #define NET_SOCKET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <zmq.h>
 

@@ -10,8 +10,6 @@
 #ifndef OS_SECRET_H
 #define OS_SECRET_H
 
-#include <stdbool.h>
-
 /* The longest password or token, in bytes.  The tokens of login services have up to a few thousand. */
 enum { SECRET_MAX = 16384, SECRET_SIZE = SECRET_MAX + 1 };
 

@@ -8,7 +8,6 @@
 #ifndef PLUGIN_SETUP_H
 #define PLUGIN_SETUP_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include <txcoord/txc_rm.h>

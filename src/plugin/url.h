@@ -10,7 +10,6 @@
 #ifndef PLUGIN_URL_H
 #define PLUGIN_URL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 typedef struct url {

@@ -8,8 +8,6 @@
 #ifndef TXAGENT_ITEM_H
 #define TXAGENT_ITEM_H
 
-#include <stdbool.h>
-
 #include <txcoord/txc_rm.h>
 
 #include "base/buffer.h"

@@ -143,7 +143,7 @@ void children_read_logs (bool prints)
 }
 
 /* Prints how a daemon has ended, with the last lines of its log, and ends the program. */
-static _Noreturn void s_report_end (const child_t *child)
+[[noreturn]] static void s_report_end (const child_t *child)
 {
     char line[LINE_SIZE];
     size_t n_lines = 0;

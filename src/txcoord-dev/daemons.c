@@ -207,7 +207,7 @@ static void s_refuse_peer_authentication (const instance_t *self, const database
 
 /* The agent must not stay as a standby: it would take the database when the other cluster's agent
  * restarts. */
-static _Noreturn void s_refuse_standby (const instance_t *self, const database_t *database)
+[[noreturn]] static void s_refuse_standby (const instance_t *self, const database_t *database)
 {
     dev_fail (DEV_FAILED,
               "another agent serves %s under the name %s.\n"

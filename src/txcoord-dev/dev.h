@@ -12,7 +12,6 @@
 #define TXCOORD_DEV_DEV_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 
@@ -65,10 +64,10 @@ typedef int (dev_cleanup_fn) (int status);
 void dev_set_cleanup (dev_cleanup_fn *cleanup);
 
 /* Stops the children, cleans up, and ends the program. */
-_Noreturn void dev_exit (int status);
+[[noreturn]] void dev_exit (int status);
 
 /* Calls dev_say and dev_exit. */
-_Noreturn void dev_fail (int status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+[[noreturn]] void dev_fail (int status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
 /* Takes over an allocated text, or NULL, and returns it.  It stays valid until the program ends. */
 char *text_keep (char *text);
@@ -130,7 +129,7 @@ void children_begin (int lock_fd, const char *ready_socket);
 bool children_start (const char *name, const char *log, const char *const *argv);
 
 /* Prints the messages of the daemon that children_start could not start, and fails. */
-_Noreturn void children_fail_start (void);
+[[noreturn]] void children_fail_start (void);
 
 /* Runs a program to its end, and returns its output as JSON, which the caller releases; or NULL. */
 json_t *children_ask (const char *const *argv);

@@ -38,7 +38,7 @@ _Static_assert(sizeof s_ready_socket <= sizeof s_agent_socket,
 
 /* --- files ---------------------------------------------------------------------------------- */
 
-static _Noreturn void s_fail (const char *verb, const char *path)
+[[noreturn]] static void s_fail (const char *verb, const char *path)
 {
     dev_fail (DEV_FAILED, "cannot %s %s: %s", verb, path, strerror (errno));
 }

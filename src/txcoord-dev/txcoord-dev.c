@@ -126,7 +126,7 @@ static void s_outlive_tests (void)
 }
 
 /* The tests hold the other end of the standard input.  So it ends with them, also if they are killed. */
-static _Noreturn void s_serve_tests (instance_t *self)
+[[noreturn]] static void s_serve_tests (instance_t *self)
 {
     welcome_print_variables (self);
     children_await_end_of_input();

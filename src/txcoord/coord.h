@@ -28,7 +28,6 @@
 #ifndef TXCOORD_COORD_H
 #define TXCOORD_COORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/coordinator/replica.h"

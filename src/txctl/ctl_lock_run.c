@@ -135,7 +135,7 @@ static int s_await_order (s_origin_t *origin)
 }
 
 /* In the child.  The command is killed if the keeper dies, because nobody renews the lock then. */
-static _Noreturn void s_exec (pid_t parent, const char *name, uint64_t sequencer, char **command)
+[[noreturn]] static void s_exec (pid_t parent, const char *name, uint64_t sequencer, char **command)
 {
     char text[24];
     snprintf (text, sizeof text, "%" PRIu64, sequencer);

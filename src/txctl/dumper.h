@@ -7,7 +7,6 @@
 #ifndef TXCTL_DUMPER_H
 #define TXCTL_DUMPER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #define TXCTL_FILES_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 

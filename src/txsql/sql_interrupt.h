@@ -5,8 +5,6 @@
 #ifndef TXSQL_SQL_INTERRUPT_H
 #define TXSQL_SQL_INTERRUPT_H
 
-#include <stdbool.h>
-
 #include <txcoord/txcoord.h>
 
 /* Between these two calls, SIGINT does not end the process. */

@@ -5,8 +5,6 @@
 #ifndef TXSQL_SQL_PROMPT_H
 #define TXSQL_SQL_PROMPT_H
 
-#include <stdbool.h>
-
 typedef struct sql_prompt sql_prompt_t;
 
 /* The history is kept in ~/.txsql_history. */

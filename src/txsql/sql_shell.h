@@ -3,7 +3,6 @@
 #ifndef TXSQL_SQL_SHELL_H
 #define TXSQL_SQL_SHELL_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include <txcoord/txcoord.h>

@@ -11,8 +11,6 @@
 #ifndef TXSQL_SQL_SPLIT_H
 #define TXSQL_SQL_SPLIT_H
 
-#include <stdbool.h>
-
 typedef struct sql_split sql_split_t;
 
 sql_split_t *sql_split_new (void);

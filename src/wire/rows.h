@@ -10,7 +10,6 @@
 #ifndef WIRE_ROWS_H
 #define WIRE_ROWS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef WIRE_SHAPE_H
 #define WIRE_SHAPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef WIRE_STATEMENT_H
 #define WIRE_STATEMENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

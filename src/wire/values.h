@@ -9,7 +9,6 @@
 #ifndef WIRE_VALUES_H
 #define WIRE_VALUES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

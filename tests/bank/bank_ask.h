@@ -10,7 +10,6 @@
 #ifndef INTEGRATION_BANK_ASK_H
 #define INTEGRATION_BANK_ASK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <txcoord/txcoord.h>

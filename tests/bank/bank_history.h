@@ -19,8 +19,6 @@
 #ifndef INTEGRATION_BANK_HISTORY_H
 #define INTEGRATION_BANK_HISTORY_H
 
-#include <stdbool.h>
-
 /* Further lines go to the end of this file, which need not exist.  False: errno says why not. */
 bool bank_history_open (const char *path);
 

@@ -5,8 +5,6 @@
 #ifndef BENCH_HTTP_H
 #define BENCH_HTTP_H
 
-#include <stdbool.h>
-
 /* Four requests, on a connection that the calling thread keeps.  True: committed. */
 bool http_transfer (int amount, unsigned from, unsigned to);
 

@@ -3,8 +3,6 @@
 #ifndef BENCH_OWN_H
 #define BENCH_OWN_H
 
-#include <stdbool.h>
-
 #include <txcoord/txcoord.h>
 
 typedef struct own own_t;

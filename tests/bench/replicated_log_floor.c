@@ -31,7 +31,6 @@
 #include <signal.h>
 #include <stddef.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

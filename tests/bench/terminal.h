@@ -8,7 +8,6 @@
 #ifndef BENCH_TERMINAL_H
 #define BENCH_TERMINAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <txcoord/txcoord.h>

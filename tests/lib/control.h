@@ -9,7 +9,6 @@
 #ifndef TESTS_LIB_CONTROL_H
 #define TESTS_LIB_CONTROL_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>

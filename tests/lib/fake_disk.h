@@ -13,7 +13,6 @@
 #ifndef LIB_FAKE_DISK_H
 #define LIB_FAKE_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

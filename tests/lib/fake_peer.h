@@ -12,8 +12,6 @@
 #ifndef LIB_FAKE_PEER_H
 #define LIB_FAKE_PEER_H
 
-#include <stdbool.h>
-
 #include "core/protocol/message.h"
 
 typedef struct fake_peer fake_peer_t;

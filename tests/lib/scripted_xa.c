@@ -3,7 +3,6 @@
 
 #include "scripted_xa.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -9,7 +9,6 @@
 #ifndef SIM_SIM_H
 #define SIM_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

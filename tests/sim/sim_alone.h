@@ -5,7 +5,6 @@
 #ifndef SIM_SIM_ALONE_H
 #define SIM_SIM_ALONE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

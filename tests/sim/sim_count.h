@@ -11,7 +11,6 @@
 #ifndef SIM_SIM_COUNT_H
 #define SIM_SIM_COUNT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 typedef struct sim_count {

@@ -161,7 +161,7 @@ def test_the_tarball_is_complete_and_builds_with_clang(tmp_path):
     """make distcheck builds the test programs, too.  The warnings of clang do not depend on its optimization."""
     run(f"{TOP}/configure", "--disable-dependency-tracking", cwd=tmp_path)
     run(*NICE, "make", f"-j{os.cpu_count()}", "distcheck", "XZ_OPT=-0",
-        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror --disable-dependency-tracking CC=clang CFLAGS=-O0",
+        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror --disable-dependency-tracking CC=clang-22 CFLAGS=-O0",
         "CHECK_OPTIONS=--build=. -k test_base", cwd=tmp_path)
     if Path(TOP, ".git").exists():
         packed = {name.partition("/")[2] for name in run("tar", "-tf", *tmp_path.glob("*.tar.xz")).splitlines()}

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/protocol/hlc.h"
 
-#include <stdbool.h>
-
 enum { COUNTER_BITS = 16, AHEAD_MS = 3600 * 1000 };
 
 uint64_t hlc_next (uint64_t clock, uint64_t wall_ms)

@@ -10,8 +10,6 @@
 #ifndef CORE_PROTOCOL_KV_ITEMS_H
 #define CORE_PROTOCOL_KV_ITEMS_H
 
-#include <stdbool.h>
-
 #include "base/blob.h"
 #include "base/bounds.h"
 #include "base/buffer.h"

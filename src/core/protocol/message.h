@@ -10,7 +10,6 @@
 #ifndef CORE_PROTOCOL_MESSAGE_H
 #define CORE_PROTOCOL_MESSAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/blob.h"

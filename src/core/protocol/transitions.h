@@ -8,7 +8,6 @@
 #ifndef CORE_PROTOCOL_TRANSITIONS_H
 #define CORE_PROTOCOL_TRANSITIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { STATES_MAX = 20 };

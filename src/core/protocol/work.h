@@ -19,7 +19,6 @@
 #ifndef CORE_PROTOCOL_WORK_H
 #define CORE_PROTOCOL_WORK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/blob.h"

@@ -3,7 +3,6 @@
 #ifndef LIBTXCOORD_ENLIST_ENLIST_XA_H
 #define LIBTXCOORD_ENLIST_ENLIST_XA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <txcoord/txc_xa.h>

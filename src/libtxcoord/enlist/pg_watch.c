@@ -3,7 +3,6 @@
 
 #include "libtxcoord/enlist/pg_watch.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,6 @@
 #define LIBTXCOORD_ENLIST_PG_WATCH_H
 
 #include <libpq-fe.h>
-#include <stdbool.h>
 
 #include <txcoord/txc_steps.h>
 

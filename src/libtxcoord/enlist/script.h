@@ -15,8 +15,6 @@
 #ifndef LIBTXCOORD_ENLIST_SCRIPT_H
 #define LIBTXCOORD_ENLIST_SCRIPT_H
 
-#include <stdbool.h>
-
 #include <txcoord/txc_rm.h>
 #include <txcoord/txc_steps.h>
 

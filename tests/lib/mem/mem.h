@@ -10,7 +10,6 @@
 #define MEM_MEM_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 #include <txcoord/txc_rm.h>

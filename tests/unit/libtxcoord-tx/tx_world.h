@@ -6,7 +6,6 @@
 #ifndef UNIT_TX_WORLD_H
 #define UNIT_TX_WORLD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <tx.h>

@@ -9,7 +9,6 @@
 #ifndef UNIT_LOG_MODEL_H
 #define UNIT_LOG_MODEL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

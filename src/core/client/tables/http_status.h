@@ -3,8 +3,6 @@
 #ifndef CORE_CLIENT_TABLES_HTTP_STATUS_H
 #define CORE_CLIENT_TABLES_HTTP_STATUS_H
 
-#include <stdbool.h>
-
 enum { HTTP_NO_RESPONSE = 0 };
 
 typedef enum http_verdict {

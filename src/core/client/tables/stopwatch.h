@@ -9,7 +9,6 @@
 #ifndef CORE_CLIENT_TABLES_STOPWATCH_H
 #define CORE_CLIENT_TABLES_STOPWATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/id.h"

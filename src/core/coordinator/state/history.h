@@ -18,7 +18,6 @@
 #ifndef CORE_COORDINATOR_STATE_HISTORY_H
 #define CORE_COORDINATOR_STATE_HISTORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,8 +5,6 @@
 #ifndef INTEGRATION_ENLIST_FIXTURE_H
 #define INTEGRATION_ENLIST_FIXTURE_H
 
-#include <stdbool.h>
-
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 

@@ -16,7 +16,8 @@ GROWING = ["txc_client_options_t", "txc_tx_options_t", "txc_snapshot_options_t",
            "txc_enlist_driver_t", "txc_xopen_driver_t"]
 
 
-@pytest.mark.parametrize("compiler", ["gcc -xc -std=c99", "g++ -xc++ -std=c++11", "clang++ -xc++ -std=c++20"])
+@pytest.mark.parametrize("compiler", ["gcc -xc -std=c99", "gcc -xc -std=c23", "g++ -xc++ -std=c++11",
+                                      "clang++-22 -xc++ -std=c++23"])
 def test_each_header_compiles_alone(tmp_path, compiler):
     for header in INCLUDE.rglob("*.h"):
         (tmp_path / header.stem).write_text(f"#include <{header.relative_to(INCLUDE)}>\n")

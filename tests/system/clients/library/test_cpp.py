@@ -38,7 +38,7 @@ def test_exceptions_and_stray_commits(cluster):
 
 
 def with_pqxx(cluster, text):
-    program = compile_program(cluster, cluster.write("pqxx.cpp", text), "-std=c++17", "-lpqxx", "-lstdc++",
+    program = compile_program(cluster, cluster.write("pqxx.cpp", text), "-std=c++23", "-lpqxx", "-lstdc++",
                               "-Wno-deprecated-declarations")
     return program, cluster.endpoint, cluster.postgres.conninfo("app")
 

@@ -20,7 +20,7 @@
 
 #define CHECK(condition) ((condition) ? (void) 0 : s_fail (__func__, __LINE__, #condition))
 
-static _Noreturn void s_fail (const char *function, int line, const char *what)
+[[noreturn]] static void s_fail (const char *function, int line, const char *what)
 {
     printf ("%s, line %d: %s\n  reason: %s\n  statement: %s\n", function, line, what, txc_xopen_reason(),
             txc_tx_error (txc_xopen_current()).text);

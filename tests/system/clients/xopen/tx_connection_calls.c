@@ -14,7 +14,6 @@
 
 #include <dlfcn.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +33,7 @@ static int (*s_add) (int rmid, long delta); /* file_xa_add and file_xa_sum of fi
 static long (*s_sum) (const char *folder);
 static const char *s_purse;
 
-static _Noreturn void s_fail (const char *function, int line, const char *what)
+[[noreturn]] static void s_fail (const char *function, int line, const char *what)
 {
     printf ("%s, line %d: %s\n  reason: %s\n  transaction: %s\n  pg: %s\n  my: %s\n", function, line, what,
             txc_xopen_reason(), txc_tx_error (txc_xopen_current()).text, s_pg ? PQerrorMessage (s_pg) : "-",

@@ -11,7 +11,6 @@
 #include "config.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +23,7 @@
 
 #define CHECK(condition) ((condition) ? (void) 0 : s_fail (__func__, __LINE__, #condition))
 
-static _Noreturn void s_fail (const char *function, int line, const char *what)
+[[noreturn]] static void s_fail (const char *function, int line, const char *what)
 {
     printf ("%s, line %d: %s\n  reason: %s\n", function, line, what, txc_xopen_reason());
     fflush (stdout);

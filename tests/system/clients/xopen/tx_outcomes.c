@@ -24,7 +24,7 @@ enum { WAITS = 60 /* for an outcome, each for a second or a few */ };
 
 #define CHECK(condition) ((condition) ? (void) 0 : s_fail (__LINE__, #condition))
 
-static _Noreturn void s_fail (int line, const char *what)
+[[noreturn]] static void s_fail (int line, const char *what)
 {
     printf ("line %d: %s\n  reason: %s\n  statement: %s\n", line, what, txc_xopen_reason(),
             txc_tx_error (txc_xopen_current()).text);

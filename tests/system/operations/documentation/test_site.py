@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -34,7 +35,7 @@ def source(tmp_path):
 
 
 def refusal(source):
-    done = subprocess.run(["/usr/bin/python3", source / "doc/site/build", source / "site"], capture_output=True,
+    done = subprocess.run([sys.executable, source / "doc/site/build", source / "site"], capture_output=True,
                           text=True, check=False)
     assert done.returncode == 1, done
     return done.stderr

@@ -8,7 +8,6 @@
  * day.py describes the output.
  */
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -18,7 +18,6 @@
  * bank_crash.h explains how to kill or stop it on the way; with such a crash point, `reused` commits at once.
  */
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

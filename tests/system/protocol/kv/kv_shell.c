@@ -10,7 +10,6 @@
  */
 #define _GNU_SOURCE
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
