@@ -2,7 +2,6 @@
 EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/lint/eslint.json
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
-EXTRA_DIST += tests/system/clients/python/current_frameworks.txt
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \

@@ -35,10 +35,10 @@ def transfer(session):
 
 
 def main():
-    pg, my = (create_engine(url, future=True) for url in sys.argv[1:3])
+    pg, my = (create_engine(url) for url in sys.argv[1:3])
     names = {pg: "bank_pg", my: "bank_my"}
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else None) as client:
-        with GlobalSession(binds={Payer: pg, Payee: my}, engines=names, client=client, future=True) as session:
+        with GlobalSession(binds={Payer: pg, Payee: my}, engines=names, client=client) as session:
             try:
                 # After a deadlock or a lost connection, run calls the function again, in a new transaction.
                 session.run(transfer, timeout=10)

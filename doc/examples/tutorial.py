@@ -48,7 +48,7 @@ def transfer(client, names, amount):
         return session.gtrid()
 
     first, second = names
-    with GlobalSession(binds={Payer: first, Payee: second}, engines=names, client=client, future=True) as session:
+    with GlobalSession(binds={Payer: first, Payee: second}, engines=names, client=client) as session:
         return session.run(move, timeout=120)
 
 
@@ -59,7 +59,7 @@ def read(path):
 
 
 def balance(engine, model):
-    with Session(engine, future=True) as session:
+    with Session(engine) as session:
         return account(session, model).bal
 
 
@@ -98,7 +98,7 @@ def main():
     parser.add_argument("--show", action="store_true", help="only print the balances")
     options = parser.parse_args()
     # txcoord dev writes a URL for each database.  Your own program can use its usual URLs.
-    names = {create_engine(read(options.directory / f"databases/{name}.url"), future=True): name
+    names = {create_engine(read(options.directory / f"databases/{name}.url")): name
              for name in options.names}
     first, second = names
     if options.crash:

@@ -226,7 +226,7 @@ class _Sessions(Way):
                 f"mysql+{drivers[1]}://app@/bank?unix_socket={self.my}")
         self._is_async = drivers[1] == "aiomysql"
         self.engines = [create_async_engine(url).sync_engine if self._is_async else
-                        sqlalchemy.create_engine(url, future=True) for url in urls]
+                        sqlalchemy.create_engine(url) for url in urls]
         for engine in self.engines:
             self.stack.callback(engine.dispose)
 
@@ -238,11 +238,10 @@ class _Sessions(Way):
         def once(session):
             return work(*self._databases(session))
 
-        arguments = {"engines": dict(zip(self.engines, RMS)), "client": self.client, "future": True}
+        arguments = {"engines": dict(zip(self.engines, RMS)), "client": self.client}
         if not self._is_async:
             with GlobalSession(**arguments) as session:
                 return session.run(once, **options)
-        del arguments["future"]
         session = AsyncGlobalSession(**arguments)
         try:
             return now(session.run(lambda _: session.run_sync(once), **options))
@@ -250,7 +249,7 @@ class _Sessions(Way):
             now(session.close())
 
     def local(self, work):
-        with AsyncSession().sync_session if self._is_async else Session(future=True) as session, session.begin():
+        with AsyncSession().sync_session if self._is_async else Session() as session, session.begin():
             work(*self._databases(session))
 
 
@@ -303,10 +302,9 @@ class _Django(Way):
             work(*map(_OfDjango, ALIASES))
 
 
-_NEWER = "psycopg2" if sqlalchemy.__version__.startswith("1.") else "psycopg"
 WAYS = {"psycopg2": (_Drivers, "psycopg2", "pymysql"), "psycopg": (_Drivers, "psycopg", "mysqlclient"),
         "asyncpg": (_Drivers, "asyncpg", "aiomysql"), "async_psycopg": (_Drivers, "async psycopg", "aiomysql"),
-        "session": (_Sessions, _NEWER, "mysqldb"), "connection": (_Connections, "psycopg2", "pymysql"),
+        "session": (_Sessions, "psycopg", "mysqldb"), "connection": (_Connections, "psycopg2", "pymysql"),
         "async_session": (_Sessions, "asyncpg", "aiomysql"), "django": (_Django,)}
 
 

@@ -10,8 +10,6 @@
 Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the
 block when the transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
 """
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -3,8 +3,6 @@
 
 The library's thread asks, the event loop runs it on the connection.
 """
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # mypy: allow-untyped-calls
 """txcoord.sqlalchemy for asyncio.  An AsyncSession runs an ordinary Session in a greenlet."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from sqlalchemy.ext.asyncio import AsyncSession
 
@@ -25,6 +23,7 @@ class AsyncGlobalSession(AsyncSession):
     """An AsyncSession whose transactions are global.  It takes the arguments of GlobalSession, with AsyncEngines."""
 
     sync_session_class = GlobalSession
+    sync_session: GlobalSession
 
     async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
         """As GlobalSession.run, with a coroutine function."""
@@ -33,7 +32,7 @@ class AsyncGlobalSession(AsyncSession):
             async with self.begin():
                 return await function(self)
 
-        session = cast(GlobalSession, self.sync_session)
+        session = self.sync_session
         retries = Retries(tries, session.default_options | options)
         while True:
             tx = retries.begin(await aio.call_in_thread(session.connected_client))
@@ -47,8 +46,8 @@ class AsyncGlobalSession(AsyncSession):
 
     async def gtrid(self) -> str:
         """As GlobalSession.gtrid."""
-        return str(await self.run_sync(GlobalSession.gtrid))
+        return await self.run_sync(lambda _: self.sync_session.gtrid())
 
     async def guard(self, lock: Acquisition) -> None:
         """As GlobalSession.guard."""
-        await self.run_sync(GlobalSession.guard, lock)
+        await self.run_sync(lambda _: self.sync_session.guard(lock))

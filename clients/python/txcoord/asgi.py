@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/propagation.md)."""
-from __future__ import annotations
-
 import importlib
 import os
 import sys

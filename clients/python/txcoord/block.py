@@ -5,8 +5,6 @@ names.
 Any other connection to such a database is an *outsider*: it would commit by itself, even if the transaction is rolled
 back.
 """
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A connection to the coordinators."""
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import functools

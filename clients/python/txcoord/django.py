@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Django's databases in a global transaction: a block like django.db.transaction.atomic, over several of them."""
-from __future__ import annotations
-
-import asyncio
 import contextlib
 import functools
+import inspect
 import logging
 import os
 import sys
@@ -13,7 +11,6 @@ import weakref
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Optional, TypeVar, cast
 
-from django import VERSION  # type: ignore
 from django.conf import settings  # type: ignore
 from django.core.exceptions import BadRequest, ImproperlyConfigured  # type: ignore
 from django.core.handlers.exception import convert_exception_to_response  # type: ignore
@@ -36,7 +33,7 @@ from .transaction import Transaction
 __all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
 
 require_private(BaseDatabaseWrapper, ["_prepare_cursor", "validate_no_broken_transaction", "validate_no_atomic_block",
-                                      "run_and_clear_commit_hooks"], "Django 3.2 to 6")
+                                      "run_and_clear_commit_hooks"], "Django 6")
 
 Returned = TypeVar("Returned")
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -241,8 +238,8 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
 
 
 def _is_in_test_case(connection: Any) -> bool:
-    """True if only the atomic blocks of a django.test.TestCase are open.  Django marks them since its version 4.1."""
-    blocks = getattr(connection, "atomic_blocks", [])
+    """True if only the atomic blocks of a django.test.TestCase are open."""
+    blocks = connection.atomic_blocks
     return bool(blocks) and all(block._from_testcase for block in blocks)
 
 
@@ -278,9 +275,8 @@ def _make_ready(connection: Any) -> None:
             f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of "
             "Django's atomic.  With ATOMIC_REQUESTS, put txcoord.django.atomic_request around the whole view, or on "
             "its method dispatch.  In a test, list all aliases in `databases`")
-    if hasattr(connection, "close_if_health_check_failed"):  # since Django 4.1
-        connection.close_if_health_check_failed()
-        connection.ensure_connection()
+    connection.close_if_health_check_failed()
+    connection.ensure_connection()
     _refuse_outsider(connection)
 
 
@@ -354,16 +350,16 @@ class _RollBack(Exception):
 
 
 @contextlib.contextmanager
-def _request(announces: bool, **options: Any) -> Iterator[None]:
+def _request(**options: Any) -> Iterator[None]:
     """A block of atomic that rolls back silently after set_rollback, as Django's does.
 
-    announces: the connections claim ATOMIC_REQUESTS.  Only then do the error handlers of REST framework and Graphene
+    The connections claim ATOMIC_REQUESTS, because only then do the error handlers of REST framework and Graphene
     call set_rollback.  options: these replace those of the settings.
     """
     databases = configured_databases()
     block = atomic(client, databases, **{**getattr(settings, "TXCOORD_OPTIONS", {}), **options})
     with contextlib.suppress(_RollBack), block, contextlib.ExitStack() as stack:
-        for connection in (connections[alias] for alias in databases if announces):
+        for connection in (connections[alias] for alias in databases):
             stack.callback(setattr, connection, "settings_dict", connection.settings_dict)
             connection.settings_dict = connection.settings_dict | {"ATOMIC_REQUESTS": True}  # Threads share the other.
         yield
@@ -378,7 +374,7 @@ def atomic_request(view: Function) -> Function:
     An exception rolls back.  So does set_rollback, and the view's response is then sent.  A failed commit raises as
     Transaction.commit does.  settings.TXCOORD_OPTIONS can have options of Client.begin.
     """
-    return _without_atomic_requests(_Reusable(lambda: _request(announces=True))(view))
+    return _without_atomic_requests(_Reusable(_request)(view))
 
 
 def _without_atomic_requests(view: Function) -> Function:
@@ -409,11 +405,10 @@ class AtomicRequestsMiddleware:
         aliases = [alias for alias in configured_databases() if alias not in getattr(view, "_non_atomic_requests", ())]
         if aliases and TICKET_HEADER in request.headers:  # The work would commit alone, while the caller rolls back.
             raise BadRequest("this view joins no transaction: decorate it with txcoord.django.joins")
-        if aliases and asyncio.iscoroutinefunction(view):
+        if aliases and inspect.iscoroutinefunction(view):
             raise RuntimeError("Django has no transactions for async views: use transaction.non_atomic_requests")
         if len(aliases) == len(configured_databases()):
-            # Before 4.1, Django would see the claim of ATOMIC_REQUESTS, and add its own atomic blocks.
-            request.txcoord_blocks.enter_context(_request(announces=VERSION >= (4, 1)))
+            request.txcoord_blocks.enter_context(_request())
             return
         for alias in aliases:
             request.txcoord_blocks.enter_context(transaction.atomic(alias))
@@ -456,7 +451,7 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
                 return _refusal(error)
             return _serve(ServedCall(part, request.method, chosen), request, lambda: view(request, *arguments, **more))
 
-        alone = _Reusable(lambda: _request(True, **options))(view)
+        alone = _Reusable(lambda: _request(**options))(view)
         return _without_atomic_requests(cast(Function, joined))
 
     return decorate

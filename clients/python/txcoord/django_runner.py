@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A test runner for Django: TEST_RUNNER = "txcoord.django_runner.Runner"."""
-from __future__ import annotations
-
 import contextlib
 import sys
 from typing import Any

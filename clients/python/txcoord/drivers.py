@@ -3,8 +3,6 @@
 
 Only the library judges the replies (txc_steps.h).
 """
-from __future__ import annotations
-
 import contextlib
 import functools
 import importlib

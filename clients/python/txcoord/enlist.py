@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A connection of the application, for as long as a transaction borrows it."""
-from __future__ import annotations
-
 import contextlib
 import functools
 import importlib

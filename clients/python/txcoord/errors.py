@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the package raises."""
-from __future__ import annotations
-
 from typing import Optional
 
 from .codes import Code

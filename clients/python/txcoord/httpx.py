@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A transport for httpx that takes the present transaction along to other services (doc/guide/propagation.md)."""
-from __future__ import annotations
-
 from typing import Any, Optional
 
 import httpx

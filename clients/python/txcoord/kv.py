@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Entries, watches and locks (txcoord/txc_kv.h).  doc/guide/locks.md says what is guaranteed."""
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import dataclasses

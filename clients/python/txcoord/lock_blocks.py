@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The locks in whose blocks the program is.  They guard each transaction that begins there (doc/guide/locks.md)."""
-from __future__ import annotations
-
 import enum
 import os
 import weakref

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """libtxcoord's C API (txcoord/txcoord.h) as ctypes sees it.  Nothing else here touches a pointer's type."""
-from __future__ import annotations
-
 import ctypes
 import ctypes.util
 import enum

@@ -3,8 +3,6 @@
 
 A value whose meaning is not certain is an error, because a wrong guess could change the wrong rows.
 """
-from __future__ import annotations
-
 import ctypes
 import dataclasses
 import datetime

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Calls between services over HTTP, for any client and any framework (doc/guide/propagation.md)."""
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import re

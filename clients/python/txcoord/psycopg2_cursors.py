@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Cursors of psycopg2 that show their statements to a Watcher.  The connection of this driver never sees them."""
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import psycopg2.extensions
 
@@ -60,7 +58,7 @@ def watched(cursor: Any) -> Any:
     """Returns this new cursor, or its like, with a class from `watching`."""
     if type(cursor) is not _PLAIN:
         if issubclass(type(cursor), _PLAIN):  # A proxy around a cursor stays as it is.
-            cursor.__class__ = watching(cursor.__class__)
+            cursor.__class__ = watching(cast(Any, cursor.__class__))
         return cursor
 
     # The class of this one cannot be changed.

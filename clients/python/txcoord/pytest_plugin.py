@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures for pytest, which loads this module by itself."""
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import pytest

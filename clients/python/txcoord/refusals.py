@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Notices when the program calls a method that would end a branch, such as the rollback of an enlisted connection."""
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

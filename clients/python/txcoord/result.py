@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Results of statements."""
-from __future__ import annotations
-
 import ctypes
 import datetime
 import decimal
@@ -9,7 +7,6 @@ import functools
 import itertools
 import json
 import re
-import sys
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional, Union, overload
@@ -30,25 +27,6 @@ def _text(value: bytes) -> Union[str, bytes]:
         return value.decode()
     except UnicodeDecodeError:
         return value  # a database of another encoding
-
-
-_CLOCK = re.compile(r"(.*\d\d:\d\d:\d\d)(\.\d{1,6})?([+-]\d\d)?(:\d\d)?(:\d\d)?")
-
-
-def _iso(value: str) -> str:
-    """Rewrites a time for Python before 3.11, which needs six digits in a fraction, and minutes in an offset from
-    UTC."""
-    parts = _CLOCK.fullmatch(value)
-    if not parts:
-        return value
-    clock, fraction, hours, minutes, seconds = parts.groups(default="")
-    return clock + f"{fraction or '.':0<7}" + (hours and hours + (minutes or ":00") + seconds)
-
-
-def _iso_reader(read: Callable[[str], Any]) -> Converter:
-    if sys.version_info >= (3, 11):
-        return _decoded(read)
-    return _decoded(lambda value: read(_iso(value)))
 
 
 def _duration(value: str) -> datetime.timedelta:
@@ -107,8 +85,8 @@ _CONVERTERS: dict[int, Converter] = {
     Type.BOOLEAN: b"t".__eq__,
     Type.BYTES: bytes,
     Type.DATE: _decoded(datetime.date.fromisoformat),
-    Type.TIME: _iso_reader(datetime.time.fromisoformat),
-    Type.DATETIME: _iso_reader(datetime.datetime.fromisoformat),
+    Type.TIME: _decoded(datetime.time.fromisoformat),
+    Type.DATETIME: _decoded(datetime.datetime.fromisoformat),
     Type.JSON: _decoded(json.loads),
 }
 _BY_NAME: dict[str, Converter] = {"TIME": _decoded(_duration), "uuid": _decoded(uuid.UUID)}
@@ -211,7 +189,7 @@ def _read(handle: ctypes.c_void_p) -> Result:
     for i, column in enumerate(columns):
         convert = _BY_NAME.get(column.type, _CONVERTERS.get(Type(lib.txc_result_kind(handle, i)), _text))
         converted.append(_convert(convert, values[i::width]))
-    rows = list(zip(*converted)) if columns else [()] * height
+    rows: list[tuple[Value, ...]] = list(zip(*converted)) if columns else [()] * height
     return Result(columns, rows, lib.txc_result_affected(handle), text(lib.txc_result_tag(handle)),
                   lib.txc_result_insert_id(handle) or None)
 

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Decides whether another try of a transaction may succeed."""
-from __future__ import annotations
-
 from ctypes import byref
 
 from .codes import Code

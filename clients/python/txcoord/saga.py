@@ -25,8 +25,6 @@ up.
 A claim lasts until the row is due again.  A worker changes the row only while the row has its claim.  All times come
 from the clock of the table's database.
 """
-from __future__ import annotations
-
 import contextlib
 import copy
 import dataclasses

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The C library's handle of a client, and the calls that use it.  Only the modules of this package use these."""
-from __future__ import annotations
-
 import contextlib
 import weakref
 from collections.abc import Callable, Iterator

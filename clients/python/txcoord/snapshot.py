@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A transaction that only reads, and sees each global transaction in all of its databases or in none
 (doc/guide/snapshots.md)."""
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

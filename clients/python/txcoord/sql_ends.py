@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the statements that would end a transaction in a text of PostgreSQL's SQL."""
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

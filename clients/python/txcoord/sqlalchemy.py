@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # mypy: allow-untyped-calls
 """A Session of SQLAlchemy in a global transaction: its commit commits in all the databases, or in none of them."""
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools
@@ -38,7 +36,7 @@ from .transaction import Transaction, is_aborted, may_be_committed, note_failure
 
 __all__ = ["GlobalSession"]
 
-_TESTED = "SQLAlchemy 1.4, 2.0 or 2.1"
+_TESTED = "SQLAlchemy 2.0 or 2.1"
 require_private(Session, ["_connection_for_bind"], _TESTED)
 require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception"], _TESTED)
 require_private(Pool, ["_dialect", "_invalidate"], _TESTED)
@@ -65,8 +63,8 @@ class GlobalSession(Session):
         if not isinstance(engines, Mapping) or not engines or any(isinstance(engine, str) for engine in engines):
             raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
         super().__init__(*arguments, **more)
-        if self.twophase or getattr(self, "autocommit", False):
-            raise InvalidRequestError("a GlobalSession ends its transactions itself: remove twophase and autocommit")
+        if self.twophase:
+            raise InvalidRequestError("a GlobalSession ends its transactions itself: remove twophase")
         self._engines = {getattr(engine, "sync_engine", engine): rm for engine, rm in engines.items()}
         self._is_async = any(engine.dialect.is_async for engine in self._engines)
         self._client, self.default_options = client, dict(options or {})
@@ -172,7 +170,7 @@ class GlobalSession(Session):
 
     def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
         """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""
-        return cast(Returned, await_only(aio.call_in_thread(call, *arguments))) if self._is_async else call(*arguments)
+        return await_only(aio.call_in_thread(call, *arguments)) if self._is_async else call(*arguments)
 
     def _present_block(self, connect: Optional[Callable[[], Client]] = None) -> SessionBlock:
         note_session(self)

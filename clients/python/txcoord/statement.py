@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The statements of a list or a one-shot transaction, and their results."""
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Optional, Union

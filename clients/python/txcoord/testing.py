@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs txcoord on an application's test databases.  The fixture for pytest and the runner for Django build on this."""
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

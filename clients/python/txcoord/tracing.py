@@ -6,8 +6,6 @@ lacks the caller's context.  So a Trace keeps the context of its begin, and give
 
 A database's message can quote a row, so a span gets only the codes of an error.
 """
-from __future__ import annotations
-
 import contextlib
 import functools
 import logging

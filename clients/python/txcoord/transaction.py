@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """A global transaction."""
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools
@@ -217,11 +215,11 @@ class Transaction:
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
-        """Adds the reason of the rollback to a driver's error, as a note that Python 3.11 and later show.  After the
-        transaction's time-out, for example, the driver says only that the server has closed the connection."""
+        """Adds the reason of the rollback to a driver's error, as a note.  After the transaction's time-out, for
+        example, the driver says only that the server has closed the connection."""
         # An error of asyncpg is known only by its sqlstate.
         is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))
-        if self.rollback_reason and is_driver_s and hasattr(error, "add_note"):
+        if self.rollback_reason and is_driver_s:
             error.add_note(f"txcoord: {self.rollback_reason}")
 
     def __del__(self) -> None:
@@ -287,7 +285,7 @@ class Transaction:
                 run_steps([(held[step.rm], step) for step in steps])
         if held and lib.txc_tx_has_ended(self._handle):
             self._release(self.enlisted)
-        return code
+        return int(code)
 
     def _release(self, connections: Iterable[Enlisted]) -> None:
         for one in connections:

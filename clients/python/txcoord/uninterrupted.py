@@ -18,8 +18,6 @@ continues behind the program's back.
 Code that runs in a worker must not use `threading` or `queue`, because gevent replaces their contents.  It does not
 replace _thread.RLock and _queue.SimpleQueue.
 """
-from __future__ import annotations
-
 import _thread
 import contextvars
 import functools

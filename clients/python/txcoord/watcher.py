@@ -4,8 +4,6 @@
 In PostgreSQL, it refuses a statement that would end the branch, before the driver sends it.  The server can refuse only
 a COMMIT, and would commit each later statement by itself.
 """
-from __future__ import annotations
-
 import functools
 import sys
 from collections.abc import Callable

@@ -222,12 +222,12 @@ class SqlAlchemy(Framework):
     def open(self, database, arguments):
         from sqlalchemy import create_engine
         scheme = {"pg": "postgresql+psycopg2", "my": "mysql+pymysql"}[database]
-        self.drivers[database] = create_engine(f"{scheme}://app@127.0.0.1:{arguments.split()[0]}/bank", future=True)
+        self.drivers[database] = create_engine(f"{scheme}://app@127.0.0.1:{arguments.split()[0]}/bank")
 
     def begin(self):
         from txcoord.sqlalchemy import GlobalSession
         engines = {engine: f"bank_{database}" for database, engine in self.drivers.items()}
-        self.session = enter(self.block, GlobalSession(client=self.client, engines=engines, future=True))
+        self.session = enter(self.block, GlobalSession(client=self.client, engines=engines))
         enter(self.block, self.session.begin())
         self.tx = self.session.gtrid()
 

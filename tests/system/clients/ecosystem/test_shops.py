@@ -235,10 +235,6 @@ def test_pytest_and_django_from_pip(venv):
     run_tests("system/clients/python/test_users_tests.py", TXC_USERS_PYTHON=str(venv / "python"))
 
 
-def test_the_current_async_session(venv):
-    run_tests("system/clients/python/test_async_sessions.py", PYTHON=str(venv / "python"))
-
-
 def test_the_forked_workers_of_celery(venv, cluster):
     port = free_port()
     spawn(cluster, "redis", ["redis-server", "--bind", "127.0.0.1", "--port", port, "--save", ""])

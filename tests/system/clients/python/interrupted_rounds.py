@@ -533,7 +533,7 @@ class Signals(Kind):
 def fork(function=os.fork):
     """Returns in the child with 0, and in the parent with the child's pid."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # Python 3.12 warns of a fork in a process with threads
+        warnings.simplefilter("ignore")  # Python warns of a fork in a process with threads
         child = function()
     if child == 0:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)

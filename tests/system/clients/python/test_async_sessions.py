@@ -13,7 +13,7 @@ from enlisted import accounts
 from transfer_sqlalchemy import Payee, Payer
 from txcoord.aio_sqlalchemy import AsyncGlobalSession
 
-DRIVERS = ["asyncpg"] if sqlalchemy.__version__.startswith("1.") else ["asyncpg", "psycopg"]
+DRIVERS = ["asyncpg", "psycopg"]
 
 
 @pytest.fixture(scope="module")

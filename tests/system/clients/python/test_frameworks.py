@@ -1,13 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Django and SQLAlchemy in global transactions, as their users write them.
-
-Debian's Python runs it with Debian's versions; test_current_frameworks.py runs it with the newest ones.
-"""
+"""Django and SQLAlchemy in global transactions, as their users write them."""
 import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
-import importlib.util
 import os
 import signal
 import subprocess
@@ -45,7 +41,6 @@ ROWS, BALANCE = 31, 1000
 GLOBAL = {"default": "bank_pg", "other": "bank_my"}
 DEADLOCK = "DO $$BEGIN RAISE SQLSTATE '40P01'; END$$"
 LATE = "INSERT INTO late VALUES (1)"  # PostgreSQL refuses it only at the commit
-HAS_POOLS = django.VERSION >= (5, 1) and importlib.util.find_spec("psycopg_pool") is not None
 
 
 class Mine(Exception):
@@ -360,44 +355,42 @@ def test_a_durable_block_is_the_outermost(cluster, client):
         assert Account.objects.count() == ROWS, "it works afterwards"
 
 
-# Debian 12 has an older Django.  test_current_frameworks.py runs the next three tests.
-if django.VERSION >= (4, 2):
-    def test_a_robust_function_of_on_commit_stops_no_other(cluster, client):
-        def fails():
-            raise Mine
+def test_a_robust_function_of_on_commit_stops_no_other(cluster, client):
+    def fails():
+        raise Mine
 
-        called = []
-        with moves(cluster, 20, 5), atomic(client, GLOBAL):
-            move(20)
-            transaction.on_commit(fails, robust=True)
-            transaction.on_commit(lambda: called.append(1), using="other")
-        assert called == [1], "called"
-
-    def test_a_connection_is_checked_before_it_is_enlisted(cluster, client):
-        is_as_before()
-        for alias in GLOBAL:
-            connections[alias].health_check_enabled = True  # as with CONN_HEALTH_CHECKS
-        django.db.close_old_connections()  # as between two requests
-        end_sessions(cluster)
-        with moves(cluster, 20, 5), atomic(client, GLOBAL):
-            move(20)
+    called = []
+    with moves(cluster, 20, 5), atomic(client, GLOBAL):
+        move(20)
+        transaction.on_commit(fails, robust=True)
+        transaction.on_commit(lambda: called.append(1), using="other")
+    assert called == [1], "called"
 
 
-if HAS_POOLS:
-    def test_a_pool_of_django_lends_no_open_branch(cluster, client):
-        def transfer(then):
-            with atomic(client, {"pooled": "bank_pg", "other": "bank_my"}):
-                Account.objects.using("pooled").filter(id=20).update(bal=F("bal") - 5)
-                Account.objects.using("other").filter(id=20).update(bal=F("bal") + 5)
-                then()
-            connections["pooled"].close()
+def test_a_connection_is_checked_before_it_is_enlisted(cluster, client):
+    is_as_before()
+    for alias in GLOBAL:
+        connections[alias].health_check_enabled = True  # as with CONN_HEALTH_CHECKS
+    django.db.close_old_connections()  # as between two requests
+    end_sessions(cluster)
+    with moves(cluster, 20, 5), atomic(client, GLOBAL):
+        move(20)
 
-        with moves(cluster, 20, 10):
-            transfer(lambda: None)
-            with pytest.raises(txcoord.RolledBack):
-                transfer(lambda: connections["pooled"].close())
-            transfer(lambda: None)
-        connections["pooled"].close_pool()
+
+def test_a_pool_of_django_lends_no_open_branch(cluster, client):
+    def transfer(then):
+        with atomic(client, {"pooled": "bank_pg", "other": "bank_my"}):
+            Account.objects.using("pooled").filter(id=20).update(bal=F("bal") - 5)
+            Account.objects.using("other").filter(id=20).update(bal=F("bal") + 5)
+            then()
+        connections["pooled"].close()
+
+    with moves(cluster, 20, 10):
+        transfer(lambda: None)
+        with pytest.raises(txcoord.RolledBack):
+            transfer(lambda: connections["pooled"].close())
+        transfer(lambda: None)
+    connections["pooled"].close_pool()
 
 
 def test_another_alias_of_a_named_database_is_refused(cluster, client):
@@ -465,7 +458,7 @@ def test_other_databases_and_threads_are_not_refused(cluster, client):
         standby.stop()
     with moves(cluster, 21, 5), global_session(cluster, client, 21):
         for engine in engines(cluster):
-            by_sqlalchemy(sqlalchemy.create_engine(engine.url.set(database="elsewhere"), future=True))
+            by_sqlalchemy(sqlalchemy.create_engine(engine.url.set(database="elsewhere")))
             in_a_thread(by_sqlalchemy, engine)
         seen = "SELECT count(*) FROM name WHERE name LIKE 'by %'"
         for database in ("bank", "elsewhere"):
@@ -693,13 +686,12 @@ def test_work_that_would_run_after_its_block_is_refused(cluster, client):
 def engines(cluster):
     if not hasattr(engines, "made"):
         urls = postgresql_url(cluster), f"mysql+mysqldb://app@localhost/bank?unix_socket={cluster.mariadb.socket}"
-        engines.made = [sqlalchemy.create_engine(url, future=True) for url in urls]
+        engines.made = [sqlalchemy.create_engine(url) for url in urls]
     return engines.made
 
 
 def postgresql_url(cluster):
-    driver = "psycopg2" if sqlalchemy.__version__.startswith("1.") else "psycopg"  # the default of each version
-    return f"postgresql+{driver}://app@/bank?host={cluster.postgres.folder}"
+    return f"postgresql+psycopg://app@/bank?host={cluster.postgres.folder}"
 
 
 def test_the_example_for_sqlalchemy_runs(cluster):
@@ -710,7 +702,7 @@ def test_the_example_for_sqlalchemy_runs(cluster):
 def new_session(cluster, client, binds=None, names=GLOBAL.values(), kind=GlobalSession, **options):
     pg, my = engines(cluster)
     return kind(binds={Payer: pg, Payee: my} if binds is None else binds, engines=dict(zip((pg, my), names)),
-                client=client, options=options, future=True)
+                client=client, options=options)
 
 
 def move_objects(session, account):
@@ -758,8 +750,8 @@ def test_engines_may_have_options(cluster, client):
         pass
 
     def block(*errors):
-        with GlobalSession(binds={Payer: pg, Payee: my}, engines={pg: "bank_pg", my: "bank_my"}, client=client,
-                           future=True) as session, session.begin():
+        with GlobalSession(binds={Payer: pg, Payee: my}, engines={pg: "bank_pg", my: "bank_my"},
+                           client=client) as session, session.begin():
             session.get(Payer, 15).bal -= 5
             session.get(Payee, 15).bal += 5
             session.flush()
@@ -868,7 +860,7 @@ def test_further_connections_of_a_named_engine_are_refused(cluster, client):
         by_begin(engine.execution_options(isolation_level="AUTOCOMMIT"))
 
     def by_a_session(engine):
-        with Session(engine, future=True) as session:
+        with Session(engine) as session:
             change(session, 5, 27)
             session.commit()
 
@@ -902,22 +894,20 @@ def test_an_enlisted_connection_keeps_its_isolation_level(cluster, client):
         change(connection, 5, 27)
 
     def by_hand():
-        with modern.connect() as connection, client.begin() as tx:
+        with engine.connect() as connection, client.begin() as tx:
             tx.enlist("bank_pg", connection)
             goes_on(connection)
 
     def in_a_block():
-        with GlobalSession(default, engines={default: "bank_pg"}, client=client) as session, session.begin():
+        with GlobalSession(engine, engines={engine: "bank_pg"}, client=client) as session, session.begin():
             goes_on(session.connection())
 
     url = engines(cluster)[0].url.set(drivername="postgresql+psycopg2")
-    # The two engines differ in SQLAlchemy 1.4.
-    modern, default = sqlalchemy.create_engine(url, future=True), sqlalchemy.create_engine(url)
+    engine = sqlalchemy.create_engine(url)
     with moves(cluster, 27, 0):
         for block in (by_hand, in_a_block):
             rolled_back("isolation_level", block)
-    modern.dispose()
-    default.dispose()
+    engine.dispose()
 
 
 def test_another_engine_for_a_named_database_is_refused(cluster, client):
@@ -956,7 +946,7 @@ def test_another_engine_for_a_named_database_is_refused(cluster, client):
     with moves(cluster, 26, 0), moves(cluster, 27, 0):
         for engine, url, rm, alias in zip(engines(cluster), urls, GLOBAL.values(), GLOBAL):
             reason = f"leads to the database of '{rm}'"
-            for twin in (sqlalchemy.create_engine(one, future=True) for one in (url, engine.url)):
+            for twin in (sqlalchemy.create_engine(one) for one in (url, engine.url)):
                 for write in (by_begin, by_a_cursor, by_the_session, in_a_global_transaction):
                     rolled_back(reason, block, write, twin)
             rolled_back("begin_nested", block, in_a_global_transaction, engine)
@@ -1008,7 +998,7 @@ def test_a_block_may_move_between_threads(cluster, client):
                 in_a_thread(block.__exit__, None, None, None)
 
     pg, my = engines(cluster)
-    twin = sqlalchemy.create_engine(my.url, future=True, isolation_level="AUTOCOMMIT")
+    twin = sqlalchemy.create_engine(my.url, isolation_level="AUTOCOMMIT")
     with moves(cluster, 28, 5), moves(cluster, 27, 0):
         request(lambda session: None)
         # The session commits in any order.
@@ -1077,7 +1067,7 @@ def test_listeners_of_a_session_work_as_without_txcoord(cluster, client):
 
     pg, my = engines(cluster)
     factory, seen = sessionmaker(class_=GlobalSession, binds={Payer: pg, Payee: my}, client=client,
-                                 engines={pg: "bank_pg", my: "bank_my"}, future=True), []
+                                 engines={pg: "bank_pg", my: "bank_my"}), []
     for name, listener in (("after_begin", set_tenant), ("after_commit", read_balances),
                            ("after_rollback", read_balances)):
         sqlalchemy.event.listen(factory, name, listener)
@@ -1428,7 +1418,7 @@ def test_outsiders_of_an_unused_database_are_refused(cluster, client):
 
     with moves(cluster, 16, 0):
         for engine, (alias, rm) in zip(engines(cluster), GLOBAL.items()):
-            twin = sqlalchemy.create_engine(engine.url, future=True)
+            twin = sqlalchemy.create_engine(engine.url)
             for write, outsider in ((by_an_engine, engine), (by_an_engine, twin), (by_an_alias, f"{alias}_twin")):
                 for block in (unused_session(cluster, client), atomic(client, GLOBAL)):
                     with pytest.raises(txcoord.RolledBack, match=f"leads to the database of '{rm}'"), block, \
@@ -1714,7 +1704,7 @@ def test_a_saga_does_not_start_in_the_next_transaction_of_a_session(cluster, cli
 def test_a_saga_of_a_test_case_is_rolled_back_with_it(client, monkeypatch):
     saga = Saga("tested", [Step("only", lambda tx, data: None)], rm="bank_pg", dialect="postgresql")
     with transaction.atomic():
-        monkeypatch.setattr(txcoord.django, "_is_in_test_case", lambda _connection: True)  # Django 3.2 has no mark.
+        monkeypatch.setattr(txcoord.django, "_is_in_test_case", lambda _connection: True)
         with atomic(client, {"default": "bank_pg"}):
             assert saga.start(None, "tested", {}) and not saga.start(None, "tested", {})
         transaction.set_rollback(True)

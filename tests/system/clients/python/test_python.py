@@ -670,7 +670,7 @@ def test_a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
 
 
 def test_connections_of_sqlalchemy(cluster, client):
-    engines = [sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True)
+    engines = [sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster))
                for url, connect in (("postgresql+psycopg2", plain_psycopg2_connection),
                                     ("mysql+pymysql", pymysql_connection))]
     change_by = [sqlalchemy.text(f"UPDATE acct SET bal = bal {sign} 5 WHERE id = 27") for sign in "-+"]
@@ -804,8 +804,8 @@ def test_a_time_out_is_told_as_the_reason_of_a_lost_connection(cluster, client):
             error = caught.value
             other.rollback()
             assert txcoord.is_retryable(error), f"worth another try: {error}"
-            notes = getattr(error, "__notes__", [])  # since Python 3.11
-            assert sys.version_info < (3, 11) or any("time-out passed" in note for note in notes), f"why: {notes}"
+            notes = error.__notes__
+            assert any("time-out passed" in note for note in notes), f"why: {notes}"
 
 
 def test_a_commit_is_no_warning_in_the_server_s_log(cluster, client):

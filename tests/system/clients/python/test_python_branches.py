@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a program does inside of an enlisted branch, with each driver and framework.
-
-test_current_frameworks.py runs this module again with the newest versions.
-"""
+"""What a program does inside of an enlisted branch, with each driver and framework."""
 import contextlib
 import functools
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Enlisted connections of mysql-connector-python.  Debian does not have this driver, so it comes from PyPI."""
+"""Enlisted connections of mysql-connector-python.  A fixture installs this driver from PyPI."""
 import contextlib
 import importlib
 import sys
@@ -23,7 +23,8 @@ DUPLICATE = "UPDATE acct SET id = 1 WHERE id = 2"
 def driver(tmp_path_factory):
     global connector
     directory = tmp_path_factory.mktemp("connector")
-    run(sys.executable, "-m", "pip", "install", "--no-compile", "--target", directory, "mysql-connector-python==9.1.0")
+    run(sys.executable, "-m", "pip", "install", "--no-compile", "--target", directory,
+        "mysql-connector-python==26.10.0")
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(directory)
         connector = importlib.import_module("mysql.connector")

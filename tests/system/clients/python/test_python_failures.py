@@ -689,7 +689,7 @@ def test_the_connection_of_a_dropped_transaction_can_be_enlisted_at_once(cluster
 
 
 def test_sqlalchemy_s_connection_of_a_dropped_transaction_can_be_used_at_once(cluster, client):
-    engine = sqlalchemy.create_engine(f"postgresql+psycopg2://app@/bank?host={cluster.postgres.folder}", future=True)
+    engine = sqlalchemy.create_engine(f"postgresql+psycopg2://app@/bank?host={cluster.postgres.folder}")
     before = balances(cluster, 9)[0]
     with engine.connect() as connection:
         dropped = client.begin(timeout=60)
@@ -713,12 +713,11 @@ def test_a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_pl
             connection.execute(sqlalchemy.text("UPDATE acct SET bal = bal + 1 WHERE id = 7"))
 
     before = balances(cluster, 7)
-    for connects, urls in zip(PAIRS, (("postgresql+psycopg2", "mysql+pymysql"), (None, "mysql+mysqldb"))):
+    schemes = ("postgresql+psycopg2", "mysql+pymysql"), ("postgresql+psycopg", "mysql+mysqldb")
+    for connects, urls in zip(PAIRS, schemes):
         for rm, connect, url in zip(("bank_pg", "bank_my"), connects, urls):
-            if url is None:  # SQLAlchemy 1.4 does not know psycopg 3
-                continue
             engine = sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster),
-                                              future=True, pool_size=1, max_overflow=0, pool_timeout=1)
+                                              pool_size=1, max_overflow=0, pool_timeout=1)
             for _ in range(3):
                 with pytest.raises(txcoord.Error) as caught:
                     too_early()
@@ -728,7 +727,7 @@ def test_a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_pl
                 tx.enlist(rm, connection)
                 connection.execute(sqlalchemy.text("UPDATE acct SET bal = bal + 1 WHERE id = 7"))
             engine.dispose()
-    assert balances(cluster, 7) == (before[0] + 1, before[1] + 2), "moved once"
+    assert balances(cluster, 7) == (before[0] + 2, before[1] + 2), "moved once"
 
 
 def balances_by(connections, account):

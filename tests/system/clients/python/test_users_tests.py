@@ -36,14 +36,14 @@ def run_or_die(steps):
 txcoord.transaction.run_steps = run_or_die
 urls = {"shop": sys.argv[1], "billing": sys.argv[2].replace("mysql", "mysql+pymysql", 1)}
 with txcoord.testing.cluster(urls) as endpoint, txcoord.Client(endpoint) as client, client.begin() as tx:
-    connections = {name: sqlalchemy.create_engine(url, future=True).connect() for name, url in urls.items()}
+    connections = {name: sqlalchemy.create_engine(url).connect() for name, url in urls.items()}
     for name, connection in connections.items():
         tx.enlist(name, connection)
         connection.execute(sqlalchemy.text("UPDATE counter SET n = n + 1"))
 """
 
 DJANGO_TESTS = """
-import django, txcoord
+import txcoord
 from django.conf import settings
 from django.contrib.sites.models import Site
 from django.db import transaction
@@ -75,7 +75,7 @@ class Cases:
 class Committing(Cases, TransactionTestCase):
     pass
 
-class RollingBack(Cases, TestCase if django.VERSION >= (4, 1) else TransactionTestCase):
+class RollingBack(Cases, TestCase):
     pass
 """
 

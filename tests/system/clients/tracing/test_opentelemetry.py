@@ -10,20 +10,19 @@ from pathlib import Path
 import pytest
 
 import ecosystem
+import venvs
 from cluster import Process, poll
 from customers import place
 from databases import free_port
 from delays import DELAY_MS, SLEEP
-from programs import from_conda, install_once, run, run_tests
+from programs import install_once, run_tests
 from services import PROGRAMS, installation
 from shop import listens
 
 pytestmark = [pytest.mark.environment("calls"), pytest.mark.timeout(2700)]
 
 HERE = Path(__file__).parent
-FRAMEWORKS = (HERE / "../python/current_frameworks.txt").read_text(encoding="utf-8").split()
-PACKAGES = [*(HERE / "requirements.txt").read_text(encoding="utf-8").split(),
-            *(name for name in FRAMEWORKS if not name.startswith("protobuf"))]  # The exporter chooses that one.
+PACKAGES = (HERE / "requirements.txt").read_text(encoding="utf-8").split()
 
 # These edits give the example what any traced service has.  None of them concerns txcoord.
 WITH_TRACING = {
@@ -37,11 +36,8 @@ WITH_TRACING = {
 
 @pytest.fixture(scope="module")
 def programs():
-    def install(directory):
-        run(f"{from_conda('python=3.13')}/bin/python", "-m", "venv", directory)
-        run(directory / "bin/pip", "install", "--quiet", *PACKAGES)
-
-    return install_once(f"opentelemetry-{hashlib.sha256(repr(PACKAGES).encode()).hexdigest()[:8]}", install) / "bin"
+    digest = hashlib.sha256(repr([PACKAGES, venvs.OWN_PACKAGES]).encode()).hexdigest()[:8]
+    return install_once(f"opentelemetry-{digest}", lambda directory: venvs.extend(directory, *PACKAGES)) / "bin"
 
 
 @pytest.mark.parametrize("module", ["tracing/spans.py", "python/test_frameworks.py", "python/test_async_sessions.py",
