@@ -122,21 +122,21 @@ On Debian and Ubuntu, "contrib/packages build" installs what the build needs.])]
 AC_ARG_WITH([java],
     [AS_HELP_STRING([--without-java], [build nothing for Java (default: build it if a JDK and the jars are there)])],
     [], [with_java=check])
-AC_ARG_VAR([JAVA_HOME], [the directory of a JDK, version 17 or later (default: that of javac)])
-AC_ARG_VAR([JAVA_JARS], [the jars of JNA, of the javax.transaction API and of pgjdbc, separated by colons])
+AC_ARG_VAR([JAVA_HOME], [the directory of a JDK, version 25 or later (default: that of javac)])
+AC_ARG_VAR([JAVA_JARS], [the jars of the javax.transaction API and of pgjdbc, separated by colons])
 have_java=no
 AS_IF([test "x$with_java" != xno], [
     AC_MSG_CHECKING([for a JDK and the jars])
     AS_IF([test -z "$JAVA_HOME" && javac=$(command -v javac)],
         [JAVA_HOME=$(dirname "$(dirname "$(readlink -f "$javac")")")])
-    : "${JAVA_JARS:=/usr/share/java/jna.jar:/usr/share/java/geronimo-jta-1.2-spec.jar:/usr/share/java/postgresql.jar}"
-    echo 'class conftest { com.sun.jna.Pointer a; javax.transaction.Status b; org.postgresql.Driver c; }' >conftest.java
+    : "${JAVA_JARS:=/usr/share/java/geronimo-jta-1.2-spec.jar:/usr/share/java/postgresql.jar}"
+    echo 'class conftest { javax.transaction.Status a; org.postgresql.Driver b; }' >conftest.java
     AS_IF([test -r "$JAVA_HOME/include/jni.h" &&
-        "$JAVA_HOME/bin/javac" --release 17 -cp "$JAVA_JARS" conftest.java >&AS_MESSAGE_LOG_FD 2>&1], [have_java=yes])
+        "$JAVA_HOME/bin/javac" --release 25 -cp "$JAVA_JARS" conftest.java >&AS_MESSAGE_LOG_FD 2>&1], [have_java=yes])
     rm -f conftest.java conftest.class
     AC_MSG_RESULT([$have_java])
     AS_IF([test "x$with_java$have_java" = xyesno],
-        [AC_MSG_ERROR([Java needs JDK 17 and three jars: run "contrib/packages java", or set JAVA_HOME and JAVA_JARS])])])
+        [AC_MSG_ERROR([Java needs JDK 25 and two jars: run "contrib/packages java", or set JAVA_HOME and JAVA_JARS])])])
 AM_CONDITIONAL([HAVE_JAVA], [test $have_java = yes])
 AC_SUBST([javadir], ['${datadir}/java'])
 
@@ -175,7 +175,7 @@ AC_MSG_NOTICE([
       plugin mysql   $have_mysql
       plugin http    $have_curl   (libcurl)
       txgate         $have_microhttpd   (libmicrohttpd, GnuTLS)
-      Java           $have_java   (JDK 17, JNA, the JTA API, pgjdbc)
+      Java           $have_java   (JDK 25, the JTA API, pgjdbc)
       Go             $with_go   (go)
       unit tests     $have_cmocka   (cmocka)
       API reference  $have_doxygen   (make doc; doxygen)

@@ -8,7 +8,7 @@ java_DATA = clients/java/txcoord.jar
 CLEANFILES += $(java_DATA)
 java_package = $(srcdir)/clients/java/txcoord/src/main/java/txcoord
 java_files = $(sort $(wildcard $(java_package)/*.java))
-java_options = --release 17 -encoding UTF-8 -cp '$(JAVA_JARS)'
+java_options = --release 25 -cp '$(JAVA_JARS)'
 # The tools run for a second or two, so the optimizing compiler of their JVM would only cost time.
 java_quick = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 

@@ -56,7 +56,7 @@ static void s_start_vm (void)
     void *library = dlopen (path, RTLD_NOW | RTLD_GLOBAL);
     void *symbol = library ? dlsym (library, "JNI_CreateJavaVM") : NULL;
     if (!symbol) {
-        snprintf (s_no_vm, sizeof s_no_vm, "%s: set JAVA_HOME to Java 17 or later", dlerror());
+        snprintf (s_no_vm, sizeof s_no_vm, "%s: set JAVA_HOME to Java 25 or later", dlerror());
         return;
     }
 
@@ -64,19 +64,22 @@ static void s_start_vm (void)
     memcpy (&create, &symbol, sizeof create);
     snprintf (class_path, sizeof class_path, "-Djava.class.path=%s", s_setting ("TXCOORD_JAR", DEFAULT_JAR));
 
-    /* -Xrs leaves SIGTERM, SIGINT and SIGHUP to the agent.  The other options keep the JVM small. */
+    /* -Xrs leaves SIGTERM, SIGINT and SIGHUP to the agent.  A driver may load a native library.  The last
+     * options keep the JVM small. */
     JavaVMOption options[] = {{.optionString = class_path},
                               {.optionString = (char[]){"-Xrs"}},
+                              {.optionString = (char[]){"--enable-native-access=ALL-UNNAMED"}},
                               {.optionString = (char[]){"-Xms8m"}},
                               {.optionString = (char[]){"-XX:+UseSerialGC"}},
                               {.optionString = (char[]){"-XX:TieredStopAtLevel=1"}},
                               {.optionString = (char[]){"-XX:-UsePerfData"}}};
 
     JavaVMInitArgs arguments = {
-        .version = JNI_VERSION_10, .nOptions = sizeof options / sizeof *options, .options = options};
+        .version = JNI_VERSION_24, .nOptions = sizeof options / sizeof *options, .options = options};
     if (create (&s_vm, (void **) &s_env, &arguments) != JNI_OK) {
         s_vm = NULL;
-        snprintf (s_no_vm, sizeof s_no_vm, "the JVM does not start: see its own message above");
+        snprintf (s_no_vm, sizeof s_no_vm,
+                  "the JVM does not start: set JAVA_HOME to Java 25 or later, or see its own message above");
     }
 }
 
@@ -119,7 +122,7 @@ static const char *s_make_resource (void)
     (*s_env)->ExceptionClear (s_env);
     if (s_resource)
         return NULL;
-    return "cannot load txcoord.AgentResource, which needs Java 17: install " DEFAULT_JAR
+    return "cannot load txcoord.AgentResource, which needs Java 25: install " DEFAULT_JAR
            ", or name the jar in TXCOORD_JAR";
 }
 

@@ -15,6 +15,7 @@ from processes import Failure
 
 # A test's JVM lives for seconds, so the optimizing compiler and a parallel collector would only cost time.
 QUICK = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
+NATIVE_ACCESS = "--enable-native-access=ALL-UNNAMED"
 TESTS = f"{TOP}/tests/system/clients/java"
 
 JTA = "geronimo-jta-1.2-spec"
@@ -53,9 +54,8 @@ def tool(name):
 def javac(directory, sources, *libraries):
     """Compiles these files, and the classes of TESTS that they use, against the built jar and Debian's jars with these
     names.  Returns the class path that runs them, as a list."""
-    path = [built(), *jars("jna", JTA, *libraries)]
-    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-encoding", "UTF-8", "-proc:none",
-                    "-parameters",
+    path = [built(), *jars(JTA, *libraries)]
+    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-parameters",
                     "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), "-sourcepath", TESTS, "-d",
                     directory, *sources], check=True)
     return [str(directory), *path]
@@ -64,7 +64,7 @@ def javac(directory, sources, *libraries):
 def java(path, *arguments, properties=None, options=QUICK):
     """The command that runs a class."""
     defined = [f"-D{name}={value}" for name, value in (properties or {}).items()]
-    return [tool("java"), *options, "-cp", ":".join(path), *defined, *arguments]
+    return [tool("java"), NATIVE_ACCESS, *options, "-cp", ":".join(path), *defined, *arguments]
 
 
 def junit(path, classes, properties):

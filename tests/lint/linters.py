@@ -188,7 +188,7 @@ def javac(top, files, scratch):
         if project and project != Path(top, "clients/java/txcoord"):
             classes, sources = _paths_of_maven(project, work)
         else:
-            classes = [jvm.built(), *jvm.jars("jna", jvm.JTA, *jvm.JDBC, *jvm.POOLS, *jvm.JUNIT, *jvm.SPRING, *jvm.JPA)]
+            classes = [jvm.built(), *jvm.jars(jvm.JTA, *jvm.JDBC, *jvm.POOLS, *jvm.JUNIT, *jvm.SPRING, *jvm.JPA)]
             sources = [directory, jvm.TESTS, f"{TOP}/tests/lib"]
             group = [_with_javax(file, work) for file in group]
 

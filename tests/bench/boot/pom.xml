@@ -5,12 +5,16 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>example</groupId>
   <artifactId>bench</artifactId>
   <version>1</version>
+
+  <properties>
+    <java.version>25</java.version>
+  </properties>
 
   <!-- jta.py adds the classes of doc/examples/shop-java. -->
   <dependencies>
@@ -39,12 +43,12 @@
     <dependency>
       <groupId>io.agroal</groupId>
       <artifactId>agroal-pool</artifactId>
-      <version>2.8</version>
+      <version>3.3</version>
     </dependency>
     <dependency>
       <groupId>io.agroal</groupId>
       <artifactId>agroal-narayana</artifactId>
-      <version>2.8</version>
+      <version>3.3</version>
     </dependency>
     <dependency>
       <groupId>org.jboss</groupId>

@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.environment("ecosystem")]
 
 OPTIONAL = ("jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
             "|mybatis|dynamic|jooq")
+ARG_LINE = f"-DargLine={jvm.NATIVE_ACCESS} {' '.join(jvm.QUICK)}"
 FLYWAY_STARTER = r"<groupId>[^<]*</groupId>\s*<artifactId>spring-boot-starter-flyway"
 
 
@@ -41,7 +42,7 @@ def add_broker(cluster, artemis):
     return url
 
 
-@pytest.fixture(params=["3.5.16", "4.2.0"])
+@pytest.fixture(params=["3.5.16", "4.2.1"])
 def version(request):
     return request.param
 
@@ -52,6 +53,8 @@ def project_for(version, name, directory):
     pom = re.sub(r"<version>[^<]*", f"<version>{version}", (project / "pom.xml").read_text(), count=1)
     if version.startswith("3."):
         pom = re.sub(FLYWAY_STARTER, "<groupId>org.flywaydb</groupId><artifactId>flyway-core", pom)
+        pom = re.sub(r"(?s)<!-- These are newer.*(?=</properties>)", "", pom)
+        pom = re.sub(r"(mybatis-spring</artifactId>\s*<version>)[^<]*", r"\g<1>3.0.5", pom)
     (project / "pom.xml").write_text(pom)
     return project
 
@@ -61,13 +64,13 @@ def test_calls_between_services(version, rm, server, tmp_path):
     project = project_for(version, "calls", tmp_path)
     with jvm.jdbc_cluster(agents=("both",), settings={"lease": "20s"}) as cluster:
         cluster.start_daemons()
-        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,
+        said = ecosystem.mvn(project, "test", ARG_LINE, TXCOORD_ENDPOINT=cluster.endpoint,
                              RM=rm, SPRING_DATASOURCE_URL=cluster.properties[f"test.{server}"],
                              SERVER_PORT=str(free_port()))
         print(re.findall(r"Tests run: [1-9].*", said)[-1])
 
 
-@pytest.mark.parametrize("version, proxy", [("3.5.16", ""), ("4.2.0", "p6spy:")])
+@pytest.mark.parametrize("version, proxy", [("3.5.16", ""), ("4.2.1", "p6spy:")])
 def test_the_starter(version, proxy, artemis, tmp_path):
     project = project_for(version, "starter", tmp_path)
     with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
@@ -81,7 +84,7 @@ def test_the_starter(version, proxy, artemis, tmp_path):
                      for server in ("postgres", "mariadb")}
         if proxy:
             variables["SPRING_DATASOURCE_DRIVER_CLASS_NAME"] = "com.p6spy.engine.spy.P6SpyDriver"
-        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,
+        said = ecosystem.mvn(project, "test", ARG_LINE, TXCOORD_ENDPOINT=cluster.endpoint,
                              BROKER=broker, COORDINATOR_PID=str(cluster.processes["txcoord"].pid), **variables)
         print(re.findall(r"Tests run: [1-9].*", said)[-1])
         if proxy:

@@ -144,7 +144,6 @@ def test_the_java_shop(tmp_path, request):
 def test_java_on_another_platform(tmp_path):
     ecosystem.install_jars()
     (tmp_path / "Start.java").write_text("""class Start { public static void main(String[] arguments) throws Exception {
-        com.sun.jna.Native.getLastError(); // JNA loads its own library while the platform is still the true one.
         System.setProperty("os.arch", "sparc");
         new txcoord.TxcTransactionManager("ipc:///nobody");
     }}""")

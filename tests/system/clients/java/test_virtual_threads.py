@@ -1,20 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""1,000 virtual threads commit, and unrelated ones keep running.  The JDKs come from conda-forge."""
+"""1,000 virtual threads commit, and unrelated ones keep running."""
 import jvm
 import pytest
 from cluster import poll
-from programs import from_conda
 
-pytestmark = [pytest.mark.environment]
+pytestmark = [pytest.mark.slow]
 
 # The test stops the coordinator while 1,000 transactions prepare.  Nobody may give them up in that time.
 PATIENT = {"lease": "60s", "scan": "60s", "inquiry": "30s", "heartbeat": "2s"}
 
 
-@pytest.mark.parametrize("version", [21, 25])
-def test_virtual_threads(tmp_path, monkeypatch, version):
+def test_virtual_threads(tmp_path):
     path = jvm.javac(tmp_path, [f"{jvm.TESTS}/txcoord/VirtualThreadsTest.java"], *jvm.JUNIT, *jvm.JDBC)
-    monkeypatch.setenv("JAVA_HOME", f"{from_conda(f'openjdk={version}')}/lib/jvm")
     with jvm.jdbc_cluster(rows=1000, settings=PATIENT, agents=("pg", "my", "xa")) as cluster:
         cluster.sections["xa"] = jvm.purse(cluster, "a") + jvm.purse(cluster, "b")
         cluster.start_daemons()

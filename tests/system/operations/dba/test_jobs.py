@@ -44,7 +44,7 @@ ALEMBIC = """mkdir -p ../alembic_$KIND; cd ../alembic_$KIND; [ -d scripts ] || a
     echo "$ENV_PY" >scripts/env.py
     alembic revision --autogenerate; if grep -r txcoord scripts/versions; then exit 9; fi; alembic upgrade head"""
 
-FLYWAY_VERSION = "11.7.2"
+FLYWAY_VERSION = "13.15.0"
 FLYWAY_POM = f"""<project><modelVersion>4.0.0</modelVersion>
     <groupId>bank</groupId><artifactId>bank</artifactId><version>1</version>
     <build><plugins><plugin><groupId>org.flywaydb</groupId><artifactId>flyway-maven-plugin</artifactId>
@@ -53,7 +53,7 @@ FLYWAY_POM = f"""<project><modelVersion>4.0.0</modelVersion>
     .format(*one.split(":"))
     for one in (f"org.flywaydb:flyway-mysql:{FLYWAY_VERSION}",
                 f"org.flywaydb:flyway-database-postgresql:{FLYWAY_VERSION}",
-                "org.postgresql:postgresql:42.7.7", "org.mariadb.jdbc:mariadb-java-client:3.5.3")
+                "org.postgresql:postgresql:42.7.15", "org.mariadb.jdbc:mariadb-java-client:4.0.0")
 ) + "</dependencies></plugin></plugins></build></project>"
 FLYWAY = """mkdir -p ../flyway_$KIND; cd ../flyway_$KIND; echo "$POM" >pom.xml
     echo "CREATE TABLE IF NOT EXISTS ledger (id INT PRIMARY KEY); ALTER TABLE ledger ADD $COLUMN INT" \

@@ -62,7 +62,7 @@ class Release:
         run("go", "build", "-o", directory / "go", CALLERS / "callers.go", env={
             "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
         with unittest.mock.patch.dict(os.environ, TXC_BUILD=build):
-            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], *jvm.JDBC)
+            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], "jna", *jvm.JDBC)  # 0.6 needs JNA.
 
     def programs(self, cluster):
         """Yields the name of each program, its command, its variables, and how many calls cover all its cases."""

@@ -5,12 +5,22 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>example</groupId>
   <artifactId>starter-tests</artifactId>
   <version>1</version>
+
+  <properties>
+    <java.version>25</java.version>
+    <!-- These are newer than Boot's own choices. -->
+    <flyway.version>13.15.0</flyway.version>
+    <hibernate.version>7.4.18.Final</hibernate.version>
+    <jooq.version>3.21.10</jooq.version>
+    <mariadb.version>4.0.0</mariadb.version>
+    <postgresql.version>42.7.15</postgresql.version>
+  </properties>
 
   <!-- test_boot.py also runs this project with Boot 3, which has no starter for Flyway. -->
   <dependencies>
@@ -72,22 +82,21 @@
     <dependency>
       <groupId>com.baomidou</groupId>
       <artifactId>dynamic-datasource-spring</artifactId>
-      <version>4.3.1</version>
+      <version>4.6.0</version>
     </dependency>
     <dependency>
       <groupId>org.jooq</groupId>
       <artifactId>jooq</artifactId>
-      <version>3.19.40</version>
     </dependency>
     <dependency>
       <groupId>org.mybatis</groupId>
       <artifactId>mybatis</artifactId>
-      <version>3.5.19</version>
+      <version>3.6.0</version>
     </dependency>
     <dependency>
       <groupId>org.mybatis</groupId>
       <artifactId>mybatis-spring</artifactId>
-      <version>3.0.5</version>
+      <version>4.1.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

@@ -11,14 +11,13 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
-/** These tests need Java 21 or later. They run with one carrier, so a single pinned thread stops all others. */
+/** These tests run with one carrier, so a single pinned thread stops all others. */
 class VirtualThreadsTest extends InterruptTest {
     private static final int THREADS = 1000, CONNECTIONS = 16;
 
-    /** Reflection lets Java 17 compile this class. */
     @Override
-    Thread startThread(Runnable work) throws Exception {
-        return (Thread) Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, work);
+    Thread startThread(Runnable work) {
+        return Thread.startVirtualThread(work);
     }
 
     @Test

@@ -202,11 +202,15 @@ abstract class HeldConnection {
     }
 
     /** Pools from before JDBC 4.1, such as DBCP 1, do not pass abort on. The driver's own connection then gets it. */
-    private static void abort(Connection pooled) throws SQLException {
+    static void abort(Connection pooled) throws SQLException {
         try {
             pooled.abort(Runnable::run);
         } catch (SQLException | UnsupportedOperationException | AbstractMethodError refusal) {
-            driverOf(pooled).abort(Runnable::run);
+            Connection driver = driverOf(pooled);
+            if (driver == pooled) throw refusal;
+            abort(driver);
+        } catch (SecurityException e) {
+            new Pgjdbc(driverOf(pooled)).abort();
         }
     }
 

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
+import static java.lang.foreign.ValueLayout.ADDRESS;
+import static java.lang.foreign.ValueLayout.JAVA_BYTE;
+import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static txcoord.Downcalls.sized;
+import static txcoord.Downcalls.string;
 
-import com.sun.jna.Library;
-import com.sun.jna.Memory;
-import com.sun.jna.Native;
-import com.sun.jna.NativeLibrary;
-import com.sun.jna.Pointer;
-import com.sun.jna.Structure;
 import java.io.IOException;
-import java.lang.reflect.Method;
+import java.lang.foreign.Arena;
+import java.lang.foreign.Linker;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.SymbolLookup;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.CharBuffer;
@@ -32,9 +34,10 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
+import java.util.function.ToIntFunction;
 import javax.transaction.xa.Xid;
 
-/** All calls of the C library. JNA requires the structures to be public. */
+/** All calls of the C library. */
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
@@ -46,105 +49,99 @@ final class Libtxcoord {
     private static final String SONAME = "libtxcoord.so.3";
 
     /** Platform threads for the work that runs beside the caller's. They end when they are idle. */
-    static final Executor WORKERS = Executors.newCachedThreadPool(work -> {
-        Thread thread = new Thread(null, work, "txcoord worker", 0, false);
-        thread.setDaemon(true);
-        return thread;
-    });
+    static final Executor WORKERS = Executors.newCachedThreadPool(
+            Thread.ofPlatform().name("txcoord worker").daemon().inheritInheritableThreadLocals(false).factory());
 
-    /** Thread.isVirtual, or null before Java 21. */
-    private static final Method IS_VIRTUAL = Arrays.stream(Thread.class.getMethods())
-            .filter(method -> method.getName().equals("isVirtual")).findAny().orElse(null);
+    private static final Functions C = load();
 
-    static {
-        try {
-            load();
-        } catch (IOException | UnsatisfiedLinkError e) {
+    private Libtxcoord() {}
+
+    /** Takes the file that the user names, or else the one in the jar, or else the system's. */
+    @SuppressWarnings("restricted")
+    private static Functions load() {
+        String file = System.getenv("TXCOORD_LIBRARY");
+        try (NativeFiles own = file == null ? NativeFiles.extract(Libtxcoord.class, "library") : null) {
+            if (ADDRESS.byteSize() != Long.BYTES) throw new UnsatisfiedLinkError("this JVM does not have 64 bits");
+            if (file == null) file = own == null ? SONAME : own.path("lib/" + SONAME).toString();
+            SymbolLookup library = SymbolLookup.libraryLookup(file, Arena.global());
+            Functions functions = Downcalls.bind(Functions.class, library.or(Linker.nativeLinker().defaultLookup()));
+
+            // The last error belongs to the carrier, which a virtual thread could leave while this function is linked.
+            functions.txc_last_error();
+            return functions;
+        } catch (IllegalCallerException e) {
+            String text = "txcoord calls a C library: start Java with --enable-native-access=ALL-UNNAMED";
+            throw (UnsatisfiedLinkError) new UnsatisfiedLinkError(text).initCause(e);
+        } catch (IOException | IllegalArgumentException | UnsatisfiedLinkError e) {
             String text = "cannot load libtxcoord. " + NativeFiles.SUPPORT + " TXCOORD_LIBRARY can name another file.";
             throw (UnsatisfiedLinkError) new UnsatisfiedLinkError(text).initCause(e);
         }
     }
 
-    private Libtxcoord() {}
-
-    /** Takes the file that the user names, or else the one in the jar, or else the system's. */
-    private static void load() throws IOException {
-        if (Native.POINTER_SIZE != Long.BYTES) throw new UnsatisfiedLinkError("this JVM does not have 64 bits");
-        String file = System.getenv("TXCOORD_LIBRARY");
-        try (NativeFiles own = file == null ? NativeFiles.extract(Libtxcoord.class, "library") : null) {
-            if (file == null) file = own == null ? SONAME : own.path("lib/" + SONAME).toString();
-            Native.register(Libtxcoord.class,
-                    NativeLibrary.getInstance(file, Map.of(Library.OPTION_STRING_ENCODING, "UTF-8")));
-        }
+    private interface Functions {
+        void free(MemorySegment memory);
+        MemorySegment txc_client_new_sized(String endpoints, MemorySegment options, long size);
+        void txc_client_destroy(MemorySegment client);
+        int txc_client_outcome(MemorySegment client, String gtrid, int timeoutMs);
+        NativeError txc_last_error();
+        int txc_error_is_retryable(MemorySegment error);
+        MemorySegment txc_tx_begin_sized(MemorySegment client, MemorySegment options, long size);
+        void txc_tx_destroy(MemorySegment tx);
+        MemorySegment txc_tx_gtrid(MemorySegment tx);
+        NativeError txc_tx_error(MemorySegment tx);
+        int txc_tx_set_rollback_only(MemorySegment tx, String reason);
+        int txc_tx_enlist_start_sized(MemorySegment tx, String rm, byte[] connection, long size);
+        int txc_tx_commit_start(MemorySegment tx, int waitMs);
+        int txc_tx_rollback_start(MemorySegment tx);
+        int txc_tx_step(MemorySegment tx, MemorySegment steps);
+        int txc_tx_step_wait(MemorySegment tx, MemorySegment steps);
+        int txc_client_fd(MemorySegment client);
+        MemorySegment txc_client_ready(MemorySegment client);
+        MemorySegment txc_tx_join_sized(MemorySegment client, String ticket, MemorySegment options, long size);
+        int txc_tx_export(MemorySegment tx, MemorySegment ticket);
+        int txc_tx_reattach(MemorySegment tx, String receipt);
+        int txc_tx_drop(MemorySegment tx, String ticket);
+        int txc_tx_forbid_writes(MemorySegment tx, String reason);
+        int txc_tx_is_rollback_only(MemorySegment tx);
+        int txc_tx_isolation(MemorySegment tx);
+        MemorySegment txc_tx_timings(MemorySegment tx);
+        int txc_tx_enlist_failed(MemorySegment tx, String rm, MemorySegment cause);
+        int txc_tx_detach_start(MemorySegment tx);
+        int txc_tx_detach(MemorySegment tx, MemorySegment receipt);
+        int txc_tx_has_ended(MemorySegment tx);
+        int txc_tx_must_discard(MemorySegment tx, String rm);
     }
-
-    private static native Pointer txc_client_new_sized(String endpoints, Pointer options, long size);
-    private static native void txc_client_destroy(long[] client);
-    private static native int txc_client_outcome(Pointer client, String gtrid, int timeoutMs);
-    private static native ErrorInfo txc_last_error();
-    private static native int txc_error_is_retryable(Pointer error);
-    private static native Pointer txc_tx_begin_sized(Pointer client, int[] options, long size);
-    private static native void txc_tx_destroy(long[] tx);
-    private static native String txc_tx_gtrid(Pointer tx);
-    private static native ErrorInfo txc_tx_error(Pointer tx);
-    private static native int txc_tx_set_rollback_only(Pointer tx, String reason);
-    private static native int txc_tx_enlist_start_sized(Pointer tx, String rm, byte[] connection, long size);
-    private static native int txc_tx_commit_start(Pointer tx, int waitMs);
-    private static native int txc_tx_rollback_start(Pointer tx);
-    private static native int txc_tx_step(Pointer tx, long[] steps);
-    private static native int txc_tx_step_wait(Pointer tx, long[] steps);
-    private static native int txc_client_fd(Pointer client);
-    private static native Pointer txc_client_ready(Pointer client);
-    private static native Pointer txc_tx_join_sized(Pointer client, String ticket, int[] options, long size);
-    private static native int txc_tx_export(Pointer tx, long[] ticket);
-    private static native int txc_tx_reattach(Pointer tx, String receipt);
-    private static native int txc_tx_drop(Pointer tx, String ticket);
-    private static native int txc_tx_forbid_writes(Pointer tx, String reason);
-    private static native int txc_tx_is_rollback_only(Pointer tx);
-    private static native int txc_tx_isolation(Pointer tx);
-    private static native Pointer txc_tx_timings(Pointer tx);
-    private static native int txc_tx_enlist_failed(Pointer tx, String rm, Pointer cause);
-    private static native int txc_tx_detach_start(Pointer tx);
-    private static native int txc_tx_detach(Pointer tx, long[] receipt);
-    private static native int txc_tx_has_ended(Pointer tx);
-    private static native int txc_tx_must_discard(Pointer tx, String rm);
 
     /** A txc_client_t. No thread may use it during or after {@link #destroy}. */
     static final class Client {
-        private final Pointer client;
+        private final MemorySegment client;
         private final Poller poller;
 
         Client(String endpoints) throws SQLException {
-            client = txc_client_new_sized(endpoints, null, 0);
-            if (client == null) throw txc_last_error().toException();
-            poller = new Poller(txc_client_fd(client), () -> txc_client_ready(client));
+            client = C.txc_client_new_sized(endpoints, null, 0);
+            if (client == null) throw exception(C.txc_last_error());
+            poller = new Poller(C.txc_client_fd(client), () -> C.txc_client_ready(client));
         }
 
-        @SuppressWarnings("try") // The texts are used through their addresses.
         Tx begin(int timeoutMs, TransactionOptions wanted) throws SQLException {
-            int[] options = new int[INDEPENDENT_CALLS + 1]; // In txc_tx_options_t, 0 is each field's default.
-            options[INDEPENDENT_CALLS] = wanted.independentCalls() ? 1 : 0;
-            options[0] = timeoutMs;
-            options[1] = wanted.isolation().inLibrary;
-            options[4] = wanted.recorded() ? 1 : 0;
+            try (Arena arena = Arena.ofConfined()) {
+                // In txc_tx_options_t, 0 is each field's default.
+                MemorySegment options = arena.allocate(Integer.BYTES * (INDEPENDENT_CALLS + 1), Long.BYTES);
+                options.setAtIndex(JAVA_INT, 0, timeoutMs);
+                options.setAtIndex(JAVA_INT, 1, wanted.isolation().inLibrary);
+                options.setAtIndex(JAVA_INT, 4, wanted.recorded() ? 1 : 0);
+                options.setAtIndex(JAVA_INT, INDEPENDENT_CALLS, wanted.independentCalls() ? 1 : 0);
+                if (wanted.name() != null) {
+                    options.set(ADDRESS, Integer.BYTES * NAME, arena.allocateFrom(wanted.name()));
+                }
+                if (wanted.traceparent() != null) {
+                    options.set(ADDRESS, Integer.BYTES * TRACEPARENT, arena.allocateFrom(wanted.traceparent()));
+                }
 
-            try (Memory name = putText(options, NAME, wanted.name());
-                    Memory traceparent = putText(options, TRACEPARENT, wanted.traceparent())) {
-                Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
-                if (tx == null) throw txc_last_error().toException();
+                MemorySegment tx = C.txc_tx_begin_sized(client, options, options.byteSize());
+                if (tx == null) throw exception(C.txc_last_error());
                 return new Tx(tx, poller, null);
             }
-        }
-
-        /** Lets a field point to a copy of the text, and returns that copy. A null text leaves the field as it is. */
-        private static Memory putText(int[] struct, int place, String text) {
-            if (text == null) return null;
-            Memory copy = new Memory(text.getBytes(UTF_8).length + 1);
-            copy.setString(0, text, "UTF-8");
-
-            ByteBuffer address = ByteBuffer.allocate(Long.BYTES).order(ByteOrder.nativeOrder());
-            address.putLong(0, Pointer.nativeValue(copy)).asIntBuffer().get(struct, place, 2);
-            return copy;
         }
 
         /** The call waits for the coordinator, which must not pin a virtual thread. */
@@ -166,21 +163,27 @@ final class Libtxcoord {
         }
 
         private Tx joinHere(JoinedCall call, int[] options) throws SQLException {
-            Pointer tx = txc_tx_join_sized(client, call.ticket, options, Integer.BYTES * options.length);
-            if (tx != null) return new Tx(tx, poller, call);
-            ErrorInfo error = txc_last_error();
-            if (error.code != EINVAL && error.code != ENOTA) throw error.toException();
-            throw new JoinedCall.TicketException(string(error.text), error.code == ENOTA);
+            try (Arena arena = Arena.ofConfined()) {
+                MemorySegment struct = arena.allocateFrom(JAVA_INT, options);
+                MemorySegment tx = C.txc_tx_join_sized(client, call.ticket, struct, struct.byteSize());
+                if (tx != null) return new Tx(tx, poller, call);
+            }
+            NativeError error = C.txc_last_error();
+            if (error.code() != EINVAL && error.code() != ENOTA) throw exception(error);
+            throw new JoinedCall.TicketException(error.text(), error.code() == ENOTA);
         }
 
         int outcome(String gtrid) {
-            if (!isVirtual()) return txc_client_outcome(client, gtrid, DEFAULT_WAIT);
-            return CompletableFuture.supplyAsync(() -> txc_client_outcome(client, gtrid, DEFAULT_WAIT), WORKERS).join();
+            if (!isVirtual()) return C.txc_client_outcome(client, gtrid, DEFAULT_WAIT);
+            return CompletableFuture.supplyAsync(() -> C.txc_client_outcome(client, gtrid, DEFAULT_WAIT), WORKERS)
+                    .join();
         }
 
         void destroy() {
             poller.close();
-            txc_client_destroy(new long[] {Pointer.nativeValue(client)});
+            try (Arena arena = Arena.ofConfined()) {
+                C.txc_client_destroy(arena.allocateFrom(ADDRESS, client));
+            }
         }
     }
 
@@ -201,14 +204,14 @@ final class Libtxcoord {
         final List<Timings.Enlistment> enlistments = new CopyOnWriteArrayList<>();
         /** Null before the end. */
         volatile Timings timings;
-        private Pointer tx;
+        private MemorySegment tx;
 
-        private Tx(Pointer tx, Poller poller, JoinedCall joined) {
+        private Tx(MemorySegment tx, Poller poller, JoinedCall joined) {
             this.joined = joined;
             this.poller = poller;
             this.tx = tx;
-            gtrid = txc_tx_gtrid(tx);
-            isSerializable = txc_tx_isolation(tx) == TransactionOptions.Isolation.SERIALIZABLE.inLibrary;
+            gtrid = string(C.txc_tx_gtrid(tx));
+            isSerializable = C.txc_tx_isolation(tx) == TransactionOptions.Isolation.SERIALIZABLE.inLibrary;
         }
 
         void enlist(String rm, Branch branch) throws SQLException {
@@ -217,55 +220,48 @@ final class Libtxcoord {
             connection.putInt(0, facts.dialect()).putInt(12, facts.readOnly() ? 1 : 0);
             connection.putInt(20, facts.pipelines() ? 1 : 0).putLong(24, facts.session());
             branches.putIfAbsent(rm, branch); // The library refuses a second branch, and keeps the first.
-            if (operate(txc_tx_enlist_start_sized(tx, rm, connection.array(), connection.capacity())) == OK) return;
+            if (operate(C.txc_tx_enlist_start_sized(tx, rm, connection.array(), connection.capacity())) == OK) return;
             branches.remove(rm, branch);
-            throw txc_tx_error(tx).toException();
+            throw exception(C.txc_tx_error(tx));
         }
 
         String export() throws SQLException {
-            long[] ticket = {0};
-            if (txc_tx_export(tx, ticket) != OK) throw txc_tx_error(tx).toException();
-            return take(ticket[0]);
+            String ticket = take(place -> C.txc_tx_export(tx, place));
+            if (ticket == null) throw exception(C.txc_tx_error(tx));
+            return ticket;
         }
 
         void reattach(String receipt) throws SQLException {
-            if (txc_tx_reattach(tx, receipt) != OK) throw txc_tx_error(tx).toException();
+            if (C.txc_tx_reattach(tx, receipt) != OK) throw exception(C.txc_tx_error(tx));
         }
 
         void drop(String ticket) throws SQLException {
-            if (txc_tx_drop(tx, ticket) != OK) throw txc_tx_error(tx).toException();
+            if (C.txc_tx_drop(tx, ticket) != OK) throw exception(C.txc_tx_error(tx));
         }
 
         boolean isRollbackOnly() {
-            return txc_tx_is_rollback_only(tx) != 0;
+            return C.txc_tx_is_rollback_only(tx) != 0;
         }
 
         void forbidWrites(String reason) {
-            txc_tx_forbid_writes(tx, reason);
+            C.txc_tx_forbid_writes(tx, reason);
         }
 
         /** Gives the rollback a reason after which the caller of this service may try again. */
         void failTemporarily(String rm, String reason) {
-            try (Memory texts = new Memory(8 + 256)) {
-                texts.clear();
-                put(texts, 0, 8, "40001");
-                put(texts, 8, 200, reason);
-                ErrorInfo error = new ErrorInfo();
-                error.sqlstate = texts;
-                error.text = texts.share(8);
-                error.write();
-                txc_tx_enlist_failed(tx, rm, error.getPointer());
+            try (Arena arena = Arena.ofConfined()) {
+                C.txc_tx_enlist_failed(tx, rm, new NativeError(OK, 0, "40001", null, shorten(reason)).write(arena));
             }
         }
 
         Outcome commit() {
-            return end(joined == null ? txc_tx_commit_start(tx, DEFAULT_WAIT) : txc_tx_detach_start(tx));
+            return end(joined == null ? C.txc_tx_commit_start(tx, DEFAULT_WAIT) : C.txc_tx_detach_start(tx));
         }
 
         /** The reason, which can be null, appears in txcoord's web console. */
         Outcome rollback(String reason) {
-            if (reason != null) txc_tx_set_rollback_only(tx, new String(cut(reason, 200), UTF_8));
-            return end(txc_tx_rollback_start(tx));
+            if (reason != null) C.txc_tx_set_rollback_only(tx, shorten(reason));
+            return end(C.txc_tx_rollback_start(tx));
         }
 
         private Outcome end(int started) {
@@ -273,62 +269,66 @@ final class Libtxcoord {
                 int code = operate(started);
                 timings = readTimings();
                 branches.forEach((rm, branch) -> {
-                    if (txc_tx_must_discard(tx, rm) == 0) reusable.add(branch);
+                    if (C.txc_tx_must_discard(tx, rm) == 0) reusable.add(branch);
                 });
-                if (joined != null && txc_tx_has_ended(tx) != 0) {
-                    long[] receipt = {0};
-                    txc_tx_detach(tx, receipt);
-                    joined.receipt = take(receipt[0]);
+                if (joined != null && C.txc_tx_has_ended(tx) != 0) {
+                    joined.receipt = take(place -> C.txc_tx_detach(tx, place));
                 }
-                return new Outcome(code, code == OK ? null : txc_tx_error(tx).toException());
+                return new Outcome(code, code == OK ? null : exception(C.txc_tx_error(tx)));
             } finally {
-                txc_tx_destroy(new long[] {Pointer.nativeValue(tx)});
+                try (Arena arena = Arena.ofConfined()) {
+                    C.txc_tx_destroy(arena.allocateFrom(ADDRESS, tx));
+                }
                 tx = null;
             }
         }
 
         private Timings readTimings() {
             final int prepare = 8, decision = 12, commit = 16, slowestRm = 24; // the offsets in txc_timings_t
-            Pointer at = txc_tx_timings(tx);
-            return new Timings(List.copyOf(enlistments), Duration.ofMillis(at.getInt(prepare)),
-                    Duration.ofMillis(at.getInt(decision)), Duration.ofMillis(at.getInt(commit)), Instant.now(),
-                    string(at.getPointer(slowestRm)));
+            MemorySegment at = sized(C.txc_tx_timings(tx), slowestRm + Long.BYTES);
+            return new Timings(List.copyOf(enlistments), Duration.ofMillis(at.get(JAVA_INT, prepare)),
+                    Duration.ofMillis(at.get(JAVA_INT, decision)), Duration.ofMillis(at.get(JAVA_INT, commit)),
+                    Instant.now(), string(at.get(ADDRESS, slowestRm)));
         }
 
         /** Runs the steps of an operation, and returns its result. The argument is the result of its start. */
         private int operate(int started) {
             if (started != OK) return started;
-            long[] first = {0};
-            int code;
-            while ((code = nextSteps(first)) == PENDING) runAll(new Pointer(first[0]));
-            return code;
+            try (Arena arena = Arena.ofConfined()) {
+                MemorySegment first = arena.allocate(ADDRESS);
+                int code;
+                while ((code = nextSteps(first)) == PENDING) runAll(first.get(ADDRESS, 0));
+                return code;
+            }
         }
 
-        private int nextSteps(long[] first) {
+        private int nextSteps(MemorySegment first) {
             while (isVirtual()) {
                 CompletableFuture<Void> ready = poller.expect(tx);
                 if (ready == null) break;
-                int code = txc_tx_step(tx, first);
-                if (code != PENDING || first[0] != 0) {
+                int code = C.txc_tx_step(tx, first);
+                if (code != PENDING || first.get(ADDRESS, 0).address() != 0) {
                     poller.forget(tx);
                     return code;
                 }
                 ready.join();
             }
-            return txc_tx_step_wait(tx, first);
+            return C.txc_tx_step_wait(tx, first);
         }
 
         /** Statements run at the same time. Calls of XA stay on this thread, which has used the resource. */
-        private void runAll(Pointer first) {
+        private void runAll(MemorySegment first) {
             List<NativeStep> here = new ArrayList<>();
             List<CompletableFuture<Void>> elsewhere = new ArrayList<>();
             boolean wasInterrupted = Thread.interrupted(); // A driver might give up its call.
             try {
-                for (Pointer at = first; at != null; at = at.getPointer(NativeStep.NEXT)) {
-                    NativeStep step = new NativeStep(at, branches.get(string(at.getPointer(NativeStep.RM))));
+                for (MemorySegment next = first; next.address() != 0; ) {
+                    MemorySegment at = sized(next, NativeStep.NEXT + Long.BYTES);
+                    next = at.get(ADDRESS, NativeStep.NEXT);
+                    NativeStep step = new NativeStep(at, branches.get(string(at.get(ADDRESS, NativeStep.RM))));
                     // An interrupt would close the socket on which a virtual thread waits.
-                    boolean staysHere = !isVirtual() && here.isEmpty() && at.getPointer(NativeStep.NEXT) == null;
-                    if (staysHere || at.getInt(NativeStep.CALL) != 0 || !start(step, elsewhere)) here.add(step);
+                    boolean staysHere = !isVirtual() && here.isEmpty() && next.address() == 0;
+                    if (staysHere || at.get(JAVA_INT, NativeStep.CALL) != 0 || !start(step, elsewhere)) here.add(step);
                 }
                 here.forEach(NativeStep::run);
             } finally {
@@ -347,7 +347,7 @@ final class Libtxcoord {
     }
 
     /** A txc_step_t, with the branch that runs it. */
-    private record NativeStep(Pointer at, Branch branch) {
+    private record NativeStep(MemorySegment at, Branch branch) {
         /** The offsets of the fields on a system with 64 bits. The step begins with its reply. */
         static final int LOST = 0, NUMBER = 4, SQLSTATE = 8, TEXT = 80, WARNED = 336, N_VALUES = 340, VALUES = 344,
                 NEEDS_AUTOCOMMIT = 1120, N_SQLS = 1124, CALL = 1128, FLAGS = 1132, FORMAT_ID = 1136, GTRID = 1144,
@@ -362,39 +362,34 @@ final class Libtxcoord {
         }
 
         private Branch.Step read() {
-            Branch.Call call = Branch.Call.values()[at.getInt(CALL)];
+            Branch.Call call = Branch.Call.values()[at.get(JAVA_INT, CALL)];
             if (call == Branch.Call.SQL) {
-                List<String> sqls = List.of(at.getPointer(SQLS).getStringArray(0, at.getInt(N_SQLS), "UTF-8"));
-                return new Branch.Step(call, sqls, at.getInt(NEEDS_AUTOCOMMIT) != 0, null, 0);
+                MemorySegment texts = sized(at.get(ADDRESS, SQLS), ADDRESS.byteSize() * at.get(JAVA_INT, N_SQLS));
+                List<String> sqls = texts.elements(ADDRESS).map(text -> string(text.get(ADDRESS, 0))).toList();
+                return new Branch.Step(call, sqls, at.get(JAVA_INT, NEEDS_AUTOCOMMIT) != 0, null, 0);
             }
-            Xid xid = new BranchId(at.getInt(FORMAT_ID), string(at.getPointer(GTRID)), string(at.getPointer(BQUAL)));
-            return new Branch.Step(call, List.of(), false, xid, at.getInt(FLAGS));
+            Xid xid = new BranchId(at.get(JAVA_INT, FORMAT_ID), string(at.get(ADDRESS, GTRID)),
+                    string(at.get(ADDRESS, BQUAL)));
+            return new Branch.Step(call, List.of(), false, xid, at.get(JAVA_INT, FLAGS));
         }
 
         private void write(Branch.Reply reply) {
-            at.setInt(NUMBER, reply.number());
+            at.set(JAVA_INT, NUMBER, reply.number());
             put(at, SQLSTATE, 8, reply.sqlstate());
             put(at, TEXT, 256, reply.text());
-            at.setInt(WARNED, reply.warned() ? 1 : 0);
+            at.set(JAVA_INT, WARNED, reply.warned() ? 1 : 0);
             int n = Math.min(8, reply.values().size());
             for (int i = 0; i < n; i++) put(at, VALUES + 96 * i, 96, reply.values().get(i));
-            at.setInt(N_VALUES, n);
-            at.setInt(LOST, 0); // The library has set 1, which stays after any exception.
+            at.set(JAVA_INT, N_VALUES, n);
+            at.set(JAVA_INT, LOST, 0); // The library has set 1, which stays after any exception.
         }
     }
 
-    /** txc_error_info_t. */
-    @Structure.FieldOrder({"code", "number", "sqlstate", "rm", "text", "gtrid", "constraint"})
-    public static final class ErrorInfo extends Structure implements Structure.ByValue {
-        public int code, number;
-        public Pointer sqlstate, rm, text, gtrid, constraint;
-
-        SQLException toException() {
-            String message = (string(rm).isEmpty() ? "" : string(rm) + ": ") + string(text);
-            String state = string(sqlstate).isEmpty() ? null : string(sqlstate);
-            return txc_error_is_retryable(getPointer()) != 0 ? new SQLTransientException(message, state, number)
-                    : new LastingException(message, state, number);
-        }
+    private static SQLException exception(NativeError error) {
+        String message = (error.rm().isEmpty() ? "" : error.rm() + ": ") + error.text();
+        String state = error.sqlstate().isEmpty() ? null : error.sqlstate();
+        return isRetryable(error) ? new SQLTransientException(message, state, error.number())
+                : new LastingException(message, state, error.number());
     }
 
     /** An error of the library after which another try would not help, whatever its SQLSTATE is. */
@@ -421,47 +416,42 @@ final class Libtxcoord {
         if (Arrays.stream(failure.getSuppressed()).anyMatch(LastingException.class::isInstance)) return false;
         // Drivers use the subclasses of this class also for errors that would come again.
         if (failure.getClass() == SQLTransientException.class) return true;
-        try (Memory texts = new Memory(8 + 256)) {
-            texts.clear();
-            put(texts, 0, 8, failure.getSQLState());
-            put(texts, 8, 256, failure.getMessage());
-            ErrorInfo error = new ErrorInfo();
-            error.code = ERM;
-            error.number = failure.getErrorCode();
-            error.sqlstate = texts;
-            error.text = texts.share(8);
-            error.write();
-            return txc_error_is_retryable(error.getPointer()) != 0;
+        return isRetryable(
+                new NativeError(ERM, failure.getErrorCode(), failure.getSQLState(), null, failure.getMessage()));
+    }
+
+    private static boolean isRetryable(NativeError error) {
+        try (Arena arena = Arena.ofConfined()) {
+            return C.txc_error_is_retryable(error.write(arena)) != 0;
         }
     }
 
     private static boolean isVirtual() {
-        try {
-            return IS_VIRTUAL != null && (Boolean) IS_VIRTUAL.invoke(Thread.currentThread());
-        } catch (ReflectiveOperationException e) {
-            throw new AssertionError(e);
-        }
+        return Thread.currentThread().isVirtual();
     }
 
-    private static String string(Pointer from) {
-        return from == null ? "" : from.getString(0, "UTF-8");
-    }
-
-    /** Copies and frees a string of the library. The address 0 gives null. */
-    private static String take(long address) {
-        if (address == 0) return null;
-        try {
-            return string(new Pointer(address));
-        } finally {
-            Native.free(address);
+    /** Calls a function that stores a new string in the given place. Returns a copy, or null if it has stored none. */
+    private static String take(ToIntFunction<MemorySegment> function) {
+        try (Arena arena = Arena.ofConfined()) {
+            MemorySegment place = arena.allocate(ADDRESS);
+            function.applyAsInt(place);
+            MemorySegment text = place.get(ADDRESS, 0);
+            String copy = text.address() == 0 ? null : string(text);
+            C.free(text);
+            return copy;
         }
     }
 
     /** Writes a string into an array that the library has filled with zeros. */
-    private static void put(Pointer to, int offset, int size, String text) {
+    private static void put(MemorySegment to, int offset, int size, String text) {
         if (text == null || text.isEmpty()) return;
         byte[] bytes = cut(text, size - 1);
-        to.write(offset, bytes, 0, bytes.length);
+        MemorySegment.copy(bytes, 0, to, JAVA_BYTE, offset, bytes.length);
+    }
+
+    /** The library would cut a longer reason inside of a character. */
+    private static String shorten(String reason) {
+        return reason == null ? null : new String(cut(reason, 200), UTF_8);
     }
 
     /** Encodes as many whole characters as fit. */

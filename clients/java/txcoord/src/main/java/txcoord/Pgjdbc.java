@@ -9,7 +9,7 @@ import org.postgresql.core.TransactionState;
 import org.postgresql.jdbc.AutoSave;
 import txcoord.TransactionOptions.Isolation;
 
-/** What a local transaction needs of pgjdbc beyond JDBC. Only a program that has this driver loads the class. */
+/** What the manager needs of pgjdbc beyond JDBC. Only a program that has this driver loads the class. */
 final class Pgjdbc {
     private final BaseConnection driver;
 
@@ -29,6 +29,11 @@ final class Pgjdbc {
         } finally {
             driver.setAutosave(former);
         }
+    }
+
+    /** The public abort of older versions, such as Debian's 42.5, checks a permission, which Java now refuses. */
+    void abort() {
+        driver.getQueryExecutor().abort();
     }
 
     /** After a failed statement, the driver's commit would roll back, and report a success. */

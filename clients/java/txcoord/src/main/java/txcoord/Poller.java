@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
-import com.sun.jna.Memory;
-import com.sun.jna.Native;
-import com.sun.jna.NativeLong;
-import com.sun.jna.Platform;
-import com.sun.jna.Pointer;
+import java.lang.foreign.Arena;
+import java.lang.foreign.Linker;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -22,26 +21,26 @@ final class Poller {
     /** The thread ends after this time without a waiter, so that it does not outlive the application. */
     private static final int IDLE_MS = 1_000;
 
-    static {
-        Native.register(Poller.class, Platform.C_LIBRARY_NAME);
+    private interface Libc {
+        int poll(MemorySegment fds, long count, int timeoutMs);
     }
 
+    private static final Libc LIBC = Downcalls.bind(Libc.class, Linker.nativeLinker().defaultLookup());
+
     private final int fd;
-    private final Supplier<Pointer> nextReady;
+    private final Supplier<MemorySegment> nextReady;
     /** The monitor guards these three. */
-    private final Map<Pointer, CompletableFuture<Void>> waiters = new HashMap<>();
+    private final Map<MemorySegment, CompletableFuture<Void>> waiters = new HashMap<>();
     private boolean hasThread, isClosed;
 
     /** The arguments are txc_client_fd and txc_client_ready. */
-    Poller(int fd, Supplier<Pointer> nextReady) {
+    Poller(int fd, Supplier<MemorySegment> nextReady) {
         this.fd = fd;
         this.nextReady = nextReady;
     }
 
-    private static native int poll(Pointer fds, NativeLong count, int timeoutMs);
-
     /** Call this before txc_tx_step. The future completes when the transaction can go on. Null: nobody can poll. */
-    synchronized CompletableFuture<Void> expect(Pointer tx) {
+    synchronized CompletableFuture<Void> expect(MemorySegment tx) {
         if (isClosed) return null;
         try {
             if (!hasThread) Libtxcoord.WORKERS.execute(this::serve);
@@ -52,7 +51,7 @@ final class Poller {
         return waiters.computeIfAbsent(tx, key -> new CompletableFuture<>());
     }
 
-    synchronized void forget(Pointer tx) {
+    synchronized void forget(MemorySegment tx) {
         waiters.remove(tx);
     }
 
@@ -64,16 +63,17 @@ final class Poller {
     }
 
     private void serve() {
-        try (Memory item = new Memory(SIZE)) {
-            item.setInt(0, fd);
-            item.setShort(EVENTS, POLLIN);
-            while (wakeReady(poll(item, new NativeLong(1), IDLE_MS) == 0)) continue;
+        try (Arena arena = Arena.ofConfined()) {
+            MemorySegment item = arena.allocate(SIZE, Integer.BYTES);
+            item.set(ValueLayout.JAVA_INT, 0, fd);
+            item.set(ValueLayout.JAVA_SHORT, EVENTS, POLLIN);
+            while (wakeReady(LIBC.poll(item, 1, IDLE_MS) == 0)) continue;
         }
     }
 
     /** Returns false if the thread must end. */
     private synchronized boolean wakeReady(boolean wasIdle) {
-        for (Pointer tx; !isClosed && (tx = nextReady.get()) != null; ) {
+        for (MemorySegment tx; !isClosed && (tx = nextReady.get()) != null; ) {
             CompletableFuture<Void> waiter = waiters.remove(tx);
             if (waiter != null) waiter.complete(null);
         }

@@ -133,7 +133,7 @@ final class PostgresBranch extends JdbcBranch {
         isWithProgram = false;
         if (mustWarn) return new Reply(0, "TXC03", HAS_LEFT);
         if (isCopying()) {
-            connection.abort(Runnable::run);
+            abort(connection);
             throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
         }
         if (step.needsAutoCommit()) setAutoCommit(true);

@@ -60,7 +60,6 @@ final class TxcTransaction implements Transaction {
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong LOCAL_NUMBERS = new AtomicLong();
 
-    /** A monitor would pin a virtual thread while it waits. */
     final ReentrantLock lock = new ReentrantLock();
     final TxcTransactionManager manager;
     final TransactionOptions options;

@@ -31,7 +31,6 @@ final class XaBranch implements Branch {
 
     private static final Reply DONE = new Reply(XA_OK, null, null);
 
-    /** A monitor would pin a virtual thread while the resource waits. */
     private final ReentrantLock lock = new ReentrantLock();
     private final XAResource first;
     private final int seconds;
