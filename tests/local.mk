@@ -1,5 +1,5 @@
 # make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
-EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/lint/eslint.json
+EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/go.mod tests/go.sum tests/lint/eslint.json
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping

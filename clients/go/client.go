@@ -13,7 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -216,7 +216,7 @@ func pause(ctx context.Context, n int) bool {
 	}
 	select {
 	case <-ctx.Done():
-	case <-time.After(least + time.Duration(rand.Int63n(int64(least)))):
+	case <-time.After(least + rand.N(least)):
 	}
 	return ctx.Err() == nil
 }

@@ -108,7 +108,7 @@ func (r guardedRows) ColumnTypeScanType(i int) reflect.Type {
 	if rows, ok := r.Rows.(driver.RowsColumnTypeScanType); ok {
 		return rows.ColumnTypeScanType(i)
 	}
-	return reflect.TypeOf(new(any)).Elem()
+	return reflect.TypeFor[any]()
 }
 
 func (r guardedRows) ColumnTypeDatabaseTypeName(i int) string {

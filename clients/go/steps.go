@@ -53,7 +53,7 @@ func (tx *Tx) runSteps(ctx context.Context, got answer) (succeeded bool) {
 	tx.mayCommit = tx.mayCommit || got.Phase == "prepare" || got.Phase == "one_phase"
 	var running sync.WaitGroup
 	for rm, b := range tx.branches {
-		b, statements, result := b, got.Steps[rm], new(reply)
+		statements, result := got.Steps[rm], new(reply)
 		if len(statements) == 0 {
 			continue
 		}
@@ -61,11 +61,7 @@ func (tx *Tx) runSteps(ctx context.Context, got answer) (succeeded bool) {
 			b.prepare = strings.Join(statements, ";")
 		}
 		tx.done.Replies[rm] = result
-		running.Add(1)
-		go func() {
-			defer running.Done()
-			*result = b.run(ctx, statements)
-		}()
+		running.Go(func() { *result = b.run(ctx, statements) })
 	}
 	running.Wait()
 	for rm := range got.Steps {

@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,7 +73,7 @@ func (o beginOptions) MarshalJSON() ([]byte, error) {
 		Ticket           string `json:"ticket,omitempty"`
 		IndependentCalls bool   `json:"independent_calls,omitempty"`
 	}{
-		Timeout:          int(math.Max(1, math.Ceil(time.Until(o.deadline).Seconds()))),
+		Timeout:          max(1, int((time.Until(o.deadline)+time.Second-1)/time.Second)),
 		Isolation:        o.client.Isolation,
 		Name:             name,
 		Traceparent:      traceparent,
@@ -213,10 +213,7 @@ func (tx *Tx) hasLeftBranch() bool {
 func (tx *Tx) release(got answer) {
 	tx.receipt = got.Receipt
 	for _, b := range tx.branches {
-		isReusable := got.Last
-		for _, rm := range got.Reusable {
-			isReusable = isReusable || rm == b.rm
-		}
+		isReusable := got.Last || slices.Contains(got.Reusable, b.rm)
 		if isReusable && (b.loan != nil || !b.hasRun) { // A server that has refused the branch may be a former primary.
 			b.conn.Close()
 		} else {

@@ -20,7 +20,7 @@ import (
 	"unsafe"
 
 	_ "github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"txcoord"
 )

@@ -61,14 +61,11 @@ endif
 EXTRA_DIST += tests/bench/budgets.json tests/bench/run tests/bench/run_etcd $(etcd_sources)
 CLEANFILES += $(EXTRA_PROGRAMS)
 
-# Of the packages that "contrib/packages etcd" installs; no other program needs them.
+# tests/go.mod names the client of etcd.
 etcd_sources = tests/bench/etcd.go tests/bench/etcd_kv.go tests/bench/etcd_puts.go
 tests/bench/etcd_kv tests/bench/etcd_puts: $(etcd_sources)
-	GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$(abs_builddir)/tests/bench/go-cache \
-		go build -o $@ $(srcdir)/$@.go $(srcdir)/tests/bench/etcd.go
+	GOWORK=off go build -C $(srcdir)/tests -o $(abs_builddir)/$@ bench/$(@F).go bench/etcd.go
 CLEANFILES += tests/bench/etcd_kv tests/bench/etcd_puts
-clean-local:
-	-rm -rf tests/bench/go-cache
 
 # After all, not beside it: both would make the same libraries at the same time.  The simulator counts what `latency` is
 # set against.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds txcoord's packages with Maven, pip and Go, as a user does, and the projects that depend on them."""
+"""Builds txcoord's packages with Maven and pip, as a user does, and the projects that depend on them."""
 import functools
 import os
 import shutil
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from paths import TOP
 from processes import Failure
-from programs import downloads, from_conda
+from programs import downloads
 
 EXAMPLES, TESTS = Path(TOP, "doc/examples"), Path(TOP, "tests/system/clients/ecosystem")
 
@@ -54,16 +54,3 @@ def python_environment(directory):
     call(directory / "bin/pip", "install", "--no-compile", "./clients/python", "-r", TESTS / "requirements.txt",
          cwd=TOP)
     return directory / "bin"
-
-
-def go(project, *arguments, **variables):
-    """The current drivers need a newer Go than Debian's."""
-    return call(from_conda("go-nocgo=1.26") / "bin/go", *arguments, cwd=project, CGO_ENABLED="0", **variables)
-
-
-def go_project(source, directory):
-    """Copies a project, and puts it into a workspace with txcoord's modules."""
-    project, modules = copy(source, directory), directory / "modules"
-    call(f"{TOP}/clients/go/export", modules)
-    go(project, "work", "init", ".", modules, modules / "txgorm", modules / "txotel", modules / "txpgx")
-    return project

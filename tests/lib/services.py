@@ -3,7 +3,6 @@
 import contextlib
 import os
 import secrets
-import shutil
 import signal
 import string
 import sys
@@ -12,6 +11,7 @@ import unittest.mock
 from pathlib import Path
 
 import ecosystem
+import golang
 import jvm
 from cluster import Cluster, Failure, Process, poll
 from databases import MariaDb, Postgres, free_port
@@ -79,11 +79,7 @@ class Services(Cluster):
         call("cc", "-O2", "billing.c", "-o", "billing", f"-I{TOP}/src/include", f"-I{self.build}/src/include",
              f"-L{self.build}/src/libtxcoord/.libs", "-ltxcoord-mysql", "-ltxcoord",
              *call("pkg-config", "--cflags", "--libs", "libmariadb", "libmicrohttpd").split(), cwd=self.sources)
-
-        # Debian installs its drivers for GOPATH, and not as modules.
-        shutil.copytree(Path(TOP, "clients/go"), self.path("go/src/txcoord"))
-        call("env", "GO111MODULE=off", f"GOPATH={self.path('go')}:/usr/share/gocode",
-             f"GOCACHE={self.path('go/cache')}", "go", "build", "shipping.go", cwd=self.sources)
+        golang.build(self.sources / "shipping", EXAMPLES / "propagation/shipping.go")
 
     def command(self, name):
         """Returns the command of a program, and its own variables."""

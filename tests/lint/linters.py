@@ -7,12 +7,12 @@ lines.  Some tools also read the files that the given ones use, and their findin
 import concurrent.futures
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import ecosystem
+import golang
 import jvm
 from paths import TOP
 from processes import Failure
@@ -125,24 +125,9 @@ def _package_of(file):
     return tuple(path for path in siblings if path == file or not is_program(path))
 
 
-def _vet_with_debians_go(package, scratch):
-    """Debian installs its libraries for GOPATH, not as modules."""
-    name = "txcoord" if package[0].parent == Path(TOP, "clients/go") else "package"
-    for directory, sources in {"txcoord": Path(TOP, "clients/go").glob("*.go"), name: package}.items():
-        (scratch / "src" / directory).mkdir(parents=True)
-        for source in sources:
-            shutil.copy(source, scratch / "src" / directory)
-    return _findings("go", "vet", name, cwd=scratch, env={
-        "GO111MODULE": "off", "GOPROXY": "off", "GOPATH": f"{scratch}:/usr/share/gocode",
-        "GOFLAGS": "-buildvcs=false -trimpath", "GOCACHE": os.path.abspath("go-cache")})
-
-
-def _vet_in_module(module, directory, scratch):
-    """Downloads a current Go, and the modules that this one requires."""
-    is_adapter = module.parent.parts[-2:] == ("clients", "go")
-    copy = module if is_adapter else ecosystem.go_project(module, scratch)
+def _vet(directory, *arguments):
     try:
-        ecosystem.go(copy / directory.relative_to(module), "vet", ".")
+        golang.go(directory, "vet", *arguments)
     except Failure as failure:
         return str(failure).splitlines()[1:]
     return []
@@ -151,12 +136,13 @@ def _vet_in_module(module, directory, scratch):
 def go_vet(top, files, scratch):
     findings = []
     for number, (package, group) in enumerate(_grouped(files, _package_of)):
-        module, work = _project_of(group[0], top, "go.mod"), scratch / str(number)
-        work.mkdir()
-        if module and "require" in (module / "go.mod").read_text("utf-8"):
-            found = _vet_in_module(module, group[0].parent, work)
+        module, directory = _project_of(group[0], top, "go.mod"), group[0].parent
+        if module in (None, Path(top, "tests")):
+            found = _vet(golang.MODULE, *package)
+        elif module.is_relative_to(Path(top, "clients/go")):
+            found = _vet(directory, ".")
         else:
-            found = _vet_with_debians_go(package, work)
+            found = _vet(golang.project(module, scratch / str(number)), f"./{directory.relative_to(module)}")
 
         # An error of the compiler begins with "vet:".  It hides all other findings, and so is never dropped.
         findings += _without_others([line for line in found if not line.startswith(("#", "go: downloading"))], group,

@@ -21,7 +21,6 @@ and Go have one error for the last two, and answer "torn".  Text behind a tab is
 import collections
 import contextlib
 import functools
-import os
 import re
 import sys
 from pathlib import Path
@@ -29,9 +28,10 @@ from pathlib import Path
 import MySQLdb
 import psycopg2
 
+import golang
 from databases import MYSQLD
 from jvm import JDBC, Jvm, java, javac, jdbc_cluster
-from paths import PYTHONPATH, TOP
+from paths import PYTHONPATH
 from programs import run
 from shop import Gateway
 
@@ -66,12 +66,7 @@ class Programs:
 
     @functools.cached_property
     def go(self):
-        (self.directory / "src").mkdir()
-        (self.directory / "src/txcoord").symlink_to(f"{TOP}/clients/go")
-        run("go", "build", "-o", self.directory / "puppet", HERE / "puppet.go",
-            env={"GO111MODULE": "off", "GOPROXY": "off", "GOPATH": f"{self.directory}:/usr/share/gocode",
-                 "GOFLAGS": "-buildvcs=false", "GOCACHE": os.path.abspath("go-cache")})
-        return self.directory / "puppet"
+        return golang.build(self.directory / "puppet", HERE / "puppet.go")
 
     @functools.cached_property
     def class_path(self):

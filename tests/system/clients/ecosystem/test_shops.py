@@ -12,6 +12,7 @@ import socket
 import pytest
 
 import ecosystem
+import golang
 import jvm
 from customers import BALANCE, check_answers, place
 from databases import free_port
@@ -171,8 +172,8 @@ def behind_nginx(cluster):
 
 
 def test_the_go_shop(cluster, behind_nginx, tmp_path):
-    project = ecosystem.go_project(EXAMPLES / "shop-go", tmp_path)
-    ecosystem.go(project, "build")
+    project = golang.project(EXAMPLES / "shop-go", tmp_path)
+    golang.go(project, "build")
     take_orders(cluster, free_port(), [project / "shop"], **behind_nginx)
 
 
@@ -180,10 +181,10 @@ def test_gorm_sqlx_sqlc_and_pgx(cluster, behind_nginx, tmp_path):
     table = (TESTS / "adapters/schema.sql").read_text()
     cluster.postgres.psql("-c", f"{table} GRANT ALL ON items TO app")
     cluster.mariadb.sql(table)
-    project = ecosystem.go_project(TESTS / "adapters", tmp_path)
+    project = golang.project(TESTS / "adapters", tmp_path)
     former = former_postgres(cluster)
     for wrapper in "", "on":
-        print(ecosystem.go(project, "test", "-count=1", OTELSQL=wrapper, FORMER_PRIMARY=former.folder, **behind_nginx))
+        print(golang.go(project, "test", "-count=1", OTELSQL=wrapper, FORMER_PRIMARY=former.folder, **behind_nginx))
 
 
 def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
@@ -200,8 +201,8 @@ def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
 def test_the_go_modules_build_under_another_path(tmp_path):
     call(f"{ecosystem.TOP}/clients/go/export", tmp_path, "example.com/team/txcoord")
     for module in "", "/txgorm", "/txotel", "/txpgx":
-        assert ecosystem.go(f"{tmp_path}{module}", "list", "-m").strip() == f"example.com/team/txcoord{module}"
-        ecosystem.go(f"{tmp_path}{module}", "build")
+        assert golang.go(f"{tmp_path}{module}", "list", "-m").strip() == f"example.com/team/txcoord{module}"
+        golang.go(f"{tmp_path}{module}", "build")
 
 
 # --- Python

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/lib/pq"
 
 	"txcoord"
@@ -54,7 +54,6 @@ func newBank(t *testing.T, pgDriver string) *bank {
 	b := &bank{T: t, pg: open(pgDriver, "PG_DSN"), my: open("mysql", "MYSQL_DSN"), order: lastOrder.Add(1)}
 	b.Client = txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY"), Timeout: 2 * time.Minute}
 	for _, db := range []*sql.DB{b.pg, b.my} {
-		db := db
 		db.SetMaxOpenConns(1)
 		t.Cleanup(func() { db.Close() })
 	}
@@ -64,7 +63,6 @@ func newBank(t *testing.T, pgDriver string) *bank {
 // each runs a test with both drivers for PostgreSQL.
 func each(t *testing.T, test func(b *bank)) {
 	for _, driver := range []string{"postgres", "pgx"} {
-		driver := driver
 		t.Run(driver, func(t *testing.T) { test(newBank(t, driver)) })
 	}
 }

@@ -32,7 +32,6 @@ type pair struct {
 
 func eachPair(t *testing.T, test func(p *pair)) {
 	for _, calleeRM := range []string{"bank_pg", "bank_my"} {
-		calleeRM := calleeRM
 		t.Run(calleeRM, func(t *testing.T) {
 			b := newBank(t, "pgx")
 			p := &pair{bank: b, callerRM: "bank_pg", calleeRM: calleeRM, caller: b.pg, callee: b.my, calleeAdmin: myAdmin}

@@ -112,7 +112,6 @@ func TestAnEndBehindTheGuardIsNeverCalledARollback(t *testing.T) {
 	t.Parallel()
 	for _, loss := range []string{"nothing", "session", "txgate"} {
 		for _, name := range []string{"postgres", "pgx"} {
-			loss, name := loss, name
 			t.Run(name+" loses "+loss, func(t *testing.T) {
 				t.Parallel()
 				b := newBank(t, name)

@@ -112,11 +112,22 @@ func TestATransactionThatWasLeftOpenIsNotCommitted(t *testing.T) {
 	each(t, func(b *bank) {
 		for pool, admin := range map[*sql.DB]*sql.DB{b.my: myAdmin, b.pg: pgAdmin} {
 			foreign := lastOrder.Add(1)
-			b.exec(pool, "BEGIN")
-			b.exec(pool, fmt.Sprintf("INSERT INTO booked VALUES (%d)", foreign))
-			err := b.book(background, nil)
+			conn, err := pool.Conn(background)
+			b.must(err)
+			for _, statement := range []string{"BEGIN", fmt.Sprintf("INSERT INTO booked VALUES (%d)", foreign)} {
+				_, err = conn.ExecContext(background, statement)
+				b.must(err)
+			}
+			conn.Close()
+
+			err = b.book(background, nil)
 			if b.number(admin, fmt.Sprint("SELECT count(*) FROM booked WHERE n = ", foreign)) != 0 {
 				b.Fatalf("Run has committed the work of other code, and returned %v", err)
+			}
+			if pool == b.pg && strings.HasSuffix(b.T.Name(), "/pgx") { // This driver ends such a session itself.
+				b.must(err)
+				b.expect(1)
+				continue
 			}
 			if err == nil || b.calls != 1 {
 				b.Fatalf("%v after %d calls", err, b.calls)

@@ -22,9 +22,8 @@ func eachAlsoPooled(t *testing.T, test func(b *bank)) {
 
 // PgBouncer before 1.21 knows no prepared statements outside of a transaction.
 func eachPooled(t *testing.T, test func(b *bank)) {
-	options := map[string]string{"postgres": "binary_parameters=yes", "pgx": "prefer_simple_protocol=1"}
+	options := map[string]string{"postgres": "binary_parameters=yes", "pgx": "default_query_exec_mode=simple_protocol"}
 	for name, option := range options {
-		name, option := name, option
 		t.Run(name+" pooled", func(t *testing.T) {
 			b := newBank(t, name)
 			b.pg, _ = sql.Open(name, os.Getenv("PG_POOLED_DSN")+" "+option)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Go package, with Debian's Go and drivers.  The cases themselves are the Go tests of this directory.
+"""The Go package.  The cases themselves are the Go tests of this directory.
 
 --rounds says how many orders are booked under faults (default: 400).
 """
@@ -7,7 +7,6 @@ import collections
 import itertools
 import os
 import re
-import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -15,6 +14,7 @@ from pathlib import Path
 import pytest
 
 import examples
+import golang
 from cluster import Cluster, Process, balances, poll
 from enlisted import accounts
 from former_primary import former_mariadb, former_postgres
@@ -34,27 +34,8 @@ def run(*command, **options):
 
 
 @pytest.fixture(scope="module")
-def gopath(tmp_path_factory):
-    return tmp_path_factory.mktemp("go")
-
-
-@pytest.fixture(scope="module")
-def go(gopath):
-    """Runs the go command without a network.  Debian installs its drivers for GOPATH, not as modules."""
-    assert shutil.which("go"), 'Go is missing: run "contrib/packages go"'
-    for name, files in {"txcoord": PACKAGE.glob("*.go"), "tests": HERE.glob("*.go"), "transfer": [EXAMPLE]}.items():
-        (gopath / "src" / name).mkdir(parents=True)
-        for file in files:
-            shutil.copyfile(file, gopath / "src" / name / file.name)
-    variables = {"GO111MODULE": "off", "GOPROXY": "off", "GOPATH": f"{gopath}:/usr/share/gocode",
-                 "GOFLAGS": "-buildvcs=false", "GOCACHE": os.path.abspath("go-cache")}
-    return lambda *arguments, cwd=gopath, **more: run("go", *arguments, cwd=cwd, env=os.environ | variables | more)
-
-
-@pytest.fixture(scope="module")
-def go_tests(go, gopath):
-    go("test", "-c", "-vet=off", "-o", "tests.test", "tests")
-    return str(gopath / "tests.test")
+def go_tests(tmp_path_factory):
+    return str(golang.build(tmp_path_factory.mktemp("go") / "tests.test", *HERE.glob("*.go")))
 
 
 @pytest.fixture(scope="module")
@@ -85,31 +66,32 @@ def cluster():
 
 
 @pytest.mark.slow
-def test_gofmt_and_go_vet_find_nothing(go, gopath):
+def test_gofmt_and_go_vet_find_nothing():
     assert run("gofmt", "-d", PACKAGE, HERE, EXAMPLE) == ""
-    go("vet", "txcoord", "tests", "transfer")
+    for directory, target in (PACKAGE, "."), (HERE, "."), (golang.MODULE, EXAMPLE):
+        golang.go(directory, "vet", target)
 
 
-def test_a_module_imports_the_package_as_the_guide_says(go, tmp_path):
+def test_a_module_imports_the_package_as_the_guide_says(tmp_path):
     (tmp_path / "main.go").write_text('package main; import "txcoord"; func main() { _ = txcoord.Client{}.Run }')
     edit = "mod edit -require txcoord@v0.0.0 -replace txcoord="
     assert f"go {edit}" in GUIDE.read_text(encoding="utf-8")
     for arguments in (["mod", "init", "shop"], [*edit.split()[:-1], f"txcoord={PACKAGE}"], ["build"]):
-        go(*arguments, cwd=tmp_path, GO111MODULE="on")
+        golang.go(tmp_path, *arguments)
 
 
 @pytest.mark.slow
-def test_the_transfer_of_the_guide_runs(go, gopath, cluster):
+def test_the_transfer_of_the_guide_runs(cluster, tmp_path):
     function = re.search(r"^func transfer.*?^}\n", EXAMPLE.read_text(), re.M | re.S)[0]
     assert function.expandtabs(4) in GUIDE.read_text(encoding="utf-8")
-    go("build", "-o", "transfer", "transfer")
+    program = golang.build(tmp_path / "transfer", EXAMPLE)
     pg, my = balances(cluster)
-    assert run(gopath / "transfer", "5", env=cluster.environment()) == "moved 5\n"
+    assert run(program, "5", env=cluster.environment()) == "moved 5\n"
     with pytest.raises(AssertionError, match="check constraint"):
-        run(gopath / "transfer", "9000000", env=cluster.environment())
+        run(program, "9000000", env=cluster.environment())
     assert balances(cluster) == (pg - 5, my + 5)
     assert examples.blocks("doc/guide/go.md", "go")[0] in EXAMPLE.read_text().expandtabs(4)
-    transfer = examples.runner(cluster, gopath / "transfer", "5")
+    transfer = examples.runner(cluster, program, "5")
     examples.check_refusals(cluster, transfer)
     examples.check_unknown_outcome(cluster, transfer, gate=cluster.gate)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-import ecosystem
+import golang
 import venvs
 from cluster import Process, poll
 from customers import place
@@ -58,9 +58,9 @@ def start_traced(services, programs, directory):
             (services.sources / name).write_text((services.sources / name).read_text().replace(old, new))
     services.compile()
 
-    shipping = ecosystem.go_project(HERE / "shipping", directory)
+    shipping = golang.project(HERE / "shipping", directory)
     (shipping / "shipping.go").write_text((services.sources / "shipping.go").read_text().replace("nil))", "traced()))"))
-    ecosystem.go(shipping, "build", "-o", "shipping")
+    golang.go(shipping, "build", "-o", "shipping")
     shutil.copy(shipping / "shipping", services.sources)
 
     def traced_command(name, plain=services.command):

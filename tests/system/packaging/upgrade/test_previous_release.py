@@ -8,7 +8,6 @@ The test needs the history of git.
 import contextlib
 import itertools
 import os
-import shutil
 import sys
 import unittest.mock
 from pathlib import Path
@@ -16,6 +15,7 @@ from pathlib import Path
 import pytest
 
 import enlisted
+import golang
 import jvm
 import txcoord
 from cluster import await_nothing_in_doubt, poll
@@ -58,9 +58,7 @@ class Release:
                 f"-I{sources}/src/include", *(f"-L{folder}" for folder in folders), f"-l{library}-pg",
                 f"-l{library}-mysql", f"-l{library}", "-ltxcoord", *drivers, env=self.variables)
 
-        shutil.copytree(f"{sources}/clients/go", directory / "src/txcoord")
-        run("go", "build", "-o", directory / "go", CALLERS / "callers.go", env={
-            "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
+        golang.build(directory / "go", CALLERS / "callers.go", package=f"{sources}/clients/go")
         with unittest.mock.patch.dict(os.environ, TXC_BUILD=build):
             self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], "jna", *jvm.JDBC)  # 0.6 needs JNA.
 

@@ -4,12 +4,12 @@ import contextlib
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 import sys
 import time
 
+import golang
 import jvm
 from bank import ACCOUNTS
 from databases import free_port
@@ -173,13 +173,7 @@ class Clients:
 
     def compile(self):
         self.class_path = jvm.javac(self.site.path("classes"), [f"{TOP}/tests/bank/BankJava.java"], *jvm.JDBC)
-        gopath, self.go_program = self.site.path("go"), self.site.path("bank_go")
-        shutil.copytree(f"{TOP}/clients/go", f"{gopath}/src/txcoord")
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", self.go_program, f"{TOP}/tests/bank/bank_go.go"],
-                       check=True,
-                       env=os.environ | {"GO111MODULE": "off", "GOPROXY": "off",
-                                         "GOPATH": f"{gopath}:/usr/share/gocode",
-                                         "GOCACHE": os.path.abspath("go-cache")})
+        self.go_program = str(golang.build(self.site.path("bank_go"), f"{TOP}/tests/bank/bank_go.go"))
 
     def new_key(self, name):
         """All keys but the service's have one name, so that the agents' database sessions can serve all clients."""

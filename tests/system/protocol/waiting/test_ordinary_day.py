@@ -4,10 +4,6 @@ import concurrent.futures
 import contextlib
 import functools
 import itertools
-
-import os
-import shutil
-import subprocess
 import sys
 import threading
 import time
@@ -15,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+import golang
 import jvm
 import txcoord
 from day import Callers, default_cluster, stop_as_planned
@@ -30,9 +27,7 @@ OWN_SHARES = 8
 
 
 def commands(cluster, directory):
-    shutil.copytree(f"{TOP}/clients/go", directory / "src/txcoord")
-    subprocess.run(["go", "build", "-o", directory / "go", HERE / "callers.go"], check=True, env=os.environ | {
-        "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
+    golang.build(directory / "go", HERE / "callers.go")
     classes = jvm.javac(directory, [HERE / "Callers.java"], *jvm.JDBC)
     c = f"{cluster.build}/tests/system/protocol/waiting/callers"
     python = ["env", f"PYTHONPATH={TOP}/clients/python", sys.executable, "-B", HERE / "callers.py"]
