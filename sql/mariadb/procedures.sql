@@ -203,6 +203,13 @@ BEGIN
     WHERE TABLE_SCHEMA = _utf8mb4 {database_bytes} AND TABLE_TYPE <> 'SEQUENCE' AND ENGINE <> 'InnoDB'
       AND IF(ENGINE = 'MyISAM', DATA_LENGTH > 0 AND UNIX_TIMESTAMP(UPDATE_TIME) >= began, has_warned AND TABLE_ROWS > 0)
     LIMIT 1;
+    IF suspects = 0 AND has_warned THEN
+        SELECT COUNT(*) INTO suspects FROM information_schema.TABLES
+        WHERE TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')
+          AND TABLE_TYPE <> 'SEQUENCE' AND ENGINE <> 'InnoDB'
+          AND IF(ENGINE = 'MyISAM', DATA_LENGTH > 0 AND UNIX_TIMESTAMP(UPDATE_TIME) >= began, TABLE_ROWS > 0)
+        LIMIT 1;
+    END IF;
     /*!80000 SET SESSION information_schema_stats_expiry = former_expiry; */
     ROLLBACK AND NO CHAIN NO RELEASE;
     IF suspects > 0 THEN

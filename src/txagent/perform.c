@@ -97,7 +97,10 @@ static txc_rm_status_t s_end (job_t *job)
     item_t *item = job->item;
     txc_rm_end_t how = item->work.commit ? TXC_RM_END_READ_ONLY : TXC_RM_END_ROLLBACK;
     txc_rm_status_t status = job->target->plugin->branch->end (job->conn, job->xid, how, &job->error);
-    target_answer (job->target, item, status, &job->error); /* keeps the error for the log */
+
+    /* The error stays for the log.  After a rollback that has worked, it can tell of a write that remains. */
+    target_answer (job->target, item, status == TXC_RM_OK && job->error.code ? TXC_RM_ERROR : status,
+                   &job->error);
     item->done.connection_lost = status != TXC_RM_OK;
     item->done.status = WORK_OK;
     return TXC_RM_OK;

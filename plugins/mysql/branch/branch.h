@@ -93,6 +93,9 @@ int my_note_query (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc
 void my_note_failure (txc_rm_conn_t *conn, my_kind_t kind, txc_rm_error_t *error);
 /* Returns false after my_fail_lasting, unless the branch is known to have written to no such table. */
 bool my_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* Does the same before a rollback, also for the queries that my_note_query has not asked about. */
+bool my_check_queries (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Fails the branch with the error that makes its transaction mixed, or a hazard. */
 void my_fail_lasting (txc_rm_conn_t *conn, bool is_proven, txc_rm_error_t *error);
 

@@ -216,6 +216,15 @@ int my_note_query (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc
     return rc;
 }
 
+bool my_check_queries (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    txc_rm_error_t ignored;
+    bool is_open = conn->phase == MY_ACTIVE && !conn->failed;
+    if (is_open && conn->awaits_report && s_can_write (conn) && conn->engines == MY_ENGINES_SAFE)
+        s_ask_report (conn, &ignored);
+    return conn->lost || my_check_engines (conn, error);
+}
+
 static void s_warning_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;

@@ -475,5 +475,6 @@ txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end
     if (conn->phase == MY_IDLE)
         return TXC_RM_OK;
     ASSERT (conn->phase != MY_PREPARED);
-    return s_roll_back (conn, error);
+    txc_rm_error_t ignored;
+    return s_roll_back (conn, my_check_queries (conn, error) ? error : &ignored);
 }

@@ -231,12 +231,14 @@ static bool s_skip_statement_variables (s_scan_t *scan)
 }
 
 /* A change of one of these variables would let the branch end, escape the binary log, or turn off the
- * server's reports.  The names are searched in the whole text, also as parts of words, so that no spelling
+ * server's reports.  A new isolation level would come too late for the branch.  The names are searched in the
+ * whole text, also as parts of words, so that no spelling
  * (@@session., quoted names, several assignments) hides one. */
 static const char *const s_forbidden_variables[] = {
-    "autocommit", "global",        "persist",      "session_track", "completion_type", "sql_log_bin",
-    "gtid_",      "pseudo_",       "wsrep",        "skip_repl",     "server_id",       "binlog_",
-    "xa_detach",  "character_set", "max_prepared", "proxy_",        "resource group",  "delayed",
+    "autocommit",  "global",         "persist",   "session_track", "completion_type",
+    "sql_log_bin", "gtid_",          "pseudo_",   "wsrep",         "skip_repl",
+    "server_id",   "binlog_",        "xa_detach", "character_set", "max_prepared",
+    "proxy_",      "resource group", "delayed",   "tx_isolation",  "transaction_isolation",
     NULL};
 
 /* No assignment of a SET may begin with one of these words, not even a later one: SET @a = 1, NAMES
@@ -263,7 +265,8 @@ static my_verdict_t s_assignments (s_scan_t scan)
             parentheses++;
         else if (token.type == ')')
             parentheses--;
-        begins = token.type == ',' && parentheses == 0;
+        bool is_scope = begins && (s_is (&token, "SESSION") || s_is (&token, "LOCAL"));
+        begins = is_scope || (token.type == ',' && parentheses == 0);
     }
     return s_allow (MY_CONTROLS);
 }

@@ -193,6 +193,30 @@ def test_a_temporary_table_hides_no_write(cluster, client, way):
     assert state(cluster) == (50, 50, 1)
 
 
+@only_mariadb
+def test_a_temporary_table_hides_no_write_in_another_database(cluster, client):
+    cluster.run("bank_my", "CREATE TABLE rival.log (n INT) ENGINE = MyISAM; GRANT INSERT ON rival.log TO app@localhost")
+    try:
+        with pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
+            transfer(client, "own", "CREATE TEMPORARY TABLE t (n INT)", "INSERT INTO rival.log VALUES (1)", conflict)
+    finally:
+        cluster.run("bank_my", "DROP TABLE rival.log")
+    assert (client.tries, state(cluster)) == (1, (50, 50, 0))
+
+
+def test_a_query_that_an_agent_cannot_ask_about_at_once_hides_no_write(cluster, client):
+    with pytest.raises(txcoord.Mixed, match="ENGINE=InnoDB"):
+        transfer(client, "agents", "SELECT SQL_CALC_FOUND_ROWS note(1)", conflict)
+    assert (client.tries, state(cluster)) == (1, (50, 50, 1))
+
+
+@pytest.mark.parametrize("sql", ["SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+                                 "SET @@tx_isolation = 'SERIALIZABLE'", "SET transaction_isolation = 'SERIALIZABLE'"])
+def test_an_agent_refuses_a_level_that_the_branch_would_not_get(client, sql):
+    with pytest.raises(txcoord.Error, match="a branch cannot SET"):
+        transfer(client, "agents", sql)
+
+
 # --- what only looks like such a write
 
 
