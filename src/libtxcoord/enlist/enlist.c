@@ -73,7 +73,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
 
     bool is_xa = connection->dialect != TXC_DIALECT_POSTGRESQL && connection->dialect != TXC_DIALECT_MARIADB;
     txc_isolation_t isolation = tx->options.isolation ? tx->options.isolation : connection->isolation;
-    if (!is_xa && isolation < tx->least_isolation)
+    if (!is_xa && isolation != TXC_ISOLATION_DEFAULT && isolation < tx->least_isolation)
         isolation = tx->least_isolation;
     if (is_xa && isolation == TXC_ISOLATION_SERIALIZABLE)
         return tx_fail (tx, TXC_EMODE,
@@ -89,6 +89,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     copy_text (script->gtrid, sizeof script->gtrid, tx->gtrid);
     script->connection = *connection;
     script->connection.isolation = isolation;
+    script->least_isolation = is_xa ? TXC_ISOLATION_DEFAULT : tx->least_isolation;
     script->keeps_order = isolation == TXC_ISOLATION_SERIALIZABLE;
     script->is_read_only_root = tx->options.read_only && tx->role != TX_CALLEE;
     if (tx->options.read_only != 0)

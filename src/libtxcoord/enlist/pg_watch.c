@@ -17,6 +17,7 @@ typedef enum course {
     BLIND,       /* The same, but the program has changed the setting by which s_has_ended judges. */
     REFUSED,     /* A COMMIT has failed, and no statement since can have written. */
     ROLLED_BACK, /* The tag ROLLBACK has come, and no statement since can have written. */
+    RESET,       /* PQreset has ended the session, and no statement since can have written. */
     WENT_ON,     /* Other statements have followed that tag, in the branch or outside. */
     LEFT         /* The branch has committed, or a statement outside of it may have. */
 } course_t;
@@ -102,7 +103,8 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult
             return LEFT;
         return rolls_back ? ROLLED_BACK : WENT_ON;
     case REFUSED:
-        return is_harmless ? REFUSED : LEFT;
+    case RESET:
+        return is_harmless ? self->course : LEFT;
     default:
         return LEFT;
     }
@@ -126,6 +128,11 @@ static int s_take_event (PGEventId event, void *info, void *unused)
     (void) unused;
     if (event == PGEVT_CONNDESTROY)
         free (PQinstanceData (((PGEventConnDestroy *) info)->conn, s_take_event));
+    if (event == PGEVT_CONNRESET) {
+        watch_t *self = PQinstanceData (((PGEventConnReset *) info)->conn, s_take_event);
+        if (self && (self->course == IN_BRANCH || self->course == BLIND || self->course == ROLLED_BACK))
+            self->course = RESET;
+    }
     if (event != PGEVT_RESULTCREATE)
         return 1;
 

@@ -4,6 +4,7 @@
 #include "libtxcoord/enlist/script.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "base/check.h"
 
@@ -17,6 +18,35 @@ static void s_dialect (script_t *self, const txc_sql_reply_t *reply)
         script_xa (self, reply);
 }
 
+/* The states of the dialects are not negative. */
+enum { STEP_ASK_LEVEL = -1 };
+
+static void s_ask_level (script_t *self)
+{
+    script_step (self, STEP_ASK_LEVEL);
+    self->step.needs_autocommit = self->connection.dialect == TXC_DIALECT_POSTGRESQL;
+    if (self->connection.dialect == TXC_DIALECT_POSTGRESQL)
+        script_add (self, "SELECT 'level', pg_catalog.current_setting('default_transaction_isolation')");
+    else
+        script_add (
+            self, "SHOW SESSION VARIABLES WHERE Variable_name IN ('tx_isolation', 'transaction_isolation')");
+}
+
+static void s_take_level (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (reply->lost)
+        script_lose (self, reply);
+    else if (!script_ok (reply) || reply->n_values < 2)
+        script_refuse (self, TXC_ERM, reply,
+                       script_ok (reply) ? "the session does not tell its isolation level" : NULL);
+    else {
+        if (strcasecmp (reply->values[1], "serializable") != 0)
+            self->connection.isolation = self->least_isolation;
+        self->state = 0;
+        s_dialect (self, NULL);
+    }
+}
+
 void script_start (script_t *self, uint8_t op, bool prepared)
 {
     memset (&self->done, 0, sizeof self->done);
@@ -26,6 +56,8 @@ void script_start (script_t *self, uint8_t op, bool prepared)
     self->state = self->tries = 0;
     if (op == SCRIPT_BEGIN && self->connection.in_transaction)
         script_refuse (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
+    else if (op == SCRIPT_BEGIN && self->connection.isolation < self->least_isolation)
+        s_ask_level (self);
     else
         s_dialect (self, NULL);
 }
@@ -34,7 +66,10 @@ void script_next (script_t *self)
 {
     ASSERT (!self->over);
     txc_sql_reply_t reply = self->step.reply; /* the next step overwrites the original */
-    s_dialect (self, &reply);
+    if (self->state == STEP_ASK_LEVEL)
+        s_take_level (self, &reply);
+    else
+        s_dialect (self, &reply);
 }
 
 bool script_probably_reads (const script_t *self)

@@ -79,8 +79,9 @@ typedef struct script {
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
     branch_proof_t proof;
-    bool is_callee;         /* the connection is given back when the branch is prepared */
-    bool keeps_order;       /* see txc_rm_branch_options_t */
+    txc_isolation_t least_isolation; /* replaces the session's default, unless that is SERIALIZABLE */
+    bool is_callee;                  /* the connection is given back when the branch is prepared */
+    bool keeps_order;                /* see txc_rm_branch_options_t */
     bool is_read_only_root; /* the transaction has the option read_only, and this process has begun it */
     bool markers;           /* branches of this resource manager insert markers */
     uint64_t began_ms;

@@ -110,6 +110,14 @@ static void s_terminate_pg (void)
     fixture_pg (fixture.pg2, sql);
 }
 
+static void s_reset_write_and_lose_pg (void)
+{
+    PQreset (fixture.pg);
+    fixture_pg (fixture.pg, "UPDATE acct SET bal = bal - 1 WHERE id = 1");
+    if (!s_by_callbacks) /* Only libpq's events can tell afterwards. */
+        s_terminate_pg();
+}
+
 static void s_kill_my (void)
 {
     char sql[64];
@@ -254,6 +262,11 @@ static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: COPY left open", .pg = "COPY acct FROM STDIN", .says = "failed"},
     {.name = "PostgreSQL: an answer that failed, left unread", .act = s_leave_failing_pg, .says = "failed"},
     {.name = "PostgreSQL: PQreset", .act = s_reset_pg, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: PQreset, a write, and the new session ended",
+     .act = s_reset_write_and_lose_pg,
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
     {.name = "PostgreSQL: its session ended", .retryable = true, .act = s_terminate_pg},
     {.name = "PostgreSQL: pipeline mode", .act = s_enter_pipeline, .says = "pipeline mode"},
     {.name = "PostgreSQL: BEGIN is a warning only", .pg = "BEGIN", .commits = true},
