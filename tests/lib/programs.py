@@ -23,7 +23,6 @@ from processes import Failure, children_of
 PINNED = {"postgresql=16": "16.14", "postgresql=17": "17.10", "postgresql=18": "18.6",
           "mysql-server=8.4": "8.4.2", "mysql-client=8.4": "8.4.2", "mysql-devel=8.4": "8.4.2",
           "mysql-server=9": "9.6.0",
-          "openjdk=21": "21.0.10", "openjdk=25": "25.0.2", "go-nocgo=1.26": "1.26.3", "python=3.13": "3.13.16",
           "kubernetes-server=1.34": "1.34.3", "kubernetes-node=1.34": "1.34.3", "kubernetes-client=1.34": "1.34.3",
           "kubernetes-helm=4": "4.2.0", "coredns=1": "1.8.4", "etcd=3": "3.4.16"}
 # A program that only computes begins with this.  It leaves the processor to the tests that have time-outs.
