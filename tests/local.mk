@@ -5,7 +5,7 @@ EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/syste
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \
-	tests/system/clients/ecosystem/calls
+	tests/system/clients/ecosystem/calls tests/system/clients/propagation/adapters
 
 .PHONY: check-programs
 check-programs: all

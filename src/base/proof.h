@@ -46,8 +46,8 @@ uint64_t proof_of_login (branch_proof_t proof, uint32_t login);
 uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid);
 
 /* Stores a digest that is equal only for equal requests.  The case of the method does not count. */
-void proof_of_request (uint8_t digest[16], const char *method, const char *url, const void *body,
-                       size_t size);
+void proof_of_request (uint8_t digest[16], const char *method, const char *url, const char *key,
+                       const void *body, size_t size);
 
 /* Returns the token of a callee's branch.  part: the callee's random number, so a repeated request gets the
  * same token, and no other callee can get it. */

@@ -51,7 +51,8 @@ int txc_tx_export (txc_tx_t *self, char **ticket)
 }
 
 int txc_tx_begin_request (txc_tx_t *self, const char *method, const char *url, const void *body,
-                          size_t body_size, const char *name, const char *optional, char **ticket)
+                          size_t body_size, const char *name, const char *optional,
+                          const char *idempotency_key, char **ticket)
 {
     if (!method || !url) {
         int rc = tx_enter (self);
@@ -61,12 +62,14 @@ int txc_tx_begin_request (txc_tx_t *self, const char *method, const char *url, c
         return tx_set_rollback_only (self);
     }
 
-    call_request_t request = {.is_optional = optional && strcasecmp (optional, "true") == 0,
+    call_request_t request = {.is_named = name && *name,
+                              .is_optional = optional && strcasecmp (optional, "true") == 0,
                               .is_lookup = http_is_lookup (method)};
-    if (name && *name)
-        proof_of_request (request.identity, "", "", name, strlen (name));
+    if (request.is_named)
+        proof_of_request (request.identity, "", "", "", name, strlen (name));
     else if (body)
-        proof_of_request (request.identity, method, url, body, body_size);
+        proof_of_request (request.identity, method, url, idempotency_key ? idempotency_key : "", body,
+                          body_size);
     return s_export (self, &request, ticket);
 }
 

@@ -72,7 +72,7 @@ int savepoints_check (txc_tx_t *tx, const char *scope, const char *sql)
         return TXC_OK;
 
     savepoint_statement_t statement = {.scope = digest64 (0, scope, strlen (scope))};
-    client_event_t event = {.op = OP_SAVEPOINT, .savepoint = &statement};
+    client_event_t event = {.op = OP_SAVEPOINT, .rm = scope, .savepoint = &statement};
     for (sql_token_t token = sql_first (sql, s_is_mysql (tx, scope, sql)); token.type != TOKEN_END;
          token = sql_next (token)) {
         if (s_read (token, &statement) && tx_run (tx, &event, NULL) != TXC_OK)
@@ -99,8 +99,14 @@ int txc_tx_check_savepoints (txc_tx_t *self, const char *scope, const char *sql)
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (scope && sql)
-        return savepoints_check (self, scope, sql);
-    tx_fail (self, TXC_EINVAL, "the scope or the statement is missing");
-    return tx_set_rollback_only (self);
+    if (!scope || !sql) {
+        tx_fail (self, TXC_EINVAL, "the scope or the statement is missing");
+        return tx_set_rollback_only (self);
+    }
+
+    /* The program's texts tell more than its driver. */
+    for (enlisted_t *one = self->enlisted; one; one = one->next)
+        if (strcmp (one->script.rm, scope) == 0)
+            one->driver.may_have_kept_call = NULL;
+    return savepoints_check (self, scope, sql);
 }

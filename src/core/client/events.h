@@ -135,8 +135,8 @@ typedef enum op {
      */
     OP_RESPONSE,
 
-    /* Notes `savepoint`, and fails if it is a rollback that would keep the work of a call.  Completes at
-       once. */
+    /* Notes `savepoint` at rm, and fails if it is a rollback that would keep the work of a call.  Completes
+       at once. */
     OP_SAVEPOINT,
 
     /* Makes the DETACH of tx fail with `error` if there is work to commit.  Completes at once. */
@@ -207,6 +207,7 @@ typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 /* The request of a call over HTTP. */
 typedef struct call_request {
     uint8_t identity[16]; /* is equal for requests that repeat each other; all 0: none repeats this one */
+    bool is_named;        /* the program has chosen the identity */
     bool is_optional;
     bool is_lookup;
 } call_request_t;

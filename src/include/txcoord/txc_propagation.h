@@ -59,8 +59,8 @@ int txc_tx_forbid_writes (txc_tx_t *tx, const char *reason);
  *
  * After the following errors it can only be rolled back, which txc_tx_is_rollback_only tells.  TXC_ECALL: the
  * service may have committed a part by itself, or receipt is NULL, which means that the service has reported
- * success without a receipt.  TXC_EINVAL: the text answers no open call.  TXC_EPROTO: two calls have used the
- * same database, without the option independent_calls. */
+ * success without a receipt; the outcome is then TXC_MIXED or TXC_HAZARD.  TXC_EINVAL: the text answers no
+ * open call.  TXC_EPROTO: two calls have used the same database, without the option independent_calls. */
 int txc_tx_reattach (txc_tx_t *tx, const char *receipt);
 
 /* Gives up a call that has failed or has brought no response, for example to repeat it with a new ticket. The
@@ -71,10 +71,11 @@ int txc_tx_drop (txc_tx_t *tx, const char *ticket);
 
 /* Refuses a rollback to a savepoint that would keep the work of a call.  Before the program's own SQL runs on
  * an enlisted connection, pass its text here; statements other than SAVEPOINT, RELEASE and ROLLBACK TO are
- * ignored.  This is needless before the transaction's first call, and for the statements of agents.  scope:
- * the resource manager, or another name for savepoints that belong together, such as those of an ORM.  Sends
- * nothing.  Returns TXC_OK, or an error, after which the transaction can only be rolled back.  TXC_EPROTO: a
- * call that began after the savepoint has written, or is still running. */
+ * ignored.  Leave out a SAVEPOINT that must fail, as in a failed transaction of PostgreSQL.  This is needless
+ * before the transaction's first call, and for the statements of agents.  scope: the resource manager, or
+ * another name for savepoints that belong together, such as those of an ORM.  Sends nothing.  Returns TXC_OK,
+ * or an error, after which the transaction can only be rolled back.  TXC_EPROTO: a call that began after the
+ * savepoint has written, or is still running. */
 int txc_tx_check_savepoints (txc_tx_t *tx, const char *scope, const char *sql);
 
 /* --- calls over HTTP: these functions add the rules of doc/guide/propagation.md to those above --- */
@@ -86,10 +87,12 @@ int txc_tx_check_savepoints (txc_tx_t *tx, const char *scope, const char *sql);
 
 /* Begins a call, as txc_tx_export does.  If the request repeats one that has failed, that one is dropped.
  * body: its bytes, or a digest of them; NULL if they are not known, so that only a name makes a repetition.
- * name and optional: the values of TXC_CALL_HEADER and TXC_OPTIONAL_HEADER, or NULL.  All arguments are only
- * read during the call.  Give each ticket to txc_tx_take_response, also if no response arrives. */
+ * name, optional, idempotency_key: the values of TXC_CALL_HEADER, TXC_OPTIONAL_HEADER and Idempotency-Key, or
+ * NULL.  TXC_EPROTO: a call of this name is running, or has succeeded.  All arguments are only read during
+ * the call.  Give each ticket to txc_tx_take_response, also if no response arrives. */
 int txc_tx_begin_request (txc_tx_t *tx, const char *method, const char *url, const void *body,
-                          size_t body_size, const char *name, const char *optional, char **ticket);
+                          size_t body_size, const char *name, const char *optional,
+                          const char *idempotency_key, char **ticket);
 
 /* Ends the call of this ticket, and sends nothing.  status: of the response; 0 if none has arrived.  receipt:
  * its header, or NULL.  After a failed call that is not optional, the transaction commits only if the request

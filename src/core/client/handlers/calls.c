@@ -91,17 +91,41 @@ static int s_check_export (const client_parts_t *self, client_tx_t *tx, errinfo_
     return TXC_OK;
 }
 
-/* A request replaces one earlier try, so that two equal calls which have failed need two repetitions. */
-static void s_drop_earlier_try (client_tx_t *tx, const call_request_t *request)
+static bool s_is_same (const call_request_t *one, const call_request_t *other)
 {
     static const call_request_t unknown;
-    if (memcmp (request->identity, unknown.identity, sizeof unknown.identity) == 0)
-        return;
+    return memcmp (one->identity, other->identity, sizeof one->identity) == 0 &&
+           memcmp (one->identity, unknown.identity, sizeof one->identity) != 0;
+}
 
+/* Equal requests without a name may be meant to happen twice. */
+static int s_check_name (const client_tx_t *tx, const call_request_t *request, errinfo_t *error)
+{
+    if (!request || !request->is_named)
+        return TXC_OK;
+
+    bool is_taken = false;
+    const client_call_out_t *calls = ARRAY_OF (client_call_out_t, tx->calls);
+    for (uint32_t i = 0; i < ARRAY_COUNT (client_call_out_t, tx->calls); i++)
+        is_taken |= calls[i].state == CALL_RUNNING && s_is_same (&calls[i].request, request);
+    for (uint32_t i = 0; i < ARRAY_COUNT (call_request_t, tx->done_calls); i++)
+        is_taken |= s_is_same (&ARRAY_OF (call_request_t, tx->done_calls)[i], request);
+
+    if (!is_taken)
+        return TXC_OK;
+    return error_set (
+        error, TXC_EPROTO,
+        "a call with this header Txcoord-Call is still running, or has succeeded, so both tries would "
+        "commit: cancel a try before the next one, and give other calls other names");
+}
+
+/* A request replaces one earlier try, so that two equal calls which have failed need two repetitions. */
+static void s_drop_earlier_try (client_tx_t *tx, call_request_t *request)
+{
     client_call_out_t *calls = ARRAY_OF (client_call_out_t, tx->calls);
     for (uint32_t i = 0; i < ARRAY_COUNT (client_call_out_t, tx->calls); i++)
-        if (calls[i].state != CALL_RUNNING &&
-            memcmp (calls[i].request.identity, request->identity, sizeof request->identity) == 0) {
+        if (calls[i].state != CALL_RUNNING && s_is_same (&calls[i].request, request)) {
+            request->is_optional = false; /* An optional try would be gone already. */
             s_drop_call (tx, &calls[i]);
             return;
         }
@@ -113,7 +137,7 @@ void calls_export (client_parts_t *self, const client_event_t *event)
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     errinfo_t error;
 
-    if (s_check_export (self, tx, &error) != TXC_OK) {
+    if (s_check_export (self, tx, &error) != TXC_OK || s_check_name (tx, event->request, &error) != TXC_OK) {
         calls_refuse (self, tx, event, &error);
         return;
     }
@@ -121,7 +145,7 @@ void calls_export (client_parts_t *self, const client_event_t *event)
     client_call_out_t call = {.order = ++tx->n_calls, .has_request = event->request != NULL};
     if (event->request) {
         call.request = *event->request;
-        s_drop_earlier_try (tx, event->request);
+        s_drop_earlier_try (tx, &call.request);
     }
 
     ticket_t ticket = {.gtrid = tx->gtrid, .has_independent_calls = tx->has_independent_calls};
@@ -212,21 +236,36 @@ static bool s_status_fails (const client_call_out_t *call, bool has_written)
            (verdict == HTTP_FAILURE || has_written);
 }
 
-/* Returns the receipt's verdict.  Sets *can_be_dropped if the call has failed, but the transaction may still
- * commit without it. */
-static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error, bool *can_be_dropped)
+/* A service that reports success without a receipt has done its work outside of the transaction.  A look-up
+ * or a redirect is taken to have changed nothing. */
+static int s_miss_receipt (client_tx_t *tx, const client_call_out_t *answered, errinfo_t *error)
+{
+    error_set (error, TXC_ECALL,
+               "a call was answered, but has brought no receipt: the service has not joined the "
+               "transaction, and may have committed by itself, or a proxy has removed the header");
+    bool is_harmless = answered && (answered->request.is_lookup || http_is_redirect (answered->status));
+    if (!is_harmless && tx->callee_outcome == TXC_OK) {
+        tx->callee_outcome = TXC_HAZARD;
+        tx->error = *error;
+    }
+    return TXC_ECALL;
+}
+
+/* Returns the receipt's verdict.  answered: the call whose response has brought it, or NULL if the program
+ * does not tell.  Sets *can_be_dropped if the call has failed, but the transaction may still commit without
+ * it. */
+static int s_take_receipt (client_tx_t *tx, const client_call_out_t *answered, const char *text,
+                           errinfo_t *error, bool *can_be_dropped)
 {
     receipt_t receipt;
     if (!text)
-        return error_set (error, TXC_ECALL,
-                          "a call was answered, but has brought no receipt: the service has not joined the "
-                          "transaction, and may have committed by itself, or a proxy has removed the header");
+        return s_miss_receipt (tx, answered, error);
     if (!receipt_parse (text, &receipt))
         return error_set (error, TXC_EINVAL,
                           "this is not a receipt: pass the text of the service's detach on unchanged");
 
     client_call_out_t *call = s_call_of (tx, &receipt);
-    if (!call)
+    if (!call || (answered && call != answered))
         return error_set (
             error, TXC_EINVAL,
             "the receipt answers no open call of this transaction: export a new ticket for each call");
@@ -248,6 +287,12 @@ static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error, 
                    s_status_fails (call, false) ? "" : "written, and then ", call->status);
     if (error->code == TXC_OK && has_written && call->order > tx->last_writer)
         tx->last_writer = call->order;
+    if (error->code == TXC_OK && call->request.is_named) {
+        if (buffer_reserve (&tx->done_calls, sizeof call->request))
+            buffer_add (&tx->done_calls, &call->request, sizeof call->request);
+        else
+            error_no_memory (error);
+    }
 
     *can_be_dropped = receipt.outcome == TXC_ROLLED_BACK || is_contradicted;
     if (*can_be_dropped) {
@@ -260,7 +305,8 @@ static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error, 
 
 /* Returns the same verdict, also if the transaction has ended.  Only a call that can be dropped leaves it
  * open. */
-static int s_reattach (const client_parts_t *self, client_tx_t *tx, const char *receipt, errinfo_t *error)
+static int s_reattach (const client_parts_t *self, client_tx_t *tx, const client_call_out_t *answered,
+                       const char *receipt, errinfo_t *error)
 {
     if (!tx || tx->state != CLIENT_TX_ACTIVE) {
         if (tx)
@@ -270,7 +316,7 @@ static int s_reattach (const client_parts_t *self, client_tx_t *tx, const char *
     }
 
     bool can_be_dropped = false;
-    int code = s_take_receipt (tx, receipt, error, &can_be_dropped);
+    int code = s_take_receipt (tx, answered, receipt, error, &can_be_dropped);
     if (code != TXC_OK && !can_be_dropped)
         client_tx_set_reason (tx, code, error, NULL);
     return code;
@@ -285,7 +331,7 @@ void calls_reattach (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_REATTACH);
     errinfo_t error;
-    int code = s_reattach (self, tx_table_by_handle (self->table, event->tx), event->text, &error);
+    int code = s_reattach (self, tx_table_by_handle (self->table, event->tx), NULL, event->text, &error);
     s_complete (self, event, code, &error);
 }
 
@@ -335,7 +381,8 @@ void calls_take_response (client_parts_t *self, const client_event_t *event)
     call->state = CALL_UNANSWERED;
     call->status = response->status;
     bool tells_success = http_verdict (call->request.is_lookup, response->status) == HTTP_SUCCESS;
-    int code = response->receipt || tells_success ? s_reattach (self, tx, response->receipt, &error) : TXC_OK;
+    int code =
+        response->receipt || tells_success ? s_reattach (self, tx, call, response->receipt, &error) : TXC_OK;
 
     /* After a receipt that cannot be dropped, the call stays as the reason against another try. */
     call = s_call_with_ticket (tx, event->text);
@@ -363,6 +410,11 @@ void calls_check_savepoint (client_parts_t *self, const client_event_t *event)
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     uint32_t n_calls = tx ? tx->n_calls : 0;
     errinfo_t error = {.code = TXC_OK};
+
+    /* After a failed statement, the agent refuses a new savepoint. */
+    const client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    if (branch && branch->unfinished == UNFINISHED_FAILED && event->savepoint->verb == SAVEPOINT_SET)
+        tx = NULL;
 
     if (tx && !savepoints_apply (&tx->savepoints, event->savepoint, &n_calls))
         error_no_memory (&error);

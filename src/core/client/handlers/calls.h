@@ -7,8 +7,8 @@
  *   - A call succeeds only if both its status (tables/http_status.h) and its receipt say so.
  *   - A call that has ended otherwise is dropped at once if it is optional, or later by a request that
  * repeats it.
- *   - A status of success without a receipt leaves only a rollback, because the service may have committed
- * alone.
+ *   - A status of success without a receipt makes the outcome a hazard, because the service may have
+ * committed alone.
  */
 #ifndef CORE_CLIENT_HANDLERS_CALLS_H
 #define CORE_CLIENT_HANDLERS_CALLS_H

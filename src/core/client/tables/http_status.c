@@ -12,6 +12,11 @@ bool http_is_lookup (const char *method)
     return strcasecmp (method, "GET") == 0 || strcasecmp (method, "HEAD") == 0;
 }
 
+bool http_is_redirect (int status)
+{
+    return status / 100 == 3;
+}
+
 http_verdict_t http_verdict (bool is_lookup, int status)
 {
     if (is_lookup && status == NOT_FOUND)

@@ -14,6 +14,8 @@ typedef enum http_verdict {
 /* True for GET and HEAD. */
 bool http_is_lookup (const char *method);
 
+bool http_is_redirect (int status);
+
 http_verdict_t http_verdict (bool is_lookup, int status);
 
 /* See txc_response_status. */

@@ -237,6 +237,7 @@ typedef struct client_tx {
     buffer_t calls;             /* client_call_out_t */
     uint32_t n_calls;           /* so many have begun in this process */
     uint32_t last_writer;       /* the highest `order` of a call that has succeeded, and has written; or 0 */
+    buffer_t done_calls;        /* call_request_t: the named ones that have succeeded */
     buffer_t savepoints;        /* see savepoints.h */
     uint64_t joined_ms;         /* when the leader has accepted the ticket */
     uint8_t question;           /* client_question_t */

@@ -110,6 +110,7 @@ void tx_table_remove (tx_table_t *self, client_tx_t *tx)
     list_remove (&tx->link);
     free (tx->items.bytes);
     free (tx->calls.bytes);
+    free (tx->done_calls.bytes);
     free (tx->savepoints.bytes);
     free (tx->joined);
     free (tx->branches);

@@ -299,7 +299,7 @@ def test_a_success_cannot_be_dropped(call, has_receipt):
     with contextlib.suppress(txcoord.Error):
         call.tx.reattach(receipt if has_receipt else None)
     pytest.raises(txcoord.Error, call.tx.drop, ticket)
-    call.rolls_back()
+    assert code_of(call.tx.commit) == ("ROLLED_BACK" if has_receipt else "HAZARD") and call.is_undone()
 
 
 @only_postgres
@@ -377,6 +377,22 @@ def test_a_service_has_at_least_the_isolation_level_of_its_caller(call, asked, o
         cursor = call.connection.cursor()
         cursor.execute("SHOW transaction_isolation")
         assert cursor.fetchone() == (level,)
+
+
+@pytest.mark.parametrize("default, level", [("READ COMMITTED", "repeatable read"), ("SERIALIZABLE", "serializable")])
+def test_the_level_of_a_caller_only_raises_the_default_of_a_session(independent, default, level):
+    call, is_postgres = independent, independent.kind == "pg"
+    with contextlib.closing(call.caller.begin(isolation="repeatable_read")) as tx, call.login() as connection, \
+            call.callee.join(tx.export()) as part:
+        cursor = connection.cursor()
+        cursor.execute(f"SET SESSION {'CHARACTERISTICS AS' * is_postgres} TRANSACTION ISOLATION LEVEL {default}")
+        part.enlist(call.rm, connection)
+        cursor.execute(f"SELECT bal FROM acct WHERE id = {call.account}")
+        if is_postgres:
+            cursor.execute("SHOW transaction_isolation")
+            assert cursor.fetchone() == (level,)
+        else:
+            assert call.is_locked() == (level == "serializable")
 
 
 @only_postgres
@@ -660,7 +676,7 @@ def test_a_service_can_allow_requests_without_a_ticket(call, ask):
 
 def test_a_service_without_a_filter_commits_alone_and_the_caller_hears_of_it(call, ask):
     pytest.raises(txcoord.Error, ask, "django/unfiltered").match("has not joined")
-    assert code_of(call.tx.commit) == "ROLLED_BACK"
+    assert code_of(call.tx.commit) == "HAZARD"
     assert call.changes() == [0, 1]
 
 
