@@ -113,7 +113,7 @@ def install(sets):
 
 def build(directory, targets, *configuration):
     script = '. "$(dirname "$0")/common.sh"; set -euo pipefail; build "$@"'
-    command = ["bash", "-c", script, TOP / "contrib/check", directory, targets, "--enable-werror", "CC=gcc"]
+    command = ["bash", "-c", script, TOP / "contrib/check", directory, targets, "--enable-werror"]
     if subprocess.call([*command, *configuration]) != 0:
         sys.exit(1)
 

@@ -25,7 +25,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 300
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       # The tests create network namespaces and control groups, and mount file systems on loop devices.
       options: --privileged --init --volume /dev:/dev
     steps:
@@ -34,7 +34,17 @@ jobs:
         with:
           fetch-depth: 0 # The linters and the test of the upgrade need the commit of the previous release.
       - run: git config --global --add safe.directory "$PWD"
-      # The slow tests take other versions of the databases from conda-forge, and the linters can need a newer Go.
+      - uses: actions/setup-go@v5
+        with: {go-version: "1.27", cache: false}
+      - uses: actions/setup-java@v4
+        with: {distribution: temurin, java-version: "25"}
+      - uses: actions/setup-node@v4
+        with: {node-version: "26"}
+      - run: |
+          curl -fsS https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz |
+            tar -xzC /opt
+          echo /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
+      # The slow tests take other versions of the databases from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

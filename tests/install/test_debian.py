@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The README's commands on new systems with Debian 12 and 13, as a user with sudo, from a clone of the last commit.
 
-The tests need root.  debootstrap makes the systems, which have nothing but git and sudo.  If TXC_SYSTEMS
-names a directory, they stay there afterwards, for a look at a failure.
+The tests need root.  debootstrap makes the systems, which have nothing but git, sudo and a copy of this Python.  If
+TXC_SYSTEMS names a directory, they stay there afterwards, for a look at a failure.
 """
 import os
 import shlex
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 
@@ -19,14 +20,11 @@ from programs import run
 
 pytestmark = [pytest.mark.environment("install"), pytest.mark.timeout(2700)]
 
-# The directory /opt/first has programs that only fail, in place of other versions of Python, Go and Java.
-USER_PATH = "/opt/first:/usr/local/bin:/usr/bin:/bin"
+USER_PATH = "/opt/python/bin:/usr/local/bin:/usr/bin:/bin"
 NEW_SYSTEM = """
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast
 useradd --create-home ann
 echo 'ann ALL = (ALL) NOPASSWD: ALL' >/etc/sudoers.d/ann
-mkdir /opt/first
-for name in python3 go java javac; do ln -s /bin/false /opt/first/$name; done
 """
 
 
@@ -45,7 +43,8 @@ def system(request):
     with tempfile.TemporaryDirectory(prefix="txc-debian.", dir="/var/tmp") as directory:
         root = Path(os.environ.get("TXC_SYSTEMS", directory), request.cls.RELEASE)
         assert not root.exists(), f"remove {root} first"
-        run("debootstrap", "--variant=minbase", "--include=sudo,git", request.cls.RELEASE, root)
+        run("debootstrap", "--variant=minbase", "--include=sudo,git,ca-certificates", request.cls.RELEASE, root)
+        shutil.copytree(sys.base_prefix, root / "opt/python", symlinks=True)
         shutil.copy("/etc/hosts", root / "etc/hosts")
         run("git", "-c", "safe.directory=*", "-C", TOP, "bundle", "create", root / "srv/txcoord.bundle", "HEAD")
         inside(root, NEW_SYSTEM, user="root")

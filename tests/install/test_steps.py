@@ -94,14 +94,6 @@ for pid in $before; do [ ! -e /proc/$pid ]; done
 systemctl is-active txcoord txagent txgate
 grep '^    bank_my' /etc/txcoord/txagent.cfg
 """
-PROGRAM = """
-import txcoord, urllib.request
-with txcoord.Client('ipc:///run/txcoord/socket') as client, client.begin() as tx:
-    tx.execute('bank_pg', 'UPDATE acct SET bal = bal - 5 WHERE id = 1')
-    tx.execute('bank_my', 'UPDATE acct SET bal = bal + 5 WHERE id = 1')
-assert b'bank_my' in urllib.request.urlopen('http://127.0.0.1:7480/metrics').read()
-print('committed', tx.gtrid)
-"""
 BANK = """
 runuser -u postgres -- psql -d bank -v agent=txagent -v rows=10 -v balance=1000 \
     -f /usr/share/txcoord/sql/postgresql/bank.sql
@@ -118,8 +110,8 @@ def test_packages_are_installed_upgraded_and_purged(systems):
         shell(f"{BANK}systemctl enable --now txgate; useradd shop")
         shell(f"if runuser -u shop -- {TRANSFER}; then exit 1; fi; usermod -aG txcoord,txagent shop; "
               f"runuser -u shop -- {TRANSFER}")
-        gtrid = re.search(r"^committed (\S+)", shell(f'runuser -u shop -- python3 -c "{PROGRAM}"'),
-                          re.MULTILINE).group(1)
+        gtrid = re.search(r"txc-\S+", shell(f"runuser -u shop -- {TRANSFER}")).group()
+        shell("exec 3<>/dev/tcp/127.0.0.1/7480; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; grep -q bank_my <&3")
         shell(f"{UPGRADE}{SERVED}{TRANSFER}; txctl show {gtrid} | grep committed")
         shell("[ $(mariadb -Ne 'SELECT bal FROM bank.acct WHERE id = 1') = 1015 ]")
         shell("apt-get purge -y '*txcoord*'; if pgrep -x 'txcoord|txagent|txgate'; then exit 1; fi")

@@ -14,8 +14,8 @@ COMMIT_OF_0_6 = "91935651"
 
 def copy_sources(directory):
     """Copies the source tree as a new checkout has it: without builds, and without the results of bootstrap."""
-    generated = shutil.ignore_patterns("build*", ".git", ".txcoord", "autom4te.cache", "aclocal.m4", "configure",
-                                       "config.*", "Makefile.in")
+    generated = shutil.ignore_patterns("build*", ".git", ".txcoord", ".venv", "autom4te.cache", "aclocal.m4",
+                                       "configure", "config.*", "Makefile.in")
     shutil.copytree(TOP, directory, dirs_exist_ok=True, copy_function=shutil.copy,
                     ignore=lambda parent, names: generated(parent, names) if parent == TOP else [])
 
