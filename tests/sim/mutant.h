@@ -285,6 +285,7 @@
     X (CALL_TOKEN_IN_TICKET, "all deliveries of a ticket get the same token")                                        \
     X (CALL_COUNTS_RECEIPTS, "any receipt of the transaction answers any call")                                      \
     X (CALL_IGNORES_FAILURE, "the receipt of a failed callee is accepted")                                           \
+    X (CALL_IGNORES_STATUS, "a call with a good receipt succeeds whatever its status")                               \
     X (CALL_DROPS_ITSELF, "a failed call counts as dropped")                                                         \
     X (EMPTY_COMMIT_UNANSWERED, "the leader leaves the answer to the agents, even if there is no branch")            \
     X (CALL_ONE_SIBLING, "a caller keeps only the first of its callees' branches in one database")                   \

@@ -59,18 +59,25 @@ static void s_on_response (sim_t *sim, sim_event_t *event)
     if (is_stale && sim_percent (sim, 70)) /* Otherwise a cache has answered the new call. */
         return;
 
-    slot->will_drop = callee->failed && !is_stale && !callee->own_commit && s_wants_to_drop (sim, slot);
+    /* A proxy can answer with a failure, and still pass the receipt of prepared work on. */
+    bool is_spoiled = !is_stale && !callee->failed && !sim->calm && !sim->healed && slot->call % 16 == 0;
+    bool has_failed = callee->failed || is_spoiled;
+
+    slot->will_drop = has_failed && !is_stale && !callee->own_commit && s_wants_to_drop (sim, slot);
     if (!slot->will_drop) {
         bool has_sibling = (slot->written & callee->written) != 0;
-        slot->failed |= is_stale || callee->failed || (has_sibling && !slot->has_independent_calls);
+        slot->failed |= is_stale || has_failed || (has_sibling && !slot->has_independent_calls);
         slot->own_commit |= !is_stale && callee->own_commit;
         slot->written |= callee->written;
         slot->succeeded |= callee->succeeded;
     }
     slot->state = SIM_SLOT_EXECUTING;
     slot->waiting++;
-    client_event_t reattach = {
-        .op = OP_REATTACH, .tx = slot->tx, .text = (const char *) blob_data (parcel->text)};
+    call_response_t response = {502, (const char *) blob_data (parcel->text)};
+    client_event_t reattach = {.op = OP_REATTACH, .tx = slot->tx, .text = response.receipt};
+    if (is_spoiled)
+        reattach =
+            (client_event_t){.op = OP_RESPONSE, .tx = slot->tx, .text = slot->ticket, .response = &response};
     sim_client_do (sim, self, &reattach, callee->caller.slot, 0, NULL);
 }
 
@@ -258,6 +265,11 @@ void sim_calls_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *p
         if (ok)
             s_respond (sim, slot, completion->body);
         sim_client_over (sim, self, pending->slot);
+        return;
+    case OP_RESPONSE:
+        if (!slot->will_drop)
+            break;
+        s_drop (sim, self, pending->slot);
         return;
     case OP_DROP:
         slot->failed |= !ok;

@@ -693,6 +693,7 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
     case OP_JOIN:
     case OP_RECEIPT:
     case OP_REATTACH:
+    case OP_RESPONSE:
     case OP_DROP:
         sim_calls_completed (sim, self, pending, completion);
         break;
