@@ -9,8 +9,9 @@ EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm cli
 if HAVE_GO
 gopackagedir = $(datadir)/gocode/src/txcoord
 dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.go clients/go/conn.go \
-	clients/go/db.go clients/go/errors.go clients/go/guard.go clients/go/guarded.go clients/go/join.go \
-	clients/go/pgtext.go clients/go/scope.go clients/go/steps.go \
+	clients/go/errors.go clients/go/guard.go clients/go/guarded.go clients/go/join.go clients/go/outside.go \
+	clients/go/pgtext.go clients/go/pool.go clients/go/poolconn.go clients/go/rows.go clients/go/savepoints.go \
+	clients/go/scope.go clients/go/share.go clients/go/steps.go \
 	clients/go/trace.go clients/go/transport.go clients/go/tx.go clients/go/wrappers.go
 endif
 

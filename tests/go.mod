@@ -8,7 +8,12 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	go.etcd.io/etcd/client/v3 v3.7.5
+	gorm.io/driver/mysql v1.6.1
+	gorm.io/driver/postgres v1.6.3
+	gorm.io/gorm v1.31.2
 	txcoord v0.6.0
+	txcoord/txgorm v0.6.0
+	txcoord/txpgx v0.6.0
 )
 
 require (
@@ -20,6 +25,8 @@ require (
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.4 // indirect
+	github.com/jinzhu/inflection v1.0.0 // indirect
+	github.com/jinzhu/now v1.1.5 // indirect
 	go.etcd.io/etcd/api/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/client/pkg/v3 v3.7.5 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
@@ -35,3 +42,7 @@ require (
 )
 
 replace txcoord => ../clients/go
+
+replace txcoord/txgorm => ../clients/go/txgorm
+
+replace txcoord/txpgx => ../clients/go/txpgx

@@ -75,12 +75,12 @@ func (tx *Tx) Adapt(ctx context.Context, rm string, db *sql.DB, kind string,
 // enlist needs tx.mu.
 func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) {
 	if tx.ended {
-		return nil, sql.ErrTxDone
+		return nil, errEnded
 	}
 	if err := tx.failed(); err != nil {
 		return nil, err
 	}
-	b := tx.branches[rm]
+	b, db := tx.branches[rm], realPool(db)
 	if b == nil {
 		b = &branch{tx: tx, rm: rm, db: db}
 		start := time.Now()
@@ -100,7 +100,7 @@ func (b *branch) begin(ctx context.Context) (err error) {
 	ctx, cancel := context.WithDeadline(ctx, b.tx.deadline)
 	defer cancel()
 	key := [2]string{b.tx.client.URL, b.rm}
-	if dialect, isKnown := dialects.Load(key); isKnown && !b.tx.isRetry {
+	if dialect, isKnown := dialects.Load(key); isKnown && b.tx.client.try <= 1 {
 		b.dialect = dialect.(string)
 		b.conn, err = b.db.Conn(ctx)
 	} else {
@@ -114,7 +114,7 @@ func (b *branch) begin(ctx context.Context) (err error) {
 	if _, err = b.tx.operate(ctx, http.MethodPut, "/connections/"+url.PathEscape(b.rm), body); err != nil {
 		dialects.Delete(key)
 		if b.hasRun && refusal(err).Retry == "transaction" {
-			b.renewPool(ctx)
+			renew(ctx, b.db) // The idle connections may lead to a former primary, too, and use up all attempts.
 		}
 		return err
 	}
@@ -130,12 +130,7 @@ func (b *branch) connectAndAsk(ctx context.Context) (err error) {
 		if b.conn, err = b.db.Conn(ctx); err != nil {
 			return err
 		}
-		var version string
-		if err = b.conn.QueryRowContext(ctx, "SELECT version()").Scan(&version); err == nil {
-			b.dialect = "mariadb"
-			if strings.HasPrefix(version, "PostgreSQL") {
-				b.dialect = "postgresql"
-			}
+		if b.dialect, err = dialectOf(ctx, b.conn); err == nil {
 			return nil
 		}
 		discard(b.conn)
@@ -143,10 +138,19 @@ func (b *branch) connectAndAsk(ctx context.Context) (err error) {
 	return err
 }
 
-// renewPool ends the idle connections of the pool. They may lead to a former primary, too, and use up all attempts.
-func (b *branch) renewPool(ctx context.Context) {
-	for idle := b.db.Stats().Idle; idle > 0 && b.db.Stats().Idle > 0; idle-- {
-		if conn, err := b.db.Conn(ctx); err == nil {
+func dialectOf(ctx context.Context, conn *sql.Conn) (string, error) {
+	var version string
+	err := conn.QueryRowContext(ctx, "SELECT version()").Scan(&version)
+	if strings.HasPrefix(version, "PostgreSQL") {
+		return "postgresql", err
+	}
+	return "mariadb", err
+}
+
+// renew ends the idle connections of a pool.
+func renew(ctx context.Context, db *sql.DB) {
+	for idle := db.Stats().Idle; idle > 0 && db.Stats().Idle > 0; idle-- {
+		if conn, err := db.Conn(ctx); err == nil {
 			discard(conn)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -43,6 +44,8 @@ type Client struct {
 	// IndependentCalls promises that no called service needs to see the work of another one, or of the caller. They can
 	// then use the same database.
 	IndependentCalls bool
+
+	try int // of Run, from 1
 }
 
 // http.DefaultClient keeps only two idle connections, so concurrent transactions would reconnect all the time.
@@ -66,6 +69,10 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		return outer.fail(fmt.Errorf("%w: ctx already has a transaction: use that, or give txcoord.Alone(ctx) to a Run "+
 			"that shall commit by itself", ErrRefused))
 	}
+	if ownRuns := scopeOf(ctx).ownRuns; ownRuns != nil { // A write without Tx.Context must not commit by itself.
+		ownRuns.Add(1)
+		defer ownRuns.Add(-1)
+	}
 	if c.Parent == nil {
 		c.Parent = scopeOf(ctx).parent
 	}
@@ -74,11 +81,11 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	}
 	deadline := time.Now().Add(c.Timeout)
 	for attempt := 1; ; attempt++ {
+		c.try = attempt
 		tx, err := c.begin(ctx, deadline, "")
 		if err != nil {
 			return err
 		}
-		tx.isRetry = attempt > 1
 		tx.trace.set("txcoord.attempt", attempt)
 		retry, err := tx.run(ctx, work)
 		if rejection := tx.rejection.Load(); retry && rejection != nil {
@@ -90,13 +97,19 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		if !retry || attempt == maxAttempts {
 			return err
 		}
-		if !pause(ctx, attempt) {
+		if !tx.pauseAfter(ctx) {
 			return interrupted(ctx, err)
 		}
 		if !time.Now().Before(deadline) {
 			return err
 		}
 	}
+}
+
+// Atomic is like Run, but gives work a context that belongs to the transaction. With that context, statements on
+// joining pools and requests through a Transport are a part of it.
+func (c Client) Atomic(ctx context.Context, work func(ctx context.Context) error) error {
+	return c.Run(ctx, func(tx *Tx) error { return work(tx.Context(ctx)) })
 }
 
 // Resolve tells whether the transaction with this id is committed. It rolls the transaction back if txgate has not
@@ -132,6 +145,8 @@ type answer struct {
 	Steps           map[string][]string // the statements for each resource manager
 	Last            bool
 	Retry           string
+	Pause           *int `json:"pause_ms"`
+	ResponseStatus  int  `json:"response_status"` // with which a called service must answer
 	Pending         []string
 	Timings         *timings
 	Reusable        []string // nil if this txgate has not handed out the steps
@@ -186,6 +201,9 @@ func (c Client) send(ctx context.Context, method, url string, body any, got *ans
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(c.Key))
 	request.Header.Set("Content-Type", "application/json")
+	if c.try > 0 {
+		request.Header.Set("Txcoord-Try", strconv.Itoa(c.try))
+	}
 	if c.HTTP == nil {
 		c.HTTP = sharedHTTP
 	}
@@ -208,15 +226,26 @@ func (c Client) send(ctx context.Context, method, url string, body any, got *ans
 	return fmt.Errorf("%s answers %s, and not as txgate does", url, response.Status)
 }
 
-// pause waits after attempt n, for a random time of at most a second. It returns false if ctx has ended.
-func pause(ctx context.Context, n int) bool {
-	least := 500 * time.Millisecond
-	if n < 7 {
-		least = 5 * time.Millisecond << n
+// pauseAfter waits before another try of the transaction, for the time that txgate has told. If txgate has not
+// answered, it waits as for a repeated request.
+func (tx *Tx) pauseAfter(ctx context.Context) bool {
+	if tx.pause == nil {
+		return pause(ctx, tx.client.try)
 	}
+	return sleep(ctx, time.Duration(*tx.pause)*time.Millisecond)
+}
+
+// pause waits after request n, for a random time of at most a second.
+func pause(ctx context.Context, n int) bool {
+	least := min(5*time.Millisecond<<min(n, 7), 500*time.Millisecond)
+	return sleep(ctx, least+rand.N(least))
+}
+
+// sleep returns false if ctx has ended.
+func sleep(ctx context.Context, duration time.Duration) bool {
 	select {
 	case <-ctx.Done():
-	case <-time.After(least + rand.N(least)):
+	case <-time.After(duration):
 	}
 	return ctx.Err() == nil
 }

@@ -22,6 +22,7 @@ type loan struct {
 	driver.Conn
 	branch   *branch
 	guard    *Guard
+	share    *Share
 	pool     *sql.DB
 	conn     *Conn
 	adapters map[string]io.Closer // by kind
@@ -46,7 +47,7 @@ func lend(b *branch) (*loan, error) {
 		return nil, err
 	case l.Conn = <-lent:
 	}
-	l.guard = &Guard{branch: b}
+	l.guard, l.share = &Guard{branch: b}, newShare(l)
 	if b.dialect == "postgresql" {
 		l.guard.isIdle = idleTest(l.Conn)
 	}
@@ -58,6 +59,9 @@ func lend(b *branch) (*loan, error) {
 // end waits for a running statement, and closes open rows and prepared statements. Later statements fail, so none can
 // run after the branch, where it would commit by itself. An error means that the branch must not commit.
 func (l *loan) end() (err error) {
+	if failure := l.share.close(); failure != nil {
+		err = fmt.Errorf("%s: %w", l.branch.rm, failure)
+	}
 	l.isEnding.Store(true)
 	l.conn.Rollback()
 	l.pool.Close()
@@ -102,20 +106,23 @@ func (l *loan) QueryContext(ctx context.Context, query string, args []driver.Nam
 	return nil, driver.ErrSkip
 }
 
-func (l *loan) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	stmt, err := guarded(l.guard, query, func() (driver.Stmt, error) {
-		if conn, ok := l.Conn.(driver.ConnPrepareContext); ok {
-			return conn.PrepareContext(ctx, query)
-		}
-		return l.Conn.Prepare(query)
-	})
+func (l *loan) PrepareContext(ctx context.Context, query string) (stmt driver.Stmt, err error) {
+	if err = l.guard.BeforePrepare(query); err != nil {
+		return nil, err
+	}
+	if conn, ok := l.Conn.(driver.ConnPrepareContext); ok {
+		stmt, err = conn.PrepareContext(ctx, query)
+	} else {
+		stmt, err = l.Conn.Prepare(query)
+	}
+	err = l.guard.After(err)
 	// lib/pq begins a COPY here, and then changes its status on a goroutine of its own.
 	if _, isCopy := stmt.(interface {
 		CopyData(context.Context, string) (driver.Result, error)
 	}); err != nil || isCopy {
 		return stmt, err
 	}
-	return guardedStmt{stmt, l}, nil
+	return guardedStmt{stmt, l, query}, nil
 }
 
 func (l *loan) CheckNamedValue(value *driver.NamedValue) error {

@@ -4,6 +4,7 @@ package txcoord
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -16,11 +17,25 @@ var (
 	// ErrMixed means that a part of the transaction has ended differently from the others, or may have.
 	ErrMixed = errors.New("txcoord: a part of the transaction may have ended differently: compare the data")
 
-	// ErrRefused means that the program has called something that a Conn does not allow.
+	// ErrRefused means that the program has tried something that could break the atomicity of a transaction.
 	ErrRefused = errors.New("txcoord: refused in a global transaction")
 
-	errPanic = errors.New("txcoord: the work of a Run has panicked")
+	errEnded error = endedError{}
+	errPanic       = errors.New("txcoord: the work of a Run has panicked")
 )
+
+const noContextText = "the context has no transaction: pass on that of Client.Atomic, Tx.Context or Client.Join, " +
+	"or use txcoord.Alone(ctx) for work that shall commit by itself"
+
+// An endedError refuses work that comes after the end of its transaction.
+type endedError struct{}
+
+func (endedError) Is(target error) bool { return target == ErrRefused || target == sql.ErrTxDone }
+
+func (endedError) Error() string {
+	return "txcoord: the transaction of this work has ended: wait for the work before the transaction ends, " +
+		"or give it txcoord.Alone(ctx) if it shall commit by itself"
+}
 
 // An UnknownError means that the transaction may be committed. Do not run it again: pass ID to Client.Resolve.
 //
@@ -46,9 +61,10 @@ func (e *Error) Error() string { return fmt.Sprintf("txcoord: %s (%s)", e.Detail
 
 // refusal returns the Error in err, or else an empty one.
 func refusal(err error) *Error {
-	problem := new(Error)
-	errors.As(err, &problem)
-	return problem
+	if problem, ok := errors.AsType[*Error](err); ok {
+		return problem
+	}
+	return new(Error)
 }
 
 func isMixed(err error) bool { return refusal(err).State == "mixed" || refusal(err).State == "hazard" }

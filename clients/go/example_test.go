@@ -14,6 +14,19 @@ import (
 
 var shopPool, billingPool *sql.DB // The program opens them with its drivers.
 
+func ExampleJoining() {
+	shop, billing := txcoord.Joining("shop", shopPool), txcoord.Joining("billing", billingPool)
+	client := txcoord.Client{URL: "http://127.0.0.1:7480", Key: os.Getenv("TXGATE_KEY")}
+	err := client.Atomic(context.Background(), func(ctx context.Context) error {
+		if _, err := shop.ExecContext(ctx, "INSERT INTO orders VALUES ($1, $2)", 17, "book"); err != nil {
+			return err
+		}
+		_, err := billing.ExecContext(ctx, "INSERT INTO invoices VALUES (?, ?)", 17, 1290)
+		return err
+	})
+	log.Print("error: ", err)
+}
+
 func ExampleClient_Run() {
 	ctx := context.Background()
 	client := txcoord.Client{URL: "http://127.0.0.1:7480", Key: os.Getenv("TXGATE_KEY"), Recorded: true}

@@ -12,10 +12,11 @@ import (
 
 // The error numbers of MariaDB and MySQL.
 const (
-	changedRow         = 1020
-	lockTimeOut        = 1205
-	deadlock           = 1213
-	lateSetTransaction = 1568
+	changedRow          = 1020
+	lockTimeOut         = 1205
+	deadlock            = 1213
+	lateSetTransaction  = 1568
+	readOnlyTransaction = 1792
 )
 
 const hasLeftText = "the program has ended its transaction on the driver's own connection, so its work in " +
@@ -29,6 +30,7 @@ type Guard struct {
 	isIdle  func() bool           // tells that the driver sees no transaction; nil if it hides that
 	hasLeft atomic.Bool           // isIdle has been true
 	stopped atomic.Pointer[error] // why the branch takes no more statements
+	setting string                // the running statement, if it may set a savepoint
 }
 
 // Guard returns the Guard of the branch in the resource manager rm, or nil if no such branch has begun. It is valid
@@ -43,8 +45,21 @@ func (tx *Tx) Guard(rm string) *Guard {
 }
 
 // Before returns an error if the statement must not be sent, and the transaction can then only roll back. That is the
-// case if the text would end the branch, or if the branch has ended. The text of a prepared statement can be "".
+// case if the text would end the branch, if the branch has ended, or if a rollback to a savepoint would keep the work
+// of a call. Pass the text of a prepared statement at each execution.
 func (g *Guard) Before(text string) error {
+	if err := g.BeforePrepare(text); err != nil {
+		return err
+	}
+	if err := g.beforeSavepoints(text); err != nil {
+		return g.stop(fmt.Errorf("%w: %w", ErrRefused, err))
+	}
+	return nil
+}
+
+// BeforePrepare is like Before for a statement that is only prepared.
+func (g *Guard) BeforePrepare(text string) error {
+	g.setting = ""
 	g.seesEnd()
 	if reason := g.stopped.Load(); reason != nil {
 		return *reason
@@ -61,6 +76,9 @@ func (g *Guard) Before(text string) error {
 
 // After takes the error of a statement, which can be nil, and returns the error for the program.
 func (g *Guard) After(err error) error {
+	if failure := g.afterSavepoints(err == nil); failure != nil {
+		return g.stop(failure)
+	}
 	if err == nil {
 		return nil
 	}
@@ -105,16 +123,13 @@ func (g *Guard) seesEnd() bool {
 // idleTest returns nil unless the connection is one of pgx or lib/pq. The package imports no driver.
 func idleTest(conn any) func() bool {
 	const idle = 'I' // in PostgreSQL's protocol
-	own, _ := belowWrappers(conn)
-	value := reflect.ValueOf(own)
-	if method := value.MethodByName("Conn"); isGetter(method) {
-		if method = method.Call(nil)[0].MethodByName("PgConn"); isGetter(method) {
-			if pgx, ok := method.Call(nil)[0].Interface().(interface{ TxStatus() byte }); ok {
-				return func() bool { return pgx.TxStatus() == idle }
-			}
+	if wire := callGetters(conn, "Conn", "PgConn"); wire.IsValid() {
+		if pgx, ok := wire.Interface().(interface{ TxStatus() byte }); ok {
+			return func() bool { return pgx.TxStatus() == idle }
 		}
 	}
-	if value = reflect.Indirect(value); value.Kind() == reflect.Struct {
+	own, _ := belowWrappers(conn)
+	if value := reflect.Indirect(reflect.ValueOf(own)); value.Kind() == reflect.Struct {
 		if status := value.FieldByName("txnStatus"); status.Kind() == reflect.Uint8 {
 			return func() bool { return status.Uint() == idle }
 		}
@@ -122,6 +137,17 @@ func idleTest(conn any) func() bool {
 	return nil
 }
 
-func isGetter(method reflect.Value) bool {
-	return method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1
+// callGetters calls each method on the result of the previous one, beginning with the driver's own connection. The
+// result is not valid if a method is missing.
+func callGetters(conn any, names ...string) reflect.Value {
+	own, _ := belowWrappers(conn)
+	value := reflect.ValueOf(own)
+	for _, name := range names {
+		method := value.MethodByName(name)
+		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
+			return reflect.Value{}
+		}
+		value = method.Call(nil)[0]
+	}
+	return value
 }

@@ -14,6 +14,7 @@ import (
 type guardedStmt struct {
 	driver.Stmt
 	loan *loan
+	text string
 }
 
 func (s guardedStmt) CheckNamedValue(value *driver.NamedValue) error {
@@ -24,7 +25,7 @@ func (s guardedStmt) CheckNamedValue(value *driver.NamedValue) error {
 }
 
 func (s guardedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return guarded(s.loan.guard, "", func() (driver.Result, error) {
+	return guarded(s.loan.guard, s.text, func() (driver.Result, error) {
 		if stmt, ok := s.Stmt.(driver.StmtExecContext); ok {
 			return stmt.ExecContext(ctx, args)
 		}
@@ -33,7 +34,7 @@ func (s guardedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) 
 }
 
 func (s guardedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.loan.guard.rows(guarded(s.loan.guard, "", func() (driver.Rows, error) {
+	return s.loan.guard.rows(guarded(s.loan.guard, s.text, func() (driver.Rows, error) {
 		if stmt, ok := s.Stmt.(driver.StmtQueryContext); ok {
 			return stmt.QueryContext(ctx, args)
 		}

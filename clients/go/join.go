@@ -4,8 +4,8 @@ package txcoord
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -15,9 +15,9 @@ import (
 // Join serves each request in the transaction of its caller, and answers a request without a ticket with the status
 // 400.
 //
-// The handler reaches its databases through Run or DB, with the request's context. That work commits if the caller
-// does. It is rolled back if the handler panics or answers with a status from 400 on, or if a Run fails. A GET or a
-// HEAD may answer 404 if it has written nothing. The response waits in memory until the work is prepared.
+// The handler passes the request's context to joining pools, to Run or to DB. That work commits if the caller does. It
+// is rolled back if the handler panics or answers with a failure, or if a Run fails. The response waits in memory until
+// the work is prepared.
 func (c Client) Join(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(TicketHeader) == "" {
@@ -29,10 +29,15 @@ func (c Client) Join(next http.Handler) http.Handler {
 	})
 }
 
-// MayJoin is like Join, but passes a request without a ticket on as it is.
+// MayJoin is like Join, but also serves a request without a ticket. Its statements on joining pools commit by
+// themselves, except while a Run is at work with the request's context.
 func (c Client) MayJoin(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(TicketHeader) == "" {
+			own := scope{ownRuns: new(atomic.Int32)}
+			if scopeOf(r.Context()) == (scope{}) {
+				r = r.WithContext(context.WithValue(r.Context(), scopeKey{}, own))
+			}
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -41,19 +46,25 @@ func (c Client) MayJoin(next http.Handler) http.Handler {
 }
 
 func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request) {
+	ticket := r.Header.Get(TicketHeader)
+	if outer := scopeOf(r.Context()).served; outer != nil && outer.ticket == ticket { // A ticket has only one receipt.
+		outer.checkIsolation(c)
+		next.ServeHTTP(w, r)
+		return
+	}
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
-	part, err := c.begin(r.Context(), time.Now().Add(c.Timeout), r.Header.Get(TicketHeader))
+	part, err := c.begin(r.Context(), time.Now().Add(c.Timeout), ticket)
 	if err != nil {
-		http.Error(w, err.Error(), statusOfJoin(err))
+		http.Error(w, err.Error(), part.responseStatus())
 		return
 	}
 	alive, stop := context.WithCancel(context.Background())
 	defer stop()
 	go part.keepAlive(alive)
 
-	call := &servedCall{part: part}
+	call := &servedCall{part: part, ticket: ticket}
 	ctx := context.WithValue(part.trace.context(r.Context()), scopeKey{}, scope{tx: part, served: call, parent: part})
 	response := &heldResponse{header: w.Header().Clone()}
 	err = errPanic
@@ -65,26 +76,25 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 	response.WriteHeader(http.StatusOK)
 	err = call.end(r.Method, response.status, err)
 
-	if err != nil && !isFailure(response.status) {
+	if status := part.responseStatus(); status != response.status {
 		response = &heldResponse{header: w.Header().Clone()}
-		http.Error(response, "the call has failed: "+err.Error(), http.StatusConflict)
+		http.Error(response, fmt.Sprint("the call has failed: ", err), status)
 	}
-	if part.receipt != "" {
-		response.header.Set(ReceiptHeader, part.receipt)
+	if part.ending.Receipt != "" {
+		response.header.Set(ReceiptHeader, part.ending.Receipt)
 	}
 	response.sendTo(w)
 }
 
-func statusOfJoin(err error) int {
-	if status := refusal(err).Status; status == http.StatusBadRequest || status == http.StatusConflict {
-		return status // The ticket is not valid, or its transaction has ended.
-	}
-	return http.StatusServiceUnavailable
+// responseStatus is for a part that has ended, or could not begin.
+func (tx *Tx) responseStatus() int {
+	return cmp.Or(tx.ending.ResponseStatus, http.StatusServiceUnavailable)
 }
 
 // A servedCall is a request that has joined its caller's transaction. It keeps one branch in each database.
 type servedCall struct {
 	part      *Tx
+	ticket    string
 	isRunning atomic.Bool
 	failure   atomic.Pointer[error] // of the first Run that has failed
 }
@@ -94,16 +104,10 @@ type servedCall struct {
 func (call *servedCall) run(c Client, work func(*Tx) error) (err error) {
 	part := call.part
 	if part.hasEnded() {
-		return fmt.Errorf("%w: its request has ended: give later work txcoord.Alone(ctx)", sql.ErrTxDone)
+		return errEnded
 	}
-	level, isKnown := isolationLevels[c.Isolation]
-	if !isKnown {
-		return part.fail(fmt.Errorf(`%w: Client.Isolation is %q: write "read committed", "repeatable read" or `+
-			`"serializable"`, ErrRefused, c.Isolation))
-	}
-	if level > isolationLevels[part.client.Isolation] {
-		return part.fail(fmt.Errorf("%w: a request has one isolation level: ask for %s in the Client that joins",
-			ErrRefused, c.Isolation))
+	if err := call.checkIsolation(c); err != nil {
+		return err
 	}
 	// Without a ticket, the two transactions would have two connections, and not see each other's changes.
 	if !call.isRunning.CompareAndSwap(false, true) {
@@ -124,44 +128,48 @@ func (call *servedCall) run(c Client, work func(*Tx) error) (err error) {
 	return err
 }
 
+// checkIsolation fails the call if the client asks for more than the request has.
+func (call *servedCall) checkIsolation(c Client) error {
+	part := call.part
+	level, isKnown := isolationLevels[c.Isolation]
+	if !isKnown {
+		return part.fail(fmt.Errorf(`%w: Client.Isolation is %q: write "read committed", "repeatable read" or `+
+			`"serializable"`, ErrRefused, c.Isolation))
+	}
+	if level > isolationLevels[part.client.Isolation] {
+		return part.fail(fmt.Errorf("%w: a request has one isolation level: ask for %s in the Client that joins",
+			ErrRefused, c.Isolation))
+	}
+	return nil
+}
+
 // end prepares the part, or rolls it back and returns the reason. If failure is not nil, it must roll back.
 func (call *servedCall) end(method string, status int, failure error) error {
 	part := call.part
-	foundNothing := isNotFound(method, status)
+	response := map[string]any{"method": method, "status": status}
 	if failure == nil && call.isRunning.Load() {
 		failure = fmt.Errorf("%w: the handler has returned while one of its Runs was at work", ErrRefused)
 	}
-	if failure == nil && !foundNothing {
-		failure = call.failureOf(status)
-	}
 	if failure != nil {
-		if _, err := part.rollBack(failure); isMixed(err) {
+		if _, err := part.rollBack(failure, response); isMixed(err) {
 			return fmt.Errorf("%w, after %v", err, failure)
 		}
 		return failure
 	}
 
+	if first := call.failure.Load(); first != nil {
+		response["failure"] = replyOf(*first)
+	} else if last := part.lastError.Load(); last != nil {
+		explained := fmt.Errorf("it has answered with the status %d, after this error: %w", status, *last)
+		response["last_error"] = replyOf(explained)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), part.client.Timeout)
 	defer cancel()
 	start := time.Now()
-	got, err := part.operate(ctx, http.MethodPost, "/commit", map[string]any{"unless_written": foundNothing})
+	got, err := part.operate(ctx, http.MethodPost, "/commit", map[string]any{"response": response})
 	part.trace.call("PREPARE", start, got.Timings, err)
 	part.release(got)
 	return err
-}
-
-// failureOf prefers the error of a database, because that tells the caller whether another try can help.
-func (call *servedCall) failureOf(status int) error {
-	if failure := call.failure.Load(); failure != nil {
-		return *failure
-	}
-	if !isFailure(status) {
-		return nil
-	}
-	if last := call.part.lastError.Load(); last != nil {
-		return fmt.Errorf("it has answered with the status %d, after this error: %w", status, *last)
-	}
-	return fmt.Errorf("it has answered with the status %d", status)
 }
 
 // A heldResponse is an http.ResponseWriter that keeps the response in memory.

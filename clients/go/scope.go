@@ -5,14 +5,19 @@ package txcoord
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"sync/atomic"
 )
 
 // A scope is what a context knows of global transactions.
 type scope struct {
-	tx      *Tx         // Calls of other services belong to this transaction.
+	tx      *Tx         // Statements on joining pools, and calls of other services, belong to this transaction.
 	served  *servedCall // The context is that of a request which has joined its caller's transaction.
 	isAlone bool
 	parent  *Tx // waits for the transactions that begin in this scope
+
+	// The context is that of a request without a ticket. This counts the Runs that are at work with it.
+	ownRuns *atomic.Int32
 }
 
 type scopeKey struct{}
@@ -22,8 +27,8 @@ func scopeOf(ctx context.Context) scope {
 	return s
 }
 
-// Context returns a copy of ctx whose requests belong to the transaction, if they go through a Transport. With a
-// Tracer, the result also has the transaction's span.
+// Context returns a copy of ctx that belongs to the transaction, for joining pools and for a Transport. With a Tracer,
+// the result also has the transaction's span.
 func (tx *Tx) Context(ctx context.Context) context.Context {
 	return context.WithValue(tx.trace.context(ctx), scopeKey{}, scope{tx: tx, served: scopeOf(ctx).served, parent: tx})
 }
@@ -34,11 +39,54 @@ func Alone(ctx context.Context) context.Context {
 	return context.WithValue(ctx, scopeKey{}, scope{isAlone: true, parent: scopeOf(ctx).parent})
 }
 
-// DB returns the result of Tx.DB if ctx belongs to a transaction, and otherwise db. So a handler that gets its database
-// from here works with and without a ticket.
+// DB returns the result of Tx.DB if ctx belongs to a transaction, and otherwise db. It serves code that passes no
+// context to its statements. Other code can use a pool from Joining.
 func DB(ctx context.Context, rm string, db *sql.DB) (*sql.DB, error) {
 	if tx := scopeOf(ctx).tx; tx != nil {
 		return tx.DB(ctx, rm, db)
 	}
+	if RouteOf(ctx).NoWrites == nil {
+		return realPool(db), nil
+	}
 	return db, nil
+}
+
+// A Route tells a joining pool where a statement must run. It is for packages that bring the pool of another library.
+type Route struct {
+	Tx *Tx // the open transaction that takes the statement, or nil
+
+	// If this is not nil, the statement must run in a read-only transaction of the database, between Before and After.
+	NoWrites error
+}
+
+// RouteOf returns the route of a statement with this context.
+func RouteOf(ctx context.Context) Route {
+	switch s := scopeOf(ctx); {
+	case s.tx != nil && s.tx.hasEnded():
+		return Route{NoWrites: errEnded}
+	case s.tx != nil:
+		return Route{Tx: s.tx}
+	case s.isAlone, s.ownRuns != nil && s.ownRuns.Load() == 0:
+		return Route{}
+	}
+	return Route{NoWrites: fmt.Errorf("%w: %s", ErrRefused, noContextText)}
+}
+
+// Before refuses a text for PostgreSQL that would end the read-only transaction, and so could write after it.
+func (r Route) Before(text string) error {
+	if r.NoWrites != nil && findEnd(text) != "" {
+		return r.NoWrites
+	}
+	return nil
+}
+
+// After takes the error of a statement, which can be nil. If the database has refused a write, it adds the remedy.
+func (r Route) After(err error) error {
+	if err == nil || r.NoWrites == nil {
+		return err
+	}
+	if server := replyOf(err); server.SQLState == "25006" || server.Number == readOnlyTransaction {
+		return fmt.Errorf("%w (%v)", r.NoWrites, err)
+	}
+	return err
 }

@@ -35,6 +35,9 @@ func (tx *Tx) operate(ctx context.Context, method, path string, body map[string]
 			body["done"] = tx.done
 		}
 		got, err := tx.client.request(ctx, method, tx.url+path, body)
+		if got.Pause != nil {
+			tx.pause = got.Pause
+		}
 		if got.Timings != nil {
 			got.Timings.received = time.Now()
 		}
@@ -152,7 +155,9 @@ func replyOf(err error) reply {
 	}
 	var server interface{ SQLState() string }
 	var fields interface{ Field(code byte) string } // bun's pgdriver gives the fields of PostgreSQL's protocol.
-	if errors.As(err, &server) {
+	if errors.Is(err, ErrRefused) {
+		// The text may quote the code of a server, but another try would be refused again.
+	} else if errors.As(err, &server) {
 		result.SQLState = server.SQLState()
 	} else if errors.As(err, &fields) {
 		result.SQLState = fields.Field('C')

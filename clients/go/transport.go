@@ -3,15 +3,17 @@
 package txcoord
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
-	"database/sql"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -21,14 +23,17 @@ const (
 
 	// OptionalHeader with the value "true" lets the transaction commit without a request that fails.
 	OptionalHeader = "Txcoord-Optional"
+
+	// Requests with the same value of CallHeader repeat each other, even if their URLs or bodies differ.
+	CallHeader = "Txcoord-Call"
 )
 
 // A Transport takes a transaction along to other services. A request's context names the transaction: it comes from
-// Tx.Context, or from a request that has joined one. A request to one of the Services is refused if its context has no
-// transaction, and does not come from Alone.
+// Client.Atomic or Tx.Context, or from a request that has joined one. A request to one of the Services is refused if
+// its context has no open transaction, and does not come from Alone.
 //
 // After a request has failed, the transaction commits only if the same request is repeated, or if it has
-// OptionalHeader. A status from 400 on is a failure, except 404 for a GET or a HEAD that has written nothing.
+// OptionalHeader. doc/guide/propagation.md of txcoord says which responses are failures.
 type Transport struct {
 	Services []string          // the URLs that get tickets, without a path, such as "https://billing:8443"
 	Base     http.RoundTripper // nil means http.DefaultTransport
@@ -40,33 +45,36 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if base == nil {
 		base = http.DefaultTransport
 	}
-	call, err := t.beginCall(request)
+	tx, err := t.transactionOf(request)
+	if err == nil && tx == nil {
+		return base.RoundTrip(request)
+	}
+	var name, ticket string
+	if err == nil {
+		name, ticket, err = tx.beginCall(request)
+	}
 	if err != nil {
 		if request.Body != nil {
 			request.Body.Close()
 		}
 		return nil, err
 	}
-	if call == nil {
-		return base.RoundTrip(request)
-	}
 
+	// A service that passes its inbound headers on must not make its own calls optional, or repetitions.
 	request = request.Clone(request.Context())
-	request.Header.Set(TicketHeader, call.ticket)
-	response, err := base.RoundTrip(request)
-	if err != nil {
-		call.fail()
-		return nil, err
-	}
-	if err = call.answered(request.Method, response); err != nil {
+	request.Header.Del(OptionalHeader)
+	request.Header.Del(CallHeader)
+	request.Header.Set(TicketHeader, ticket)
+	response, err := readWhole(base.RoundTrip(request))
+	if verdict := tx.endCall(name, response); verdict != nil && err == nil {
 		response.Body.Close()
-		return nil, err
+		return nil, verdict
 	}
-	return response, nil
+	return response, err
 }
 
-// beginCall returns nil if the request takes no transaction along.
-func (t *Transport) beginCall(request *http.Request) (*outgoingCall, error) {
+// transactionOf returns nil if the request takes no transaction along.
+func (t *Transport) transactionOf(request *http.Request) (*Tx, error) {
 	isNamed, err := t.names(request.URL)
 	around := scopeOf(request.Context())
 	switch {
@@ -77,10 +85,9 @@ func (t *Transport) beginCall(request *http.Request) (*outgoingCall, error) {
 	case !isNamed || around.isAlone:
 		return nil, nil
 	case around.tx == nil:
-		return nil, fmt.Errorf("%w: the request has no transaction: give it tx.Context(ctx), or txcoord.Alone(ctx) "+
-			"if it shall commit by itself", ErrRefused)
+		return nil, fmt.Errorf("%w: %s", ErrRefused, noContextText)
 	}
-	return around.tx.beginCall(request)
+	return around.tx, nil
 }
 
 func (t *Transport) names(target *url.URL) (isNamed bool, err error) {
@@ -100,136 +107,94 @@ func originOf(u *url.URL) string {
 	return u.Scheme + "://" + strings.TrimSuffix(strings.ToLower(u.Host), defaultPorts[u.Scheme])
 }
 
-func isFailure(status int) bool { return status >= http.StatusBadRequest }
-
-// isNotFound returns true for the usual answer of a look-up, which fails a call only if the service has written.
-func isNotFound(method string, status int) bool {
-	return status == http.StatusNotFound && (method == http.MethodGet || method == http.MethodHead)
+// readWhole reads the body of a response with a receipt. A program that cannot read a body repeats its request, so the
+// call must count as failed then.
+func readWhole(response *http.Response, err error) (*http.Response, error) {
+	if err != nil {
+		return nil, err
+	}
+	if response.Header.Get(ReceiptHeader) == "" {
+		return response, nil
+	}
+	body, err := io.ReadAll(response.Body)
+	response.Body.Close()
+	if err != nil {
+		return nil, err
+	}
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	return response, nil
 }
 
-// outgoingCalls are the calls of one transaction. Tx.mu guards them.
-type outgoingCalls struct {
-	count  int
-	failed map[string][]*outgoingCall // by their fingerprints
-}
-
-type outgoingCall struct {
-	tx           *Tx
-	name, ticket string
-	fingerprint  string // is equal for requests that repeat each other; "" if that cannot be told
-	isOptional   bool
-}
-
-func fingerprintOf(request *http.Request) string {
+// digestOf returns false if the body can be read only once.
+func digestOf(request *http.Request) (string, bool) {
 	digest := sha256.New()
 	if request.Body != nil && request.Body != http.NoBody {
 		if request.GetBody == nil {
-			return ""
+			return "", false
 		}
 		body, err := request.GetBody()
 		if err != nil {
-			return ""
+			return "", false
 		}
 		defer body.Close()
 		if _, err = io.Copy(digest, body); err != nil {
-			return ""
+			return "", false
 		}
 	}
-	return fmt.Sprintf("%s %s %x", request.Method, request.URL, digest.Sum(nil))
+	return hex.EncodeToString(digest.Sum(nil)), true
 }
 
-// beginCall also drops a failed call that the request repeats.
-func (tx *Tx) beginCall(request *http.Request) (*outgoingCall, error) {
-	call := &outgoingCall{tx: tx, fingerprint: fingerprintOf(request)}
-	call.isOptional = strings.EqualFold(request.Header.Get(OptionalHeader), "true")
+func (tx *Tx) beginCall(request *http.Request) (name, ticket string, err error) {
+	facts := map[string]string{"method": request.Method, "url": request.URL.String(),
+		"call": request.Header.Get(CallHeader), "optional": request.Header.Get(OptionalHeader),
+		"idempotency_key": request.Header.Get("Idempotency-Key")}
+	if request.Method == "" {
+		facts["method"] = http.MethodGet
+	}
+	if digest, isKnown := digestOf(request); isKnown {
+		facts["body"] = digest
+	}
 
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	if earlier := tx.calls.failed[call.fingerprint]; len(earlier) > 0 {
-		tx.calls.failed[call.fingerprint] = earlier[1:]
-		if _, err := earlier[0].put("/dropped/", map[string]any{}); err != nil {
-			return nil, tx.fail(err)
-		}
+	if err := tx.failed(); err != nil && !tx.ended {
+		return "", "", err
 	}
-
-	tx.calls.count++
-	call.name = strconv.Itoa(tx.calls.count)
-	got, err := call.put("/calls/", map[string]any{})
+	tx.calls++
+	tx.lastCall.Store(new(time.Now()))
+	name = strconv.Itoa(tx.calls)
+	got, err := tx.put("/calls/"+name, map[string]any{"request": facts, "savepoints": tx.savepoints.take()})
 	if err != nil {
-		return nil, tx.fail(err)
+		return "", "", tx.fail(err)
 	}
-	call.ticket = got.Ticket
-	return call, nil
+	return name, got.Ticket, nil
 }
 
-// put sends a request about the call to txgate, and needs tx.mu. It ignores the context of the call, whose end is a
-// usual reason to drop that call.
-func (call *outgoingCall) put(collection string, body map[string]any) (answer, error) {
-	tx := call.tx
-	if tx.ended {
-		return answer{}, sql.ErrTxDone
+// endCall returns the error that the program must get in place of the response, which is nil if none has arrived.
+func (tx *Tx) endCall(name string, response *http.Response) error {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	facts := map[string]any{"status": 0}
+	if response != nil {
+		facts["status"] = response.StatusCode
+		if receipt := response.Header.Get(ReceiptHeader); receipt != "" && !tx.ended {
+			facts["receipt"], tx.mayCommit = receipt, true
+		}
 	}
-	if err := tx.failed(); err != nil {
-		return answer{}, err
+	_, err := tx.put("/responses/"+name, facts)
+	if err != nil && refusal(err).State != "active" {
+		tx.fail(err)
+	}
+	return err
+}
+
+// put sends a request about calls to txgate, and needs tx.mu. It ignores the context of a call, whose end is a usual
+// reason for the call's failure.
+func (tx *Tx) put(path string, body map[string]any) (answer, error) {
+	if tx.ended {
+		return answer{}, errEnded
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), tx.deadline)
 	defer cancel()
-	return tx.operate(ctx, http.MethodPut, collection+call.name, body)
-}
-
-// answered returns an error if the status tells of success although the call has failed. After a status from 400 on,
-// the commit tells the reason.
-func (call *outgoingCall) answered(method string, response *http.Response) error {
-	status, receipt := response.StatusCode, response.Header.Get(ReceiptHeader)
-	if receipt == "" && isFailure(status) {
-		call.fail()
-		return nil
-	}
-
-	err := call.putReceipt(receipt)
-	switch {
-	case err != nil && refusal(err).State == "active":
-		call.fail()
-	case err != nil:
-		call.tx.fail(err)
-	case isFailure(status) && !isNotFound(method, status):
-		call.tx.fail(fmt.Errorf("txcoord: a called service has answered with the status %d", status))
-	}
-	if isFailure(status) {
-		return nil
-	}
-	return err
-}
-
-func (call *outgoingCall) putReceipt(receipt string) error {
-	body := map[string]any{"receipt": receipt}
-	if receipt == "" {
-		body["receipt"] = nil
-	}
-
-	call.tx.mu.Lock()
-	defer call.tx.mu.Unlock()
-	_, err := call.put("/receipts/", body)
-	if err == nil {
-		call.tx.mayCommit = true
-	}
-	return err
-}
-
-// fail ends a call that has failed, or has brought no response.
-func (call *outgoingCall) fail() {
-	tx := call.tx
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
-	switch {
-	case call.isOptional:
-		if _, err := call.put("/dropped/", map[string]any{}); err != nil {
-			tx.fail(err)
-		}
-	case call.fingerprint != "":
-		if tx.calls.failed == nil {
-			tx.calls.failed = map[string][]*outgoingCall{}
-		}
-		tx.calls.failed[call.fingerprint] = append(tx.calls.failed[call.fingerprint], call)
-	}
+	return tx.operate(ctx, http.MethodPut, path, body)
 }

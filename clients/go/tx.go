@@ -20,21 +20,23 @@ type Tx struct {
 	client   Client
 	id, url  string
 	deadline time.Time
-	isRetry  bool
 	trace    *trace
 	joined   string                // for the part of a called service, the id of its caller's transaction
 	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
 
-	rejection atomic.Pointer[error] // the error of a step that came neither from a server nor from the network
-	lastError atomic.Pointer[error] // of a statement of Tx.DB
+	rejection atomic.Pointer[error]     // the error of a step that came neither from a server nor from the network
+	lastError atomic.Pointer[error]     // of a statement of a Share
+	lastCall  atomic.Pointer[time.Time] // when the latest call of a service has begun
 
-	mu        sync.Mutex         // guards the rest until the work has ended
-	branches  map[string]*branch // by resource manager
-	done      *round             // the replies to the latest steps
-	mayCommit bool               // A step or a called service has prepared or committed.
-	ended     bool
-	calls     outgoingCalls
-	receipt   string // of a part that has ended
+	mu         sync.Mutex         // guards the rest until the work has ended
+	branches   map[string]*branch // by resource manager
+	done       *round             // the replies to the latest steps
+	mayCommit  bool               // A step or a called service has prepared or committed.
+	ended      bool
+	calls      int
+	savepoints savepointLog
+	pause      *int   // in milliseconds before another try, if txgate has told it
+	ending     answer // the last answer of txgate
 }
 
 // ID returns the id of the transaction (its gtrid). Each attempt has a new one.
@@ -98,7 +100,7 @@ func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*
 		c.Isolation = got.Isolation
 	}
 	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline, trace: trace}
-	tx.branches = map[string]*branch{}
+	tx.branches, tx.ending = map[string]*branch{}, got
 	return tx, err
 }
 
@@ -119,7 +121,7 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		return tx.commit()
 	}
 
-	retry, ending := tx.rollBack(err)
+	retry, ending := tx.rollBack(err, nil)
 	switch {
 	case isMixed(ending):
 		return false, commitError(tx.id, ending)
@@ -136,7 +138,7 @@ func (tx *Tx) do(work func(*Tx) error) error {
 	defer func() {
 		if !tx.ended { // work has panicked
 			tx.endWork()
-			tx.rollBack(nil)
+			tx.rollBack(nil, nil)
 		}
 	}()
 	err := work(tx)
@@ -186,8 +188,8 @@ func (tx *Tx) hasEnded() bool {
 // endWork takes the connections back from the program. An error means that the transaction must not commit.
 func (tx *Tx) endWork() (err error) {
 	tx.mu.Lock()
-	defer tx.mu.Unlock()
 	tx.ended = true
+	tx.mu.Unlock() // A running statement may need the lock, and no branch is added any more.
 	for _, b := range tx.branches {
 		if b.loan == nil {
 			continue
@@ -211,7 +213,7 @@ func (tx *Tx) hasLeftBranch() bool {
 
 // release returns the reusable connections to their pools, and discards the others.
 func (tx *Tx) release(got answer) {
-	tx.receipt = got.Receipt
+	tx.ending = got
 	for _, b := range tx.branches {
 		isReusable := got.Last || slices.Contains(got.Reusable, b.rm)
 		if isReusable && (b.loan != nil || !b.hasRun) { // A server that has refused the branch may be a former primary.
@@ -222,8 +224,8 @@ func (tx *Tx) release(got answer) {
 	}
 }
 
-// rollBack also asks txgate whether cause is temporary.
-func (tx *Tx) rollBack(cause error) (retry bool, err error) {
+// rollBack also asks txgate whether cause is temporary. response is nil, except for the part of a called service.
+func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
 	if tx.failed() != nil {
@@ -235,6 +237,9 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 		return refusal(cause).Retry == "transaction", nil
 	}
 	body := map[string]any{}
+	if response != nil {
+		body["response"] = response
+	}
 	// Drivers give up their connection if the program cancels a statement, but another try would not help.
 	isCancelled := errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded)
 	if cause != nil {

@@ -19,18 +19,10 @@ import (
 	"txcoord"
 )
 
-func transfer(ctx context.Context, pgPool, myPool *sql.DB, amount int) error {
+func transfer(ctx context.Context, pg, my *sql.DB, amount int) error {
 	client := txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY")}
-	return client.Run(ctx, func(tx *txcoord.Tx) error {
-		pg, err := tx.Conn(ctx, "bank_pg", pgPool)
-		if err != nil {
-			return err
-		}
-		my, err := tx.Conn(ctx, "bank_my", myPool)
-		if err != nil {
-			return err
-		}
-		err = oneRow(pg.ExecContext(ctx, "UPDATE acct SET bal = bal - $1 WHERE id = 1", amount))
+	return client.Atomic(ctx, func(ctx context.Context) error {
+		err := oneRow(pg.ExecContext(ctx, "UPDATE acct SET bal = bal - $1 WHERE id = 1", amount))
 		if err != nil {
 			return err
 		}
@@ -62,7 +54,7 @@ func main() {
 	check(err)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	err = transfer(ctx, pgPool, myPool, amount)
+	err = transfer(ctx, txcoord.Joining("bank_pg", pgPool), txcoord.Joining("bank_my", myPool), amount)
 	var unknown *txcoord.UnknownError
 	if errors.As(err, &unknown) { // It may be committed, so another try could pay twice.
 		log.Fatalf("%s: outcome unknown: do not repeat it, but ask txctl show", unknown.ID)

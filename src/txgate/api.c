@@ -3,8 +3,11 @@
 #include "config.h"
 
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+
+#include <txcoord/txc_control.h>
 
 #include "base/id.h"
 #include "txgate/api.h"
@@ -23,6 +26,8 @@ static const struct route {
                 {"POST", "/commit", transaction_commit, NULL},
                 {"POST", "/rollback", transaction_roll_back_in_steps, NULL},
                 {"PUT", "/calls/", transaction_export, NULL},
+                {"PUT", "/responses/", transaction_take_response, NULL},
+                {"PUT", "/savepoints/", transaction_check_savepoints, NULL},
                 {"PUT", "/receipts/", transaction_reattach, NULL},
                 {"PUT", "/dropped/", transaction_drop, NULL},
                 {"PUT", "/statements/", transaction_execute, transaction_expect_statement},
@@ -195,7 +200,7 @@ static bool s_misleads (const api_request_t *request)
     return begins && request->has_idempotency_key && !request->refusal.status;
 }
 
-answer_t api_serve (const api_request_t *request)
+static answer_t s_serve (const api_request_t *request)
 {
     char id[GTRID_MAX + 1];
     if (s_misleads (request))
@@ -218,6 +223,24 @@ answer_t api_serve (const api_request_t *request)
     if (s_is_fatal (request, rest, answer))
         transaction_refuse (&operation, &answer);
     return answer;
+}
+
+answer_t api_serve (const api_request_t *request)
+{
+    answer_t answer = s_serve (request);
+    const char *retry = json_string_value (json_object_get (answer.body, "retry"));
+    if (!request->tries || !retry || strcmp (retry, "transaction") != 0)
+        return answer;
+
+    /* Only the program knows how much time it has left. */
+    int pause_ms = txc_retry_pause_ms ((uint32_t) strtoul (request->tries, NULL, 10), UINT32_MAX);
+    if (pause_ms < 0)
+        return answer;
+
+    json_t *body = json_copy (answer.body); /* A transaction may keep the original. */
+    json_object_set_new (body, "pause_ms", json_integer (pause_ms));
+    json_decref (answer.body);
+    return (answer_t){answer.status, body};
 }
 
 void api_count (unsigned status)

@@ -13,6 +13,7 @@
  *   budget.c        limits the memory of large results
  *   enlist.c        the steps on the program's own connections
  *   calls.c         the tickets and receipts of a transaction that calls other services
+ *   response.c      the response with which a called service is about to answer its caller
  *
  * doc/guide/http.md and openapi.json describe the interface.  Every function may be
  * called by any thread.
@@ -68,12 +69,16 @@ typedef struct api_config {
     unsigned max_connections;        /* of the server */
 } api_config_t;
 
+/* Says which try of a transaction the request belongs to, from 1. */
+#define API_TRY_HEADER "Txcoord-Try"
+
 typedef struct api_request {
     const caller_t *caller;
     const char *method, *path; /* path: after /v1 */
     const char *base;          /* "http://HOST" */
     const char *content_type;  /* NULL: none */
     const char *traceparent;   /* the header; NULL: none */
+    const char *tries;         /* the header API_TRY_HEADER; NULL: none */
     bool has_idempotency_key;  /* the header Idempotency-Key */
     const char *body;
     size_t size;
@@ -241,6 +246,8 @@ answer_t transaction_execute (const operation_t *operation);
 answer_t transaction_enlist (const operation_t *operation);
 answer_t transaction_export (const operation_t *operation);
 answer_t transaction_reattach (const operation_t *operation);
+answer_t transaction_take_response (const operation_t *operation);
+answer_t transaction_check_savepoints (const operation_t *operation);
 answer_t transaction_drop (const operation_t *operation);
 answer_t transaction_commit (const operation_t *operation);
 answer_t transaction_roll_back (const operation_t *operation);
@@ -325,12 +332,40 @@ json_t *values_result (const txc_result_t *result);
 
 /* --- calls.c */
 
-/* Each of these serves a request for the call operation->name, and repeats its answer to a repeated request.
- * calls: an object in which they keep what they know of the transaction's calls.  Status 0: the library has
- * failed, and the transaction can only be rolled back. */
-answer_t calls_export (json_t *calls, txc_tx_t *tx, const operation_t *operation);
-answer_t calls_reattach (json_t *calls, txc_tx_t *tx, const operation_t *operation);
-answer_t calls_drop (json_t *calls, txc_tx_t *tx, const operation_t *operation);
+enum { HTTP_STATUS_MIN = 100, HTTP_STATUS_MAX = 999 };
+
+/* What txgate knows of the calls of one transaction. */
+typedef struct calls {
+    json_t *by_name;
+    json_int_t n_checks; /* the number of the last check of savepoints that has passed */
+} calls_t;
+
+/* Each of these serves a request for the call or the check operation->name, and repeats its answer to a
+ * repeated request.  Status 0: the library has failed, and the transaction can only be rolled back. */
+answer_t calls_export (calls_t *calls, txc_tx_t *tx, const operation_t *operation);
+answer_t calls_take_response (calls_t *calls, txc_tx_t *tx, const operation_t *operation);
+answer_t calls_reattach (calls_t *calls, txc_tx_t *tx, const operation_t *operation);
+answer_t calls_drop (calls_t *calls, txc_tx_t *tx, const operation_t *operation);
+answer_t calls_check_savepoints (calls_t *calls, txc_tx_t *tx, const operation_t *operation);
+
+/* --- response.c */
+
+typedef struct response {
+    const char *method; /* of the caller's request; NULL: the service has described no response */
+    int status;
+    bool has_failure;
+    txc_sql_reply_t failure;
+} response_t;
+
+/* Reads the member "response" of a commit or a rollback, which can be NULL.  *self then points into it.
+ * Status 0: it is valid. */
+answer_t response_read (const operation_t *operation, json_t *json, response_t *self);
+
+/* Lets the library decide whether the part is prepared or rolled back. */
+void response_announce (const response_t *self, txc_tx_t *tx);
+
+/* Adds "response_status" to an answer that tells how the part has ended. */
+answer_t response_add_status (const response_t *self, answer_t answer);
 
 /* --- enlist.c */
 

@@ -360,6 +360,9 @@ txc_tx_t *client_begin (const caller_t *caller, const char *ticket, const txc_tx
         *problem = api_error (409, &error, RETRY_NO);
     else
         *problem = s_problem (&error);
+    if (ticket)
+        json_object_set_new (problem->body, "response_status",
+                             json_integer (txc_response_status (0, error.code)));
     client_give_back (client_p);
     return NULL;
 }

@@ -8,7 +8,7 @@ src_txgate_txgate_SOURCES = src/txgate/txgate.c src/txgate/server.c src/txgate/s
 	src/txgate/framing.c src/txgate/framing.h src/txgate/tls.c src/txgate/tls.h \
 	src/txgate/console.c src/txgate/console.h src/txgate/metrics.c src/txgate/metrics.h \
 	src/txgate/api.c src/txgate/api.h src/txgate/calls.c src/txgate/clients.c src/txgate/enlist.c src/txgate/transactions.c src/txgate/values.c \
-	src/txgate/budget.c src/txgate/problem.c \
+	src/txgate/budget.c src/txgate/problem.c src/txgate/response.c \
 	src/txgate/oneshot.c src/txgate/snapshot.c src/txgate/statement.c src/dialect/my_sql.c src/dialect/pg_sql.c
 CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgate/console/console.js \
 	src/txgate/openapi.json

@@ -504,6 +504,7 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
                              .base = upload->base,
                              .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
                              .traceparent = s_header (connection, "traceparent"),
+                             .tries = s_header (connection, API_TRY_HEADER),
                              .has_idempotency_key = s_header (connection, "Idempotency-Key") != NULL,
                              .body = upload->body,
                              .size = upload->size,

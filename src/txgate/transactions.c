@@ -86,7 +86,7 @@ typedef struct transaction {
     unsigned result_status;
     size_t result_size;
     json_t *rms;   /* by name: "connection" (the program's own), "database" or "service" */
-    json_t *calls; /* of other services; calls.c knows its members */
+    calls_t calls; /* of other services */
     int outcome;   /* TXC_PENDING until it has one */
     answer_t end;  /* once it has an outcome: the answer to its commit */
 } transaction_t;
@@ -304,7 +304,7 @@ static void s_destroy (transaction_t *self)
     s_drop_tx (self);
     json_decref (self->expected_connections);
     json_decref (self->rms);
-    json_decref (self->calls);
+    json_decref (self->calls.by_name);
     json_decref (self->end.body);
     pthread_cond_destroy (&self->released);
     free (self);
@@ -348,7 +348,7 @@ static bool s_has_open_or_lost_connection (const transaction_t *self)
  * its calls have committed, too, and would not give a part its receipt. */
 static answer_t s_steps (const transaction_t *self)
 {
-    bool crosses_services = self->is_part || json_object_size (self->calls) > 0;
+    bool crosses_services = self->is_part || json_object_size (self->calls.by_name) > 0;
     return binding_answer (&self->binding, crosses_services && self->binding.task != BINDING_ENLIST);
 }
 
@@ -734,7 +734,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
                             .expected_connections = json_object(),
                             .is_part = entry.is_part,
                             .rms = json_object(),
-                            .calls = json_object()};
+                            .calls = {.by_name = json_object()}};
     if (self->is_part)
         snprintf (self->gtrid, sizeof self->gtrid, PART_PREFIX "%016" PRIx64 "%016" PRIx64, random64(),
                   random64());
@@ -957,7 +957,7 @@ answer_t transaction_enlist (const operation_t *operation)
 }
 
 static answer_t s_serve_call (const operation_t *operation,
-                              answer_t (*serve) (json_t *calls, txc_tx_t *tx, const operation_t *operation))
+                              answer_t (*serve) (calls_t *calls, txc_tx_t *tx, const operation_t *operation))
 {
     answer_t answer = {0};
     transaction_t *self = s_hold_active (operation, &answer);
@@ -965,7 +965,7 @@ static answer_t s_serve_call (const operation_t *operation,
         return answer;
 
     s_take_replies (self, operation);
-    answer = serve (self->calls, self->tx, operation);
+    answer = serve (&self->calls, self->tx, operation);
     return s_release (self, answer.status ? answer : s_work_failed (self, NULL));
 }
 
@@ -977,6 +977,16 @@ answer_t transaction_export (const operation_t *operation)
 answer_t transaction_reattach (const operation_t *operation)
 {
     return s_serve_call (operation, calls_reattach);
+}
+
+answer_t transaction_take_response (const operation_t *operation)
+{
+    return s_serve_call (operation, calls_take_response);
+}
+
+answer_t transaction_check_savepoints (const operation_t *operation)
+{
+    return s_serve_call (operation, calls_check_savepoints);
 }
 
 answer_t transaction_drop (const operation_t *operation)
@@ -1217,18 +1227,16 @@ static int s_outcome_now (const transaction_t *self, const operation_t *operatio
     return told == TXC_PENDING || told == TXC_UNKNOWN ? self->outcome : told;
 }
 
-answer_t transaction_commit (const operation_t *operation)
-{
-    json_int_t statements = -1;
-    int waits = true, unless_written = false;
-    json_error_t error;
-    answer_t answer;
-    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b s?b}", "statements", &statements,
-                        "wait", &waits, "unless_written", &unless_written))
-        return api_invalid (&error);
-    if (unless_written && !transaction_id_is_part (operation->gtrid))
-        return api_problem (400, TXC_EINVAL, RETRY_NO, "unless_written is for the part of a called service");
+/* The members of a request to commit. */
+typedef struct commit {
+    json_int_t statements;
+    int waits, unless_written;
+    response_t response;
+} commit_t;
 
+static answer_t s_serve_commit (const operation_t *operation, const commit_t *commit)
+{
+    answer_t answer;
     transaction_t *self = s_hold (operation, false, &answer);
     if (self && self->outcome != TXC_PENDING) {
         int now = s_outcome_now (self, operation);
@@ -1237,9 +1245,12 @@ answer_t transaction_commit (const operation_t *operation)
     }
     if (self && self->tx) {
         s_take_replies (self, operation);
-        if (unless_written && s_is_active (self) && self->binding.task == BINDING_IDLE)
+        bool is_first = s_is_active (self) && self->binding.task == BINDING_IDLE;
+        if (is_first && commit->unless_written)
             txc_tx_forbid_writes (self->tx, "it has written, and then answered that it has found nothing");
-        return s_release (self, s_commit_checked (self, statements, waits));
+        if (is_first && commit->response.method)
+            response_announce (&commit->response, self->tx);
+        return s_release (self, s_commit_checked (self, commit->statements, commit->waits));
     }
 
     if (self)
@@ -1253,6 +1264,23 @@ answer_t transaction_commit (const operation_t *operation)
     if (outcome != TXC_OK)
         return answer_not_committed (outcome, NULL);
     return (answer_t){200, json_pack ("{ss s[]}", "state", "committed", "pending")};
+}
+
+answer_t transaction_commit (const operation_t *operation)
+{
+    commit_t commit = {.statements = -1, .waits = true};
+    json_t *response = NULL;
+    json_error_t error;
+    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b s?b s?o}", "statements",
+                        &commit.statements, "wait", &commit.waits, "unless_written", &commit.unless_written,
+                        "response", &response))
+        return api_invalid (&error);
+    if (commit.unless_written && !transaction_id_is_part (operation->gtrid))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "unless_written is for the part of a called service");
+
+    answer_t problem = response_read (operation, response, &commit.response);
+    return problem.status ? problem
+                          : response_add_status (&commit.response, s_serve_commit (operation, &commit));
 }
 
 answer_t transaction_roll_back (const operation_t *operation)
@@ -1351,20 +1379,10 @@ static answer_t s_rollback_answer (int outcome, answer_t end)
     return answer;
 }
 
-static answer_t s_read_cause (json_t *body, txc_sql_reply_t *cause)
+static answer_t s_serve_rollback (const operation_t *operation, const txc_sql_reply_t *cause)
 {
-    json_t *json = NULL;
-    json_error_t error;
-    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?o}", "cause", &json))
-        return api_invalid (&error);
-    return json ? binding_read_reply (json, cause) : (answer_t){0};
-}
-
-answer_t transaction_roll_back_in_steps (const operation_t *operation)
-{
-    txc_sql_reply_t cause = {0};
-    answer_t problem = s_read_cause (operation->body, &cause);
-    transaction_t *self = problem.status ? NULL : s_hold (operation, false, &problem);
+    answer_t problem;
+    transaction_t *self = s_hold (operation, false, &problem);
     if (problem.status)
         return problem;
 
@@ -1373,20 +1391,36 @@ answer_t transaction_roll_back_in_steps (const operation_t *operation)
         answer_t end = answer_not_committed (outcome, NULL);
 
         /* The agents have ended the program's sessions, so its connections count as lost. */
-        if (outcome == TXC_ROLLED_BACK && !s_is_temporary (&cause, true))
+        if (outcome == TXC_ROLLED_BACK && !s_is_temporary (cause, true))
             json_object_set_new (end.body, "retry", json_string ("no"));
         return s_rollback_answer (outcome, end);
     }
 
     if (s_is_active (self)) {
         s_take_replies (self, operation);
-        if (!s_continue_rollback (self, &cause))
+        if (!s_continue_rollback (self, cause))
             return s_release (self, s_steps (self));
     }
 
     if (self->outcome == TXC_PENDING)
         return s_release (self, s_commit_was_requested());
     return s_release (self, s_rollback_answer (self->outcome, s_kept_answer (self)));
+}
+
+answer_t transaction_roll_back_in_steps (const operation_t *operation)
+{
+    json_t *cause_json = NULL, *response_json = NULL;
+    json_error_t error;
+    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?o s?o}", "cause", &cause_json, "response",
+                        &response_json))
+        return api_invalid (&error);
+
+    txc_sql_reply_t cause = {0};
+    response_t response;
+    answer_t problem = response_read (operation, response_json, &response);
+    if (!problem.status && cause_json)
+        problem = binding_read_reply (cause_json, &cause);
+    return problem.status ? problem : response_add_status (&response, s_serve_rollback (operation, &cause));
 }
 
 static answer_t s_state (const char *name)

@@ -3,6 +3,7 @@
 package txpgx
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/jackc/pgx/v5"
@@ -17,7 +18,7 @@ type guarded struct {
 
 func (g guarded) before(text string) error {
 	if guard := g.branch.guard.Load(); guard != nil {
-		return guard.Before(text)
+		return guard.Before(cmp.Or(g.branch.prepared[text], text))
 	}
 	return pgx.ErrTxClosed
 }
@@ -38,9 +39,14 @@ func (g guarded) Exec(ctx context.Context, text string, args ...any) (pgconn.Com
 }
 
 func (g guarded) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
-	if err := g.before(text); err != nil {
+	guard := g.branch.guard.Load()
+	if guard == nil {
+		return nil, pgx.ErrTxClosed
+	}
+	if err := guard.BeforePrepare(text); err != nil {
 		return nil, err
 	}
+	g.branch.prepared[name] = text
 	return g.Tx.Prepare(ctx, name, text)
 }
 

@@ -20,7 +20,8 @@ import (
 
 const closeTimeout = 5 * time.Second
 
-// A Pool enlists the connections of a pgxpool.Pool. Several goroutines may use it.
+// A Pool stands in for a pgxpool.Pool, and follows the context of each statement as the result of txcoord.Joining does.
+// Several goroutines may use it.
 type Pool struct {
 	rm   string
 	pool *pgxpool.Pool
@@ -40,7 +41,7 @@ func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 	adapter, err := tx.Adapt(ctx, p.rm, p.db, "pgx", func(conn *txcoord.Conn, raw any) (io.Closer, error) {
 		// txcoord begins and ends the branch, so pgx gets empty statements for that.
 		inner, err := raw.(*stdlib.Conn).Conn().BeginTx(ctx, pgx.TxOptions{BeginQuery: ";", CommitQuery: ";"})
-		b := &branch{conn: conn}
+		b := &branch{conn: conn, prepared: map[string]string{}}
 		b.guarded = guarded{inner, b}
 		return b, err
 	})
@@ -58,9 +59,11 @@ func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 
 type branch struct {
 	guarded
-	conn  *txcoord.Conn
-	guard atomic.Pointer[txcoord.Guard] // nil after Close
-	depth int                           // the savepoints that were neither released nor rolled back
+	conn     *txcoord.Conn
+	guard    atomic.Pointer[txcoord.Guard] // nil after Close
+	depth    int                           // the savepoints that were neither released nor rolled back
+	begun    int                           // all savepoints
+	prepared map[string]string             // the texts of statements, by name
 }
 
 func (b *branch) Commit(context.Context) error   { return b.conn.Commit() }
@@ -83,26 +86,39 @@ func (b *branch) Close() error {
 }
 
 func (g guarded) Begin(ctx context.Context) (pgx.Tx, error) {
-	if err := g.before(""); err != nil {
+	g.branch.begun++
+	name := fmt.Sprint("SAVEPOINT txpgx_", g.branch.begun) // pgx hides its own statement from the Guard.
+	if err := g.before(name); err != nil {
 		return nil, err
 	}
 	inner, err := g.Tx.Begin(ctx)
-	if err != nil {
+	if err = g.after(err); err != nil {
 		return nil, err
 	}
 	g.branch.depth++
-	return savepoint{guarded{inner, g.branch}, g.branch.depth}, nil
+	return &savepoint{guarded: guarded{inner, g.branch}, name: name, depth: g.branch.depth}, nil
 }
 
 // A savepoint tells its branch when it has ended. With a context that has ended, pgx sends no rollback, and the branch
 // would commit the work that the program has given up.
 type savepoint struct {
 	guarded
-	depth int
+	name     string
+	depth    int
+	hasEnded bool
 }
 
-func (s savepoint) Commit(ctx context.Context) error {
-	if err := s.before(""); err != nil {
+// announce tells the Guard that the savepoint ends.
+func (s *savepoint) announce(verb string) error {
+	if s.hasEnded {
+		return pgx.ErrTxClosed
+	}
+	s.hasEnded = true
+	return s.before(verb + s.name)
+}
+
+func (s *savepoint) Commit(ctx context.Context) error {
+	if err := s.announce("RELEASE "); err != nil {
 		return err
 	}
 	err := s.Tx.Commit(ctx)
@@ -113,7 +129,10 @@ func (s savepoint) Commit(ctx context.Context) error {
 }
 
 // Rollback also undoes the savepoints within this one.
-func (s savepoint) Rollback(ctx context.Context) error {
+func (s *savepoint) Rollback(ctx context.Context) error {
+	if err := s.announce("ROLLBACK TO "); err != nil {
+		return err
+	}
 	err := s.Tx.Rollback(ctx)
 	if err == nil {
 		s.branch.depth = s.depth - 1

@@ -16,10 +16,8 @@ import (
 
 func bookLabel(pool *sql.DB) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		db, err := txcoord.DB(r.Context(), "shipping", pool)
-		if err == nil {
-			_, err = db.Exec("INSERT INTO labels (order_id, kind) VALUES (?, ?)", r.FormValue("order"), r.FormValue("kind"))
-		}
+		_, err := pool.ExecContext(r.Context(), "INSERT INTO labels (order_id, kind) VALUES (?, ?)",
+			r.FormValue("order"), r.FormValue("kind"))
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
@@ -34,6 +32,6 @@ func main() {
 		log.Fatal(err)
 	}
 	client := txcoord.Client{URL: os.Getenv("TXGATE"), Key: os.Getenv("TXGATE_KEY")}
-	http.Handle("/labels", client.Join(bookLabel(pool)))
+	http.Handle("/labels", client.Join(bookLabel(txcoord.Joining("shipping", pool))))
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
 }

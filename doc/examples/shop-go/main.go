@@ -4,6 +4,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"log"
@@ -15,7 +16,6 @@ import (
 	"gorm.io/driver/mysql"
 	"gorm.io/gorm"
 	"txcoord"
-	"txcoord/txgorm"
 	"txcoord/txpgx"
 )
 
@@ -41,21 +41,14 @@ type shop struct {
 
 // place stores the order and takes its price, or does neither.
 func (s shop) place(ctx context.Context, order Order) error {
-	return s.client.Run(ctx, func(tx *txcoord.Tx) error {
-		orders, err := s.orders.Tx(ctx, tx)
-		if err != nil {
-			return err
-		}
-		stored, err := orders.Exec(ctx, "INSERT INTO orders VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
+	return s.client.Atomic(ctx, func(ctx context.Context) error {
+		stored, err := s.orders.Exec(ctx, "INSERT INTO orders VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
 			order.ID, order.Customer, order.Item, order.Price)
 		if err != nil || stored.RowsAffected() != 1 {
 			return cmp.Or(err, errExists)
 		}
-		billing, err := txgorm.DB(ctx, tx, "billing", s.billing)
-		if err != nil {
-			return err
-		}
-		paid := billing.Model(&Wallet{}).Where("id = ? AND balance >= ?", order.Customer, order.Price).
+		paid := s.billing.WithContext(ctx).Model(&Wallet{}).
+			Where("id = ? AND balance >= ?", order.Customer, order.Price).
 			Update("balance", gorm.Expr("balance - ?", order.Price))
 		if paid.Error != nil || paid.RowsAffected != 1 {
 			return cmp.Or(paid.Error, errCannotPay)
@@ -94,7 +87,11 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	billing, err := gorm.Open(mysql.Open(os.Getenv("BILLING_URL")))
+	wallets, err := sql.Open("mysql", os.Getenv("BILLING_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	billing, err := gorm.Open(mysql.New(mysql.Config{Conn: txcoord.Joining("billing", wallets)}))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Calls between services. The caller writes to PostgreSQL and the callee to MariaDB, or the other way round.
+// Calls between services, beyond the table in test_pairs.py.
+// The caller writes to PostgreSQL and the callee to MariaDB, or the other way round.
 package tests
 
 import (
@@ -8,12 +9,14 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 
 	"txcoord"
 )
@@ -46,7 +49,7 @@ func eachPair(t *testing.T, test func(p *pair)) {
 			routes := http.NewServeMux()
 			routes.Handle("/", p.service.Join(handler))
 			routes.Handle("/may", p.service.MayJoin(handler))
-			routes.HandleFunc("/plain", func(http.ResponseWriter, *http.Request) {})
+			routes.Handle("/twice", p.service.MayJoin(p.service.Join(handler)))
 			server := httptest.NewServer(routes)
 			defer server.Close()
 			p.url, p.transport = server.URL, &txcoord.Transport{Services: []string{server.URL}}
@@ -106,14 +109,6 @@ func (p *pair) expectReason(err error, reason string) {
 		p.Fatalf("expected %q after one attempt, but got %v after %d", reason, err, p.calls)
 	}
 	p.expect(0)
-}
-
-func TestTheCallerDecidesForItsService(t *testing.T) {
-	eachPair(t, func(p *pair) {
-		p.must(p.place(p.post))
-		p.expect(1)
-		p.expectReason(p.place(func(ctx context.Context) error { p.post(ctx); return errProgram }), "gives up")
-	})
 }
 
 func TestAServiceWritesTheSameRowsWithATicket(t *testing.T) {
@@ -188,15 +183,6 @@ func TestARunWithTheContextOfATransactionDoesNotCommitAlone(t *testing.T) {
 	})
 }
 
-func TestAServiceThatDoesNotJoinIsNoticed(t *testing.T) {
-	eachPair(t, func(p *pair) {
-		p.expectReason(p.place(func(ctx context.Context) error {
-			p.ask(ctx, http.MethodPost, "/plain", true)
-			return nil
-		}), "receipt")
-	})
-}
-
 func TestARequestWithoutItsTransactionIsRefused(t *testing.T) {
 	eachPair(t, func(p *pair) {
 		if _, err := (&http.Client{Transport: p.transport}).Get(p.url + "/may"); !errors.Is(err, txcoord.ErrRefused) {
@@ -209,44 +195,44 @@ func TestARequestWithoutItsTransactionIsRefused(t *testing.T) {
 	})
 }
 
-func TestALookUpCanAnswer404UnlessItHasWritten(t *testing.T) {
+func TestAResponseWhoseBodyIsCutOffCanBeRepeated(t *testing.T) {
 	eachPair(t, func(p *pair) {
-		lookUp := func(ctx context.Context, query string) {
-			write := p.handle
-			p.handle = func(ctx context.Context, w http.ResponseWriter) {
-				p.service.Run(ctx, func(*txcoord.Tx) error { p.inCallee(ctx, query); return sql.ErrNoRows })
-				w.WriteHeader(http.StatusNotFound)
-			}
-			p.ask(ctx, http.MethodGet, "/", false)
-			p.handle = write
-		}
-		p.must(p.place(func(ctx context.Context) error { lookUp(ctx, p.count()); return p.post(ctx) }))
-		p.expect(1)
-		p.expectReason(p.place(func(ctx context.Context) error { lookUp(ctx, p.insert()); return nil }), "has written")
-	})
-}
-
-func TestACallCanBeRepeatedOrOptional(t *testing.T) {
-	eachPair(t, func(p *pair) {
-		var mustLose atomic.Bool
+		var hasCut atomic.Bool
 		p.transport.Base = roundTripper(func(r *http.Request) (*http.Response, error) {
+			if r.Header.Get(txcoord.OptionalHeader) != "" {
+				p.Error("a header for txcoord has gone to the service")
+			}
 			response, err := http.DefaultTransport.RoundTrip(r)
-			if err == nil && mustLose.Swap(false) {
+			if err == nil && !hasCut.Swap(true) { // The service has prepared its work, which must not commit.
 				response.Body.Close()
-				return nil, errLost
+				response.Body = io.NopCloser(iotest.ErrReader(errLost))
 			}
 			return response, err
 		})
-		for path, optional := range map[string]bool{"/": false, "/other": true} {
-			mustLose.Store(true) // The service prepares its work, which must not commit.
-			p.must(p.place(func(ctx context.Context) error { p.ask(ctx, http.MethodPost, path, optional); return p.post(ctx) }))
-			p.expect(1)
+		p.must(p.place(func(ctx context.Context) error { p.post(ctx); return p.post(ctx) }))
+		p.expect(1)
+	})
+}
+
+func TestAHandlerThatIsWrappedTwiceJoinsOnce(t *testing.T) {
+	eachPair(t, func(p *pair) {
+		p.must(p.place(func(ctx context.Context) error { p.ask(ctx, http.MethodPost, "/twice", false); return nil }))
+		p.expect(1)
+	})
+}
+
+func TestEachHopOfARedirectIsACall(t *testing.T) {
+	eachPair(t, func(p *pair) {
+		var hasWritten atomic.Bool
+		p.handle = func(ctx context.Context, w http.ResponseWriter) {
+			if !hasWritten.Swap(true) {
+				p.write(ctx)
+				w.Header().Set("Location", "/result")
+				w.WriteHeader(http.StatusSeeOther)
+			}
 		}
-		mustLose.Store(true)
-		p.expectReason(p.place(func(ctx context.Context) error {
-			p.ask(ctx, http.MethodPost, "/other", false)
-			return p.post(ctx)
-		}), "no receipt")
+		p.must(p.place(p.post))
+		p.expect(1)
 	})
 }
 

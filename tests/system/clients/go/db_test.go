@@ -3,12 +3,10 @@
 package tests
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"txcoord"
 )
@@ -65,13 +63,5 @@ func TestADBRefusesAStrongerIsolationLevel(t *testing.T) {
 	newBank(t, "pgx").withDB(txcoord.ErrRefused, 0, func(db *sql.DB, _ string) error {
 		_, err := db.BeginTx(background, &sql.TxOptions{Isolation: sql.LevelSerializable})
 		return err
-	})
-}
-
-func TestADBWaitsForItselfOnlyUntilTheTimeOut(t *testing.T) {
-	b := newBank(t, "pgx")
-	b.Timeout = 2 * time.Second
-	b.withDB(context.DeadlineExceeded, 0, func(db *sql.DB, insert string) error {
-		return inner(db, insert, func(*sql.Tx) error { return db.Ping() })
 	})
 }
