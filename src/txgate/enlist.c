@@ -17,6 +17,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "os/system.h"
 #include "txgate/api.h"
 
 /* The name of a round ends with this suffix until a commit in one phase is handed out.  So a txgate that does
@@ -77,10 +78,11 @@ answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply)
 answer_t binding_read_connection (json_t *body, txc_connection_t *connection)
 {
     const char *dialect, *session = NULL;
+    json_int_t pid = 0;
     json_error_t error;
     *connection = (txc_connection_t){0};
-    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?b}", "dialect", &dialect, "session", &session,
-                        "read_only", &connection->read_only))
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?I s?b}", "dialect", &dialect, "session",
+                        &session, "pid", &pid, "read_only", &connection->read_only))
         return api_invalid (&error);
 
     if (strcmp (dialect, "postgresql") == 0)
@@ -91,6 +93,15 @@ answer_t binding_read_connection (json_t *body, txc_connection_t *connection)
         return api_problem (400, TXC_EINVAL, RETRY_NO,
                             "dialect must be \"postgresql\", \"mariadb\" or \"mysql\"");
     connection->session = session ? digest64 (0, session, strlen (session)) : 0;
+    if (pid < INT32_MIN || pid > UINT32_MAX)
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "pid must be the process id that the driver got at its login");
+
+    /* The server reuses its pids, so the check of a session without a name must never be found again. */
+    if (pid != 0 && connection->dialect == TXC_DIALECT_POSTGRESQL) {
+        connection->session = (uint64_t) pid << 32 | (uint32_t) (session ? connection->session : random64());
+        connection->is_writable = true;
+    }
     return (answer_t){0};
 }
 

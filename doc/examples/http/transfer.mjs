@@ -75,7 +75,7 @@ async function transaction(work) {
   try {
     pgClient = await pgPool.connect();
     myConnection = await myPool.getConnection();
-    await operate("PUT", "/connections/bank_pg", { dialect: "postgresql" });
+    await operate("PUT", "/connections/bank_pg", { dialect: "postgresql", pid: pgClient.processID });
     await operate("PUT", "/connections/bank_my", { dialect: "mariadb" });
     await work(pgClient, myConnection);
     end = await operate("POST", "/commit").catch((problem) => problem);

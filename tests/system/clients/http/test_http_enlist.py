@@ -448,6 +448,36 @@ def test_a_commit_by_the_program_ends_its_session_and_nothing_stays(shop, end):
             assert end == "rollback" or "COMMIT" in answer["detail"]
 
 
+@pytest.mark.parametrize("end", ["commit", "rollback", "delete"])
+@pytest.mark.parametrize("stray", ["ROLLBACK", "COMMIT"])
+def test_with_its_pid_a_session_writes_nothing_after_the_program_has_ended_its_branch(shop, stray, end):
+    connection, write = connect(shop, "bank_pg"), "UPDATE acct SET bal = bal - 5 WHERE id = 8"
+    with moves(shop, 8, 0), Own(shop).transfer(8, rms=["bank_my"]) as own:
+        ok(own.enlist("bank_pg", connection, pid=connection.info.backend_pid))
+        reply(connection, [write, stray])
+        assert reply(connection, [write])["sqlstate"] == "25006"
+        if end == "delete":
+            ok(request(shop.gate, "DELETE", own.tx.path))
+        else:
+            answer = getattr(own, end)().body
+            assert answer["state"] == "hazard", "the steps cannot tell what has run since"
+            assert "bank_pg" not in answer["reusable"] or own.sql("bank_pg", "SHOW transaction_read_only") == ["off"]
+
+
+@pytest.mark.parametrize("name", [{}, {"session": "with a pid"}])
+def test_with_its_pid_a_session_is_as_before_after_each_transaction(shop, name):
+    with contextlib.closing(connect(shop, "bank_pg")) as connection:
+        for end, amount in ("commit", 5), ("rollback", 0), ("commit", 5):
+            with moves(shop, 8, amount), Own(shop).transfer(8, rms=["bank_my"]) as own:
+                own.connections["bank_pg"] = connection
+                ok(own.operate("PUT", "/connections/bank_pg", dialect="postgresql", pid=connection.info.backend_pid,
+                               **name))
+                own.sql("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 8")
+                assert sorted(ok(getattr(own, end)())["reusable"]) == sorted(BANKS)
+            state = execute(connection, "SELECT current_user, current_setting('transaction_read_only')")
+            assert state == ["app", "off"]
+
+
 @pytest.mark.parametrize("sqlstate, state", [("TXC04", "rolled_back"), ("TXC03", "hazard")])
 def test_the_program_tells_how_its_branch_has_ended(shop, sqlstate, state):
     with moves(shop, 8, 0), Own(shop).transfer(8) as own:
