@@ -16,6 +16,8 @@ AC_PROG_LN_S
 AC_PROG_MKDIR_P
 AM_PROG_AR
 AC_FUNC_STRERROR_R
+# With the older DT_RPATH, LD_LIBRARY_PATH would not count, and libtool would link each program again when it first runs.
+AX_APPEND_LINK_FLAGS([-Wl,--enable-new-dtags])
 LT_INIT([disable-static dlopen])
 PKG_PROG_PKG_CONFIG
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/proof.h"
 
-#include <ctype.h>
 #include <sodium.h>
-#include <string.h>
 
 enum { WORDS_MAX = 7, WORD_SIZE = 8 };
 
@@ -105,18 +103,4 @@ uint64_t proof_rollback_voucher (uint64_t voucher)
     if (!(voucher & 1))
         return voucher;
     return s_digest (&voucher, 1).high << 2 | 2;
-}
-
-void proof_of_request (uint8_t digest[16], const char *method, const char *url, const char *key,
-                       const void *body, size_t size)
-{
-    crypto_generichash_state state;
-    crypto_generichash_init (&state, NULL, 0, 16);
-    do
-        crypto_generichash_update (&state, &(uint8_t){(uint8_t) toupper ((unsigned char) *method)}, 1);
-    while (*method++);
-    crypto_generichash_update (&state, (const uint8_t *) url, strlen (url) + 1);
-    crypto_generichash_update (&state, (const uint8_t *) key, strlen (key) + 1);
-    crypto_generichash_update (&state, body, size);
-    crypto_generichash_final (&state, digest, 16);
 }

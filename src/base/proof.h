@@ -45,10 +45,6 @@ uint64_t proof_of_login (branch_proof_t proof, uint32_t login);
 /* Shows that a ticket comes from the process that began the transaction.  nonce: of its session. */
 uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid);
 
-/* Stores a digest that is equal only for equal requests.  The case of the method does not count. */
-void proof_of_request (uint8_t digest[16], const char *method, const char *url, const char *key,
-                       const void *body, size_t size);
-
 /* Returns the token of a callee's branch.  part: the callee's random number, so a repeated request gets the
  * same token, and no other callee can get it. */
 uint64_t proof_callee_token (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t part);

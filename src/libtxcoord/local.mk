@@ -37,7 +37,9 @@ src_libtxcoord_libclient_la_SOURCES = \
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo
 $(unwinding_objects): AM_CFLAGS += -fexceptions
-src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
+digesting_objects = src/libtxcoord/propagation.lo
+$(digesting_objects): AM_CFLAGS += $(SODIUM_CFLAGS)
+src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la $(SODIUM_LIBS)
 
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
 src_libtxcoord_libtxcoord_la_SOURCES =

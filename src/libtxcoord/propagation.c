@@ -2,6 +2,8 @@
 /* propagation.c - one transaction across services.  core/client/handlers/join.h describes the protocol. */
 #include "config.h"
 
+#include <ctype.h>
+#include <sodium.h>
 #include <string.h>
 #include <strings.h>
 
@@ -29,6 +31,11 @@ static int s_get_text (txc_tx_t *self, client_event_t event, char **text)
     return rc;
 }
 
+static bool s_is_lookup (const char *method)
+{
+    return strcasecmp (method, "GET") == 0 || strcasecmp (method, "HEAD") == 0;
+}
+
 /* --- the caller ------------------------------------------------------------------------ */
 
 static int s_export (txc_tx_t *self, const call_request_t *request, char **ticket)
@@ -50,6 +57,22 @@ int txc_tx_export (txc_tx_t *self, char **ticket)
     return s_export (self, NULL, ticket);
 }
 
+/* The digest is cryptographic, because a user who could make two bodies collide could undo a call. */
+static void s_identify (call_request_t *request, const char *method, const char *url, const char *key,
+                        const void *body, size_t size)
+{
+    crypto_generichash_state state;
+    crypto_generichash_init (&state, NULL, 0, sizeof request->identity);
+    do {
+        uint8_t letter = (uint8_t) toupper ((unsigned char) *method);
+        crypto_generichash_update (&state, &letter, 1);
+    } while (*method++);
+    crypto_generichash_update (&state, (const uint8_t *) url, strlen (url) + 1);
+    crypto_generichash_update (&state, (const uint8_t *) key, strlen (key) + 1);
+    crypto_generichash_update (&state, body, size);
+    crypto_generichash_final (&state, request->identity, sizeof request->identity);
+}
+
 int txc_tx_begin_request (txc_tx_t *self, const char *method, const char *url, const void *body,
                           size_t body_size, const char *name, const char *optional,
                           const char *idempotency_key, char **ticket)
@@ -64,12 +87,11 @@ int txc_tx_begin_request (txc_tx_t *self, const char *method, const char *url, c
 
     call_request_t request = {.is_named = name && *name,
                               .is_optional = optional && strcasecmp (optional, "true") == 0,
-                              .is_lookup = http_is_lookup (method)};
+                              .is_lookup = s_is_lookup (method)};
     if (request.is_named)
-        proof_of_request (request.identity, "", "", "", name, strlen (name));
+        s_identify (&request, "", "", "", name, strlen (name));
     else if (body)
-        proof_of_request (request.identity, method, url, idempotency_key ? idempotency_key : "", body,
-                          body_size);
+        s_identify (&request, method, url, idempotency_key ? idempotency_key : "", body, body_size);
     return s_export (self, &request, ticket);
 }
 
@@ -181,7 +203,7 @@ int txc_tx_respond (txc_tx_t *self, const char *method, int status, const txc_er
         return tx_fail (self, TXC_EPROTO, "only a called service responds: commit this transaction");
 
     /* A look-up may well end one of its transactions with an exception that means "not found". */
-    http_verdict_t verdict = http_verdict (method && http_is_lookup (method), status);
+    http_verdict_t verdict = http_verdict (method && s_is_lookup (method), status);
     if (verdict == HTTP_FOUND_NOTHING)
         return txc_tx_forbid_writes (self, "it has written, and then answered with the status 404");
     if (verdict == HTTP_SUCCESS && !failure)

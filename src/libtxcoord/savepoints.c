@@ -24,7 +24,9 @@ static uint64_t s_digest_of_name (sql_token_t token)
     uint64_t digest = 0;
     for (size_t i = 0; i < name.size; i++) {
         unsigned char c = (unsigned char) name.text[i];
-        digest = digest64 (digest, &(uint8_t){(uint8_t) (keeps_case ? c : tolower (c))}, 1);
+        if (!keeps_case)
+            c = (unsigned char) tolower (c);
+        digest = digest64 (digest, &c, 1);
     }
     return digest;
 }

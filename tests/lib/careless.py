@@ -126,7 +126,8 @@ class SQLAlchemy(Agents):
     def begin(self):
         unpooled = {"poolclass": sqlalchemy.pool.NullPool}
         self.engines = {
-            "bank_pg": sqlalchemy.create_engine("postgresql://", creator=lambda: psycopg2.connect(self.conninfo),
+            "bank_pg": sqlalchemy.create_engine("postgresql+psycopg2://",
+                                                creator=lambda: psycopg2.connect(self.conninfo),
                                                 **unpooled),
             "bank_my": sqlalchemy.create_engine("mysql+pymysql://", creator=lambda: connect_mariadb(self.shop),
                                                 **unpooled)}

@@ -6,7 +6,6 @@
 #ifndef CORE_CLIENT_EVENTS_H
 #define CORE_CLIENT_EVENTS_H
 
-#include "core/client/tables/savepoints.h"
 #include "core/protocol/kv_items.h"
 #include "core/protocol/update.h"
 #include "core/protocol/work.h"
@@ -216,6 +215,13 @@ typedef struct call_response {
     int status;          /* or HTTP_NO_RESPONSE */
     const char *receipt; /* NULL: it has none */
 } call_response_t;
+
+typedef enum savepoint_verb { SAVEPOINT_SET, SAVEPOINT_RELEASE, SAVEPOINT_ROLL_BACK } savepoint_verb_t;
+
+typedef struct savepoint_statement {
+    savepoint_verb_t verb;
+    uint64_t scope, name; /* digests of the resource manager, and of the savepoint's name */
+} savepoint_statement_t;
 
 typedef struct client_event {
     uint8_t op; /* op_t */

@@ -9,6 +9,7 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/mixed.h"
+#include "core/client/tables/savepoints.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/tx_table.h"
 

@@ -1,16 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/tables/http_status.h"
 
-#include <strings.h>
-
 #include "base/error.h"
 
 enum { BAD_REQUEST = 400, NOT_FOUND = 404, CONFLICT = 409, SERVER_ERROR = 500, UNAVAILABLE = 503 };
-
-bool http_is_lookup (const char *method)
-{
-    return strcasecmp (method, "GET") == 0 || strcasecmp (method, "HEAD") == 0;
-}
 
 bool http_is_redirect (int status)
 {

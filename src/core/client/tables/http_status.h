@@ -11,11 +11,9 @@ typedef enum http_verdict {
     HTTP_FAILURE        /* also without a response */
 } http_verdict_t;
 
-/* True for GET and HEAD. */
-bool http_is_lookup (const char *method);
-
 bool http_is_redirect (int status);
 
+/* is_lookup: the method is GET or HEAD. */
 http_verdict_t http_verdict (bool is_lookup, int status);
 
 /* See txc_response_status. */

@@ -8,13 +8,7 @@
 #define CORE_CLIENT_TABLES_SAVEPOINTS_H
 
 #include "base/buffer.h"
-
-typedef enum savepoint_verb { SAVEPOINT_SET, SAVEPOINT_RELEASE, SAVEPOINT_ROLL_BACK } savepoint_verb_t;
-
-typedef struct savepoint_statement {
-    savepoint_verb_t verb;
-    uint64_t scope, name; /* digests of the resource manager, and of the savepoint's name */
-} savepoint_statement_t;
+#include "core/client/events.h"
 
 /* Applies a statement to the list, and stores the count of its savepoint in *n_calls, which has the present
  * count before.  False: there is no memory. */

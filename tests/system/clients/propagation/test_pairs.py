@@ -37,7 +37,8 @@ from jvm import jdbc_cluster
 from paths import TOP
 from shop import Gateway, listens, send
 
-ADAPTERS = {path.parent.name: runpy.run_path(path) for path in sorted(Path(__file__).parent.glob("adapters/*/launch.py"))}
+ADAPTERS = {path.parent.name: runpy.run_path(path)
+            for path in sorted(Path(__file__).parent.glob("adapters/*/launch.py"))}
 IN_THE_GATE = {(name, "c") for name in ADAPTERS} | {("c", name) for name in ADAPTERS}
 TICKET, RECEIPT = "Txcoord-Ticket", "Txcoord-Receipt"
 ACCOUNTS = itertools.count(1)

@@ -79,7 +79,7 @@ def attack(cluster, function, *arguments):
             function(*arguments)
 
     def begin():
-        process = multiprocessing.Process(target=again, daemon=True)
+        process = multiprocessing.get_context("fork").Process(target=again, daemon=True)
         process.start()
         return process
 

@@ -72,7 +72,7 @@ def fill(descriptor, values):
             continue
         else:
             value = 1
-        fields[field.name] = [value] if field.label == field.LABEL_REPEATED else value
+        fields[field.name] = [value] if field.is_repeated else value
     return fields
 
 

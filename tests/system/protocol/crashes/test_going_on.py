@@ -117,7 +117,7 @@ def test_an_application_dies_before_its_commit(cluster, client):
         theirs.send(tx.gtrid)
         signal.pause()
 
-    application = multiprocessing.Process(target=begin_and_wait)
+    application = multiprocessing.get_context("fork").Process(target=begin_and_wait)
     application.start()
     try:
         gtrid = pipe.recv()
