@@ -51,11 +51,11 @@ def tool(name):
     return f"{os.environ['JAVA_HOME']}/bin/{name}" if os.environ.get("JAVA_HOME") else name
 
 
-def javac(directory, sources, *libraries):
+def javac(directory, sources, *libraries, release=25):
     """Compiles these files, and the classes of TESTS that they use, against the built jar and Debian's jars with these
     names.  Returns the class path that runs them, as a list."""
     path = [built(), *jars(JTA, *libraries)]
-    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-parameters",
+    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-parameters", f"--release={release}",
                     "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), "-sourcepath", TESTS, "-d",
                     directory, *sources], check=True)
     return [str(directory), *path]
@@ -143,7 +143,7 @@ def jdbc_cluster(rows=100, settings=None, **options):
             "test.coordinator": cluster.endpoint,
             "test.postgres": f"jdbc:postgresql://127.0.0.1:{pg}/bank?user=app",
             "test.postgres.admin": f"jdbc:postgresql://127.0.0.1:{pg}/bank?user=postgres",
-            "test.mariadb": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=app",
+            "test.mariadb": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=app&useSSL=false",
             "test.mariadb.admin": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=root",
         }
         yield cluster

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.environment("ecosystem")]
 OPTIONAL = ("jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
             "|mybatis|dynamic|jooq")
 ARG_LINE = f"-DargLine={jvm.NATIVE_ACCESS} {' '.join(jvm.QUICK)}"
+FOR_BOOT_3 = {"mybatis-spring": "3.0.5", "circuitbreaker-resilience4j": "3.3.0", "jetty-reactive-httpclient": "4.0.13"}
 FLYWAY_STARTER = r"<groupId>[^<]*</groupId>\s*<artifactId>spring-boot-starter-flyway"
 
 
@@ -54,7 +55,8 @@ def project_for(version, name, directory):
     if version.startswith("3."):
         pom = re.sub(FLYWAY_STARTER, "<groupId>org.flywaydb</groupId><artifactId>flyway-core", pom)
         pom = re.sub(r"(?s)<!-- These are newer.*(?=</properties>)", "", pom)
-        pom = re.sub(r"(mybatis-spring</artifactId>\s*<version>)[^<]*", r"\g<1>3.0.5", pom)
+        for artifact, older in FOR_BOOT_3.items():
+            pom = re.sub(rf"({artifact}</artifactId>\s*<version>)[^<]*", rf"\g<1>{older}", pom)
     (project / "pom.xml").write_text(pom)
     return project
 

@@ -11,7 +11,8 @@ from databases import free_port
 from former_primary import former_mariadb, former_postgres
 from pooler import Pooler
 
-CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest", "GuardTest", "IsolationTest", "ServersTest"]
+CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest", "GuardTest", "IsolationTest", "ServersTest",
+           "CallsTest"]
 
 
 def test_pools_of_postgresql_and_mariadb(tmp_path):

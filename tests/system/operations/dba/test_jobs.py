@@ -102,7 +102,7 @@ def start_job(site, kind, who, commands, database="bank", **variables):
     return site.start_shell(commands, who, KIND=kind, COLUMN=f"c{site.runs}", ENV_PY=ALEMBIC_ENVIRONMENT,
                             POM=FLYWAY_POM,
                             URL=f"{scheme}://{user}@127.0.0.1:{port}/{database}",
-                            JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}",
+                            JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}&useSSL=false",
                             PG_CLONE=site.postgres.url(database="bank_copy"),
                             MY_CLONE=site.mariadb.url(database="bank_copy"), **variables)
 

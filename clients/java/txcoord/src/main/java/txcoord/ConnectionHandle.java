@@ -11,11 +11,12 @@ import java.sql.DatabaseMetaData;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Savepoint;
 import java.sql.Statement;
 import java.util.Collections;
 import java.util.IdentityHashMap;
+import java.util.Locale;
 import java.util.Set;
-import java.util.regex.Pattern;
 import txcoord.TransactionOptions.Isolation;
 
 /**
@@ -32,20 +33,23 @@ final class ConnectionHandle {
     /** Besides the calls that execute, these ones take SQL, or send it. */
     private static final Set<String> TAKING_SQL = Set.of("prepareStatement", "prepareCall", "addBatch"),
             OF_SAVEPOINTS = Set.of("setSavepoint", "rollback", "releaseSavepoint");
-    private static final Pattern CHANGE = Pattern.compile("(?is)(\\s|/\\*.*?\\*/)*+(INSERT|UPDATE|DELETE|REPLACE)\\b");
+    /** These calls tell whether they have changed rows. */
+    private static final Set<String> COUNTING = Set.of("executeUpdate", "executeLargeUpdate", "executeBatch",
+            "executeLargeBatch", "insertRow", "updateRow", "deleteRow");
 
     final Connection proxy;
     private final TxcTransactionManager manager;
     /** Null outside of a transaction. Otherwise, its lock guards the set of statements. */
     private final HeldConnection held;
     private final Set<Statement> statements = Collections.newSetFromMap(new IdentityHashMap<>(4));
-    private final Set<Object> changingStatements = Collections.newSetFromMap(new IdentityHashMap<>());
+    /** Null in a transaction, and for a replica. */
+    private final ReadOnlyGuard readOnly;
     private volatile boolean closed;
     private final boolean isOfReplica;
     /** Null unless the handle belongs to a called service. */
     private final JoinedCall call;
     /** In a called service, the program can run JDBC's own transactions outside of the manager's. */
-    private boolean autoCommit, hasUncommittedStatement, hasUncommittedChange;
+    private boolean autoCommit, hasUncommittedStatement;
 
     /** The type is the interface of the proxy. */
     ConnectionHandle(TxcTransactionManager manager, Connection connection, Class<? extends Connection> type,
@@ -54,13 +58,13 @@ final class ConnectionHandle {
         this.manager = manager;
         this.held = held;
         call = held == null ? null : held.tx.joined();
+        readOnly = held == null && !isOfReplica ? new ReadOnlyGuard(connection) : null;
         autoCommit = held != null && held.hadAutoCommit;
-        proxy = (Connection) wrap(type, connection, null);
+        proxy = (Connection) wrap(type, connection, null, null);
     }
 
     /** Closes a handle of a transaction. The connection stays with the transaction. */
     void close() {
-        if (hasUncommittedChange) call.refuse("the service has closed a connection without a commit of its changes");
         closed = true;
         held.handles.remove(this);
         for (Statement statement : statements) {
@@ -71,10 +75,22 @@ final class ConnectionHandle {
             }
         }
         statements.clear();
+
+        try {
+            if (!hasUncommittedStatement || held.tx.isOver() || !writes().hasWritten(this)) return;
+            call.refuse("the service has closed a connection without a commit of its changes");
+        } catch (SQLException e) {
+            held.tx.setRollbackOnly(e);
+        }
     }
 
-    private Object wrap(Class<?> type, Object target, Object parent) {
-        return Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {type}, new Guard(target, parent));
+    private WriteWatch writes() {
+        return ((JdbcBranch) held).writes;
+    }
+
+    private Object wrap(Class<?> type, Object target, Object parent, String sql) {
+        Guard guard = new Guard(target, parent, sql);
+        return Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {type}, guard);
     }
 
     /** Checks each call of one proxy, and forwards it to the object of the pool or the driver. */
@@ -82,8 +98,13 @@ final class ConnectionHandle {
         private final Object target;
         /** The proxy that has returned this one. */
         private final Object parent;
+        /** The text of a prepared statement, or null. */
+        private final String prepared;
+        /** The texts that wait for executeBatch. */
+        private final StringBuilder batch = new StringBuilder(0);
 
-        Guard(Object target, Object parent) {
+        Guard(Object target, Object parent, String prepared) {
+            this.prepared = prepared;
             this.target = target;
             this.parent = parent;
         }
@@ -104,15 +125,50 @@ final class ConnectionHandle {
             if (name.equals("isWrapperFor") && args[0] == TxcTransactionManager.class) return true;
             if (name.equals("unwrap") && args[0] == TxcTransactionManager.class) return manager;
             if (runsStatement(name)) checkStatement();
-            if (held == null) return forward(self, method, args);
+            if (held == null) return invokeOutside(self, method, args);
+
+            // A savepoint exists only if its statement succeeds. The checks need the transaction's lock, which comes
+            // before the connection's.
+            String sql = held.tx.watchesSavepoints() ? textOf(name, args) : null;
+            boolean rollsBack = sql != null && sql.toUpperCase(Locale.ROOT).contains("ROLLBACK");
+            if (rollsBack) held.tx.checkSavepoints(held.rm, sql);
+            if (name.equals("rollback") && args != null) checkSavepoint("ROLLBACK TO", args[0]);
+            Object result = invokeLocked(self, method, args);
+            if (sql != null && !rollsBack) held.tx.checkSavepoints(held.rm, sql);
+            if (name.equals("setSavepoint")) checkSavepoint("SAVEPOINT", result);
+            if (name.equals("releaseSavepoint")) checkSavepoint("RELEASE", args[0]);
+            return result;
+        }
+
+        /** Returns the SQL that this call runs, or null. */
+        private String textOf(String name, Object[] args) {
+            if (!runsStatement(name)) return null;
+            if (args != null && args[0] instanceof String sql) return sql;
+            return prepared != null ? prepared : batch.toString();
+        }
+
+        private Object invokeOutside(Object self, Method method, Object[] args) throws Throwable {
+            String name = method.getName();
+            if (readOnly == null) return forward(self, method, args);
+            if (runsStatement(name)) return readOnly.run(manager.confinement(), () -> forward(self, method, args));
+            if (self == proxy && (name.equals("close") || name.equals("setReadOnly"))) readOnly.lift();
+
+            // The driver's own objects could write without the guard.
+            if (name.equals("unwrap") && self == proxy && manager.confinement() != null) {
+                throw manager.confinement().refuseWrite(null);
+            }
+            return forward(self, method, args);
+        }
+
+        private Object invokeLocked(Object self, Method method, Object[] args) throws Throwable {
+            String name = method.getName();
             held.lock.lock();
             try {
                 if (name.startsWith("execute") && target instanceof Statement statement) held.running = statement;
-                Object result = invokeInTransaction(self, method, args);
-                boolean mayWrite = name.startsWith("execute") || ROW_CHANGES.contains(name);
-                if (call != null && mayWrite) noteInCall(name, args, result);
-                return result;
+                if (name.equals("addBatch") && args != null) batch.append(args[0]).append("\n;");
+                return invokeInTransaction(self, method, args);
             } finally {
+                if (name.endsWith("Batch") && !name.equals("addBatch")) batch.setLength(0);
                 held.running = null;
                 held.lock.unlock();
             }
@@ -140,6 +196,7 @@ final class ConnectionHandle {
                 if (name.equals("getAutoCommit")) return false;
                 if (name.equals("setAutoCommit") || name.equals("setTransactionIsolation")) return null;
                 if (name.equals("setReadOnly") && (held.tx.options.readOnly() || call != null)) return null;
+                if (name.equals("setReadOnly") && held.tx.confinement != null) return null;
                 if (name.equals("getTransactionIsolation")) return held.level();
                 Object driver = name.equals("unwrap") ? held.guardedDriver((Class<?>) args[0]) : null;
                 if (driver != null) return driver;
@@ -152,7 +209,10 @@ final class ConnectionHandle {
             }
             try {
                 if (runs) held.requireLevel(requiredLevel());
-                return forward(self, method, args);
+                if (held instanceof MariaDbBranch branch && OF_SAVEPOINTS.contains(name)) {
+                    return branch.runSavepointMethod(name, args == null ? null : args[0]);
+                }
+                return runs && call != null ? runInCall(self, method, args) : forward(self, method, args);
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);
@@ -160,23 +220,25 @@ final class ConnectionHandle {
             }
         }
 
-        /** A statement that has changed rows tells how many. Others, such as SET, give 0. */
-        private void noteInCall(String name, Object[] args, Object result) throws SQLException {
-            boolean returnsChanges = isChangeText(args) || changingStatements.contains(target);
-            boolean isChange = switch (name) {
-                case "executeQuery" -> returnsChanges;
-                case "execute" -> (Boolean) result ? returnsChanges : ((Statement) target).getUpdateCount() > 0;
-                case "executeUpdate", "executeLargeUpdate" -> ((Number) result).longValue() > 0;
-                default -> true;
-            };
-            if (isChange) call.afterChange(held, manager.current());
-            if (manager.current() == null && !autoCommit) {
-                hasUncommittedStatement = true;
-                hasUncommittedChange |= isChange;
-            }
+        /** A refusal comes after the statement has run in the branch, and undoes it together with the call. */
+        private Object runInCall(Object self, Method method, Object[] args) throws Exception {
+            TxcTransaction own = call.outermost();
+            boolean isOfJdbc = own == null && !autoCommit;
+            boolean counts = COUNTING.contains(method.getName());
+            // A count misses the writes of a routine. That is good enough only where writes are allowed.
+            boolean mayWrite = own != null && own == manager.current() && !own.options.readOnly();
+            call.checkInner(writes());
+            writes().beforeStatement(isOfJdbc ? ConnectionHandle.this : own,
+                    counts && mayWrite && !(target instanceof CallableStatement));
+            hasUncommittedStatement |= isOfJdbc;
+
+            Object result = forward(self, method, args);
+            if (counts && !(result instanceof Number count && count.longValue() <= 0)) writes().noteWrite();
+            call.checkInner(writes());
+            return result;
         }
 
-        private Object forward(Object self, Method method, Object[] args) throws Throwable {
+        private Object forward(Object self, Method method, Object[] args) throws Exception {
             Class<?> type = method.getReturnType();
             if (type == Connection.class) return proxy;
             if (type == Statement.class && parent instanceof Statement) return parent;
@@ -184,15 +246,15 @@ final class ConnectionHandle {
             try {
                 result = method.invoke(target, args);
             } catch (InvocationTargetException e) {
-                throw e.getCause();
+                if (e.getCause() instanceof Error error) throw error;
+                throw (Exception) e.getCause();
             }
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
             if (result == null || !type.isInterface() || !WRAPPED.contains(type)) return result;
             if (result instanceof ResultSet rows && !needsGuard(rows)) return result;
             if (held != null && result instanceof Statement statement) statements.add(statement);
-            if (call != null && result instanceof Statement && isChangeText(args)) changingStatements.add(result);
-            return wrap(type, result, self);
+            return wrap(type, result, self, method.getName().startsWith("prepare") ? (String) args[0] : null);
         }
     }
 
@@ -208,9 +270,15 @@ final class ConnectionHandle {
         return own != null && own.requiredLevel.compareTo(level) > 0 ? own.requiredLevel : level;
     }
 
-    /** True if the first argument is a change of rows. With RETURNING, such a statement has no count. */
-    private static boolean isChangeText(Object[] args) {
-        return args != null && args[0] instanceof String sql && CHANGE.matcher(sql).lookingAt();
+    private void checkSavepoint(String verb, Object savepoint) throws SQLException {
+        if (!held.tx.watchesSavepoints() || !(savepoint instanceof Savepoint ofJdbc)) return;
+        String name;
+        try {
+            name = ofJdbc.getSavepointName();
+        } catch (SQLException isUnnamed) {
+            name = "unnamed " + System.identityHashCode(ofJdbc);
+        }
+        held.tx.checkSavepoint(held.rm, verb, name);
     }
 
     /** A proxy slows each call for each column. Outside of a branch, only rows that can be changed are worth that. */
@@ -231,7 +299,8 @@ final class ConnectionHandle {
             if (autoCommit == (Boolean) args[0]) return true;
             autoCommit = (Boolean) args[0];
         }
-        hasUncommittedStatement = hasUncommittedChange = false;
+        hasUncommittedStatement = false;
+        writes().forget(this);
         return true;
     }
 
@@ -239,7 +308,7 @@ final class ConnectionHandle {
         TxcTransaction tx = manager.current();
         JoinedCall served = tx == null ? manager.served() : tx.within;
         if (call != null && call == served && !held.tx.isOver()) {
-            call.beforeStatement(held, tx);
+            if (tx != null && tx.isOver()) throw tx.over();
             return;
         }
         if (held == null && served != null && !isOfReplica) {

@@ -83,6 +83,7 @@ final class EnlistingDataSource implements DataSource {
     private LocalConnection localConnection(TxcTransaction tx) throws SQLException {
         LocalConnection own = tx.localConnection(pool), main = tx.mainConnection();
         if (own != null) return own;
+        if (tx.confinement != null) return hold(tx, true);
         if (tx.isLocal() && tx.options.readOnly()) return hold(tx, main != null);
         if (isReplica) return hold(tx, true);
         if (main == null) return hold(tx, false);
@@ -196,8 +197,8 @@ final class EnlistingDataSource implements DataSource {
     private JdbcBranch newBranch(TxcTransaction tx, Connection connection) throws SQLException {
         String product = connection.getMetaData().getDatabaseProductName();
         return switch (product) {
-            case "PostgreSQL" -> new PostgresBranch(tx, pool, connection);
-            case "MariaDB", "MySQL" -> new MariaDbBranch(tx, pool, connection);
+            case "PostgreSQL" -> new PostgresBranch(tx, rm, pool, connection);
+            case "MariaDB", "MySQL" -> new MariaDbBranch(tx, rm, pool, connection);
             default -> throw new SQLFeatureNotSupportedException("the pool of " + rm + " leads to " + product
                     + ", but dataSource() is for PostgreSQL, MariaDB and MySQL: enlist an XA resource instead");
         };

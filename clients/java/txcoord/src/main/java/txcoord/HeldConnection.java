@@ -26,6 +26,7 @@ abstract class HeldConnection {
             LATE_SET_TRANSACTION = 1568;
 
     final TxcTransaction tx;
+    final String rm;
     final DataSource pool;
     final Connection connection;
     final ReentrantLock lock = new ReentrantLock();
@@ -44,9 +45,10 @@ abstract class HeldConnection {
     /** The connection is known to have at least this level. */
     private Isolation provenLevel = Isolation.DEFAULT;
 
-    HeldConnection(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
+    HeldConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
         hadAutoCommit = connection.getAutoCommit();
         this.tx = tx;
+        this.rm = rm;
         this.pool = pool;
         this.connection = connection;
     }
@@ -117,6 +119,9 @@ abstract class HeldConnection {
             return stop(failure);
         }
 
+        if (tx.confinement != null && ReadOnlyGuard.isRefusal(failure)) {
+            return stop(tx.confinement.refuseWrite(failure));
+        }
         if ("25006".equals(state) && isReadOnly()) {
             Libtxcoord.markLasting(failure, "the transaction is read-only, so another try would fail, too");
         } else if ("25006".equals(state) || number == READ_ONLY_SERVER) {
@@ -129,8 +134,8 @@ abstract class HeldConnection {
     }
 
     private boolean rollsBackOnTimeOut() {
-        try (Statement statement = driverOf(connection).createStatement()) {
-            return !JdbcBranch.lastRow(statement, "SELECT @@innodb_rollback_on_timeout + 0").equals(List.of("0"));
+        try {
+            return !ask(connection, "SELECT @@innodb_rollback_on_timeout + 0").equals(List.of("0"));
         } catch (SQLException e) {
             return true; // The connection is lost, with the same result.
         }
@@ -181,7 +186,12 @@ abstract class HeldConnection {
     }
 
     final void closeHandles() {
-        for (ConnectionHandle handle : List.copyOf(handles)) handle.close();
+        lock.lock();
+        try {
+            for (ConnectionHandle handle : List.copyOf(handles)) handle.close();
+        } finally {
+            lock.unlock();
+        }
     }
 
     /**
@@ -227,6 +237,13 @@ abstract class HeldConnection {
             }
         }
         return pooled;
+    }
+
+    /** Runs SQL of the manager's own, and returns the first row of its last result. */
+    static List<String> ask(Connection pooled, String sql) throws SQLException {
+        try (Statement statement = driverOf(pooled).createStatement()) {
+            return JdbcBranch.lastRow(statement, sql);
+        }
     }
 
     private static List<Class<?>> present(String... names) {

@@ -20,13 +20,27 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
     volatile SQLException unknownFailure;
     /** The server has answered the latest step. */
     volatile boolean hasAnswered;
+    /** Only a called service uses it. The lock guards it. */
+    final WriteWatch writes = new WriteWatch(this);
 
-    JdbcBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
-        super(tx, pool, connection);
+    JdbcBranch(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
+        super(tx, rm, pool, connection);
     }
 
     /** Runs a step of the library. An error of the server is a reply, and any other failure an exception. */
     abstract Reply execute(Step step) throws SQLException;
+
+    /** Returns a number that grows with each write. isUsed: the program has run a statement on this branch. */
+    abstract long countWrites(boolean isUsed) throws SQLException;
+
+    final boolean hasWritten(Object transaction) throws SQLException {
+        lock.lock();
+        try {
+            return writes.hasWritten(transaction);
+        } finally {
+            lock.unlock();
+        }
+    }
 
     /** Makes the connection ready for the program. The library has just begun the branch. */
     void begun() throws SQLException {}

@@ -35,13 +35,13 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.function.ToIntFunction;
+import java.util.function.UnaryOperator;
 import javax.transaction.xa.Xid;
 
 /** All calls of the C library. */
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
-    private static final int ENOTA = -5;
     /** The places of some fields in txc_tx_options_t, counted in integers. */
     private static final int NAME = 6, TRACEPARENT = 8, INDEPENDENT_CALLS = 17;
     /** TXC_DEFAULT_WAIT, as a signed number. */
@@ -98,14 +98,15 @@ final class Libtxcoord {
         int txc_client_fd(MemorySegment client);
         MemorySegment txc_client_ready(MemorySegment client);
         MemorySegment txc_tx_join_sized(MemorySegment client, String ticket, MemorySegment options, long size);
-        int txc_tx_export(MemorySegment tx, MemorySegment ticket);
-        int txc_tx_reattach(MemorySegment tx, String receipt);
-        int txc_tx_drop(MemorySegment tx, String ticket);
-        int txc_tx_forbid_writes(MemorySegment tx, String reason);
+        int txc_tx_begin_request(MemorySegment tx, String method, String url, byte[] body, long size, String name,
+                String optional, String idempotencyKey, MemorySegment ticket);
+        int txc_tx_take_response(MemorySegment tx, String ticket, int status, String receipt);
+        int txc_tx_check_savepoints(MemorySegment tx, String scope, String sql);
+        int txc_tx_respond(MemorySegment tx, String method, int status, MemorySegment failure);
+        int txc_response_status(int status, int code);
         int txc_tx_is_rollback_only(MemorySegment tx);
         int txc_tx_isolation(MemorySegment tx);
         MemorySegment txc_tx_timings(MemorySegment tx);
-        int txc_tx_enlist_failed(MemorySegment tx, String rm, MemorySegment cause);
         int txc_tx_detach_start(MemorySegment tx);
         int txc_tx_detach(MemorySegment tx, MemorySegment receipt);
         int txc_tx_has_ended(MemorySegment tx);
@@ -169,8 +170,7 @@ final class Libtxcoord {
                 if (tx != null) return new Tx(tx, poller, call);
             }
             NativeError error = C.txc_last_error();
-            if (error.code() != EINVAL && error.code() != ENOTA) throw exception(error);
-            throw new JoinedCall.TicketException(error.text(), error.code() == ENOTA);
+            throw new JoinedCall.TicketException(error.text(), responseStatus(0, error.code()));
         }
 
         int outcome(String gtrid) {
@@ -225,32 +225,38 @@ final class Libtxcoord {
             throw exception(C.txc_tx_error(tx));
         }
 
-        String export() throws SQLException {
-            String ticket = take(place -> C.txc_tx_export(tx, place));
+        String beginRequest(String method, String url, byte[] body, UnaryOperator<String> header) throws SQLException {
+            String ticket = take(place -> C.txc_tx_begin_request(tx, method, url, body, body == null ? 0 : body.length,
+                    header.apply(JoinedCall.CALL_HEADER), header.apply(JoinedCall.OPTIONAL_HEADER),
+                    header.apply("Idempotency-Key"), place));
             if (ticket == null) throw exception(C.txc_tx_error(tx));
             return ticket;
         }
 
-        void reattach(String receipt) throws SQLException {
-            if (C.txc_tx_reattach(tx, receipt) != OK) throw exception(C.txc_tx_error(tx));
+        Void takeResponse(String ticket, int status, String receipt) throws SQLException {
+            return check(C.txc_tx_take_response(tx, ticket, status, receipt));
         }
 
-        void drop(String ticket) throws SQLException {
-            if (C.txc_tx_drop(tx, ticket) != OK) throw exception(C.txc_tx_error(tx));
+        Void checkSavepoints(String scope, String sql) throws SQLException {
+            return check(C.txc_tx_check_savepoints(tx, scope, sql));
+        }
+
+        private Void check(int code) throws SQLException {
+            if (code != OK) throw exception(C.txc_tx_error(tx));
+            return null;
         }
 
         boolean isRollbackOnly() {
             return C.txc_tx_is_rollback_only(tx) != 0;
         }
 
-        void forbidWrites(String reason) {
-            C.txc_tx_forbid_writes(tx, reason);
-        }
-
-        /** Gives the rollback a reason after which the caller of this service may try again. */
-        void failTemporarily(String rm, String reason) {
+        /** The failure can be null. Its SQLSTATE tells the caller of this service whether it may try again. */
+        int respond(String method, int status, Throwable failure) {
+            if (failure == null) return C.txc_tx_respond(tx, method, status, null);
+            String state = TxcTransactionManager.isRetryable(failure) ? "40001" : null;
+            String text = shorten(failure instanceof SQLException ? failure.getMessage() : failure.toString());
             try (Arena arena = Arena.ofConfined()) {
-                C.txc_tx_enlist_failed(tx, rm, new NativeError(OK, 0, "40001", null, shorten(reason)).write(arena));
+                return C.txc_tx_respond(tx, method, status, new NativeError(ERM, 0, state, null, text).write(arena));
             }
         }
 
@@ -404,6 +410,16 @@ final class Libtxcoord {
     /** Tells isRetryable that a driver's error would come again. The error keeps its class. */
     static void markLasting(SQLException failure, String why) {
         failure.addSuppressed(new LastingException(why, null, 0));
+    }
+
+    /** Returns an error after which another try would not help, whatever its cause is. The cause can be null. */
+    static SQLException refusal(String text, SQLException cause) {
+        if (cause != null) markLasting(cause, "txcoord has made the connection read-only");
+        return (SQLException) new LastingException(text, "25000", 0).initCause(cause);
+    }
+
+    static int responseStatus(int status, int code) {
+        return C.txc_response_status(status, code);
     }
 
     static SQLException closedByProgram() {

@@ -5,10 +5,8 @@ import java.sql.Connection;
 import java.sql.DatabaseMetaData;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
-import java.sql.Statement;
 import java.util.ArrayDeque;
 import java.util.Deque;
-import java.util.List;
 import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import txcoord.TransactionOptions.Isolation;
@@ -31,7 +29,6 @@ final class LocalConnection extends HeldConnection {
         void run() throws SQLException;
     }
 
-    final String rm;
     private final boolean setsReadOnly;
     /** Null with another driver. */
     private final Pgjdbc pgjdbc;
@@ -41,8 +38,7 @@ final class LocalConnection extends HeldConnection {
 
     LocalConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection, boolean setsReadOnly)
             throws SQLException {
-        super(tx, pool, connection);
-        this.rm = rm;
+        super(tx, rm, pool, connection);
         this.setsReadOnly = setsReadOnly;
         Connection driver = driverOf(connection);
         pgjdbc = driver.getClass().getName().equals("org.postgresql.jdbc.PgConnection") ? new Pgjdbc(driver) : null;
@@ -60,7 +56,10 @@ final class LocalConnection extends HeldConnection {
             connection.setAutoCommit(false);
             undos.push(() -> connection.setAutoCommit(true));
         }
-        if (level != Isolation.DEFAULT && pgjdbc != null) pgjdbc.begin(level);
+        // setTransactionIsolation would set the session's level, and behind a pooler the transaction can get another.
+        if (level != Isolation.DEFAULT && pgjdbc != null) {
+            pgjdbc.setTransaction("ISOLATION LEVEL " + level.name().replace('_', ' '));
+        }
         if (isReader) forbidWrites();
     }
 
@@ -86,23 +85,15 @@ final class LocalConnection extends HeldConnection {
         DatabaseMetaData server = connection.getMetaData();
         switch (server.getDatabaseProductName()) {
             // Until its first query, a transaction of PostgreSQL could switch back to READ WRITE.
-            case "PostgreSQL" -> run("SET TRANSACTION READ ONLY; SELECT 1");
-            // The whole session must be read-only, because a statement such as TRUNCATE ends the transaction.
+            case "PostgreSQL" -> ask(connection, "SET TRANSACTION READ ONLY; SELECT 1");
             case "MariaDB", "MySQL" -> {
-                boolean isMariaDb = server.getDatabaseProductVersion().contains("MariaDB");
-                String former = run(isMariaDb ? "SELECT @@tx_read_only" : "SELECT @@transaction_read_only").get(0);
-                run("SET SESSION TRANSACTION READ ONLY");
-                if (former.equals("0")) undos.push(() -> run("SET SESSION TRANSACTION READ WRITE"));
-                run("START TRANSACTION READ ONLY");
+                ReadOnlyGuard guard = new ReadOnlyGuard(connection);
+                guard.forbidInSession();
+                undos.push(guard::lift);
+                ask(connection, "START TRANSACTION READ ONLY");
             }
             default -> throw new SQLFeatureNotSupportedException("txcoord cannot make " + rm + " refuse writes, "
                     + "because it is " + server.getDatabaseProductName() + ": read it in a transaction of its own");
-        }
-    }
-
-    private List<String> run(String sql) throws SQLException {
-        try (Statement statement = driverOf(connection).createStatement()) {
-            return JdbcBranch.lastRow(statement, sql);
         }
     }
 

@@ -4,8 +4,10 @@ package txcoord;
 import java.lang.reflect.Field;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
+import java.sql.Savepoint;
 import java.sql.Statement;
 import java.util.Collections;
 import java.util.List;
@@ -30,9 +32,10 @@ final class MariaDbBranch extends JdbcBranch {
 
     private final Connection driver;
     private final Facts facts;
+    private int savepoints;
 
-    MariaDbBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
-        super(tx, pool, connection);
+    MariaDbBranch(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
+        super(tx, rm, pool, connection);
         driver = driverOf(connection);
         if (!CHECKED.contains(driver)) refuseReconnects(connection);
         CHECKED.add(driver);
@@ -84,6 +87,42 @@ final class MariaDbBranch extends JdbcBranch {
     @Override
     public Facts facts() {
         return facts;
+    }
+
+    /** Runs one of JDBC's three methods for savepoints, which MariaDB's driver 4 refuses in autocommit mode. */
+    Savepoint runSavepointMethod(String method, Object argument) throws SQLException {
+        Savepoint savepoint = switch (argument) {
+            case null -> new OwnSavepoint("txcoord_" + ++savepoints);
+            case Savepoint given -> given;
+            default -> new OwnSavepoint((String) argument);
+        };
+        String verb = switch (method) {
+            case "rollback" -> "ROLLBACK TO";
+            case "releaseSavepoint" -> "RELEASE SAVEPOINT";
+            default -> "SAVEPOINT";
+        };
+        ask(driver, verb + " `" + savepoint.getSavepointName().replace("`", "``") + "`");
+        return savepoint;
+    }
+
+    private record OwnSavepoint(String getSavepointName) implements Savepoint {
+        @Override
+        public int getSavepointId() throws SQLException {
+            throw new SQLException("this savepoint has a name, and no id");
+        }
+    }
+
+    /** These counters include the statements of routines. MySQL's counters of rows would include those of a sort. */
+    @Override
+    long countWrites(boolean isUsed) throws SQLException {
+        long count = 0;
+        try (Statement statement = driver.createStatement(); ResultSet rows = statement.executeQuery("""
+                SHOW SESSION STATUS WHERE Variable_name IN ('Com_insert', 'Com_insert_select', 'Com_update',
+                    'Com_update_multi', 'Com_delete', 'Com_delete_multi', 'Com_replace', 'Com_replace_select',
+                    'Com_load')""")) {
+            while (rows.next()) count += rows.getLong(2);
+        }
+        return count;
     }
 
     @Override

@@ -7,7 +7,6 @@ import java.sql.Statement;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.TransactionState;
 import org.postgresql.jdbc.AutoSave;
-import txcoord.TransactionOptions.Isolation;
 
 /** What the manager needs of pgjdbc beyond JDBC. Only a program that has this driver loads the class. */
 final class Pgjdbc {
@@ -17,15 +16,12 @@ final class Pgjdbc {
         this.driver = (BaseConnection) driver;
     }
 
-    /**
-     * Begins the transaction with a level. setTransactionIsolation would set that of the session, and behind a pooler
-     * the transaction can then get another session. The server refuses this statement inside of a savepoint.
-     */
-    void begin(Isolation level) throws SQLException {
+    /** Runs SET TRANSACTION. Inside of a savepoint, the server would refuse or later undo that statement. */
+    void setTransaction(String mode) throws SQLException {
         AutoSave former = driver.getAutosave();
         driver.setAutosave(AutoSave.NEVER);
         try (Statement statement = driver.createStatement()) {
-            statement.execute("SET TRANSACTION ISOLATION LEVEL " + level.name().replace('_', ' '));
+            statement.execute("SET TRANSACTION " + mode);
         } finally {
             driver.setAutosave(former);
         }

@@ -44,8 +44,8 @@ final class PostgresBranch extends JdbcBranch {
     /** The result of unwrap, or null. */
     private ConnectionHandle unwrapped;
 
-    PostgresBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
-        super(tx, pool, connection);
+    PostgresBranch(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
+        super(tx, rm, pool, connection);
         if (!connection.isWrapperFor(BaseConnection.class)) {
             throw new SQLFeatureNotSupportedException("this connection to PostgreSQL cannot be unwrapped to pgjdbc's: "
                     + "use pgjdbc, load it with the same class loader as txcoord, and let the pool allow unwrap()");
@@ -99,6 +99,18 @@ final class PostgresBranch extends JdbcBranch {
         if (ending == null) return;
         throw stop(new SQLException("the program's own " + ending + " is refused inside of the global transaction " + tx
                 + ", which rolls back: remove that statement, and let the manager end the transaction", "2D000"));
+    }
+
+    /** A transaction gets its id with its first write. After a failed statement it cannot write, nor answer. */
+    @Override
+    long countWrites(boolean isUsed) throws SQLException {
+        if (!isUsed || driver.getTransactionState() == TransactionState.FAILED) return 0;
+        return Long.parseLong(ask(driver, """
+                SELECT CASE WHEN pg_catalog.pg_current_xact_id_if_assigned() IS NULL THEN 0 ELSE (
+                    SELECT 1 + pg_catalog.sum(pg_catalog.pg_stat_get_xact_tuples_inserted(oid)
+                        + pg_catalog.pg_stat_get_xact_tuples_updated(oid)
+                        + pg_catalog.pg_stat_get_xact_tuples_deleted(oid))
+                    FROM pg_catalog.pg_class WHERE relkind = 'r') END""").getFirst());
     }
 
     private boolean hasLeftBranch() {

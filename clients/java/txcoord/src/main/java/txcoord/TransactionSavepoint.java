@@ -6,15 +6,19 @@ import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * A savepoint in all databases of a transaction, also in those that it first uses later. Only the transaction's thread
  * may use it. See {@link TxcTransactionManager#setSavepoint}.
  */
 public final class TransactionSavepoint {
+    private static final AtomicLong NUMBERS = new AtomicLong();
+
     /** They differ in a called service, whose connections belong to its part. */
     private final TxcTransaction tx, owner;
     private final Map<HeldConnection, Savepoint> parts = new HashMap<>();
+    private final long number = NUMBERS.incrementAndGet();
 
     TransactionSavepoint(TxcTransaction tx, TxcTransaction owner) {
         this.tx = tx;
@@ -59,5 +63,10 @@ public final class TransactionSavepoint {
                 connection.releaseSavepoint(part.getValue());
             }
         }
+    }
+
+    @Override
+    public String toString() {
+        return "savepoint " + number;
     }
 }

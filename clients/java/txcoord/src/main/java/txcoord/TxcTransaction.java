@@ -27,11 +27,14 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 import javax.transaction.xa.XAException;
@@ -59,6 +62,7 @@ final class TxcTransaction implements Transaction {
     private static final System.Logger LOG = System.getLogger("txcoord");
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong LOCAL_NUMBERS = new AtomicLong();
+    private static final long HELPER_WAIT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     final ReentrantLock lock = new ReentrantLock();
     final TxcTransactionManager manager;
@@ -67,7 +71,10 @@ final class TxcTransaction implements Transaction {
     /** The number of threads that are associated with this transaction. */
     final AtomicInteger threads = new AtomicInteger();
 
-    final OutgoingCalls calls = new OutgoingCalls(this);
+    /** The threads that have made calls for this transaction, and are still in its context. */
+    final Set<Thread> helpers = ConcurrentHashMap.newKeySet();
+    /** Null, or the context in which this transaction has begun, and which forbids writes. It is then a local one. */
+    final TransactionContext confinement;
     /** Null unless this is one of the own transactions of a called service. */
     final JoinedCall within;
     /** The strongest level that was asked for after the connections had got theirs. Each statement checks it. */
@@ -87,8 +94,7 @@ final class TxcTransaction implements Transaction {
     private LocalConnection main;
     /** The open savepoints, oldest first. */
     private final List<TransactionSavepoint> savepoints = new ArrayList<>();
-    /** The savepoints that were open during a call of another service. */
-    private List<TransactionSavepoint> beforeCall = List.of();
+    private volatile boolean hasCalled;
     /** These actions run when the connections are back in their pools. */
     private final List<Runnable> afterRelease = new ArrayList<>();
     private final List<Synchronization> ordinary = new ArrayList<>(), interposed = new ArrayList<>();
@@ -102,8 +108,9 @@ final class TxcTransaction implements Transaction {
 
     /** Without a client, the transaction is local. Only then can the seconds be 0, for no time-out. */
     TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options,
-            JoinedCall joined) throws SQLException {
+            JoinedCall joined, TransactionContext confinement) throws SQLException {
         this.manager = manager;
+        this.confinement = confinement;
         this.options = options;
         within = client == null ? manager.served() : null;
         requiredLevel = within == null ? Isolation.DEFAULT : options.isolation();
@@ -135,6 +142,11 @@ final class TxcTransaction implements Transaction {
     /** Returns null for a local transaction, and before the end. */
     Timings timings() {
         return tx == null ? null : tx.timings;
+    }
+
+    /** Returns the outcome of a transaction that has ended, as a code of the library. */
+    int code() {
+        return outcome.code();
     }
 
     void noteEnlistment(String rm, Instant start) {
@@ -262,7 +274,7 @@ final class TxcTransaction implements Transaction {
         try {
             if (isOver()) throw over();
             if (!isReader && main != null) throw refuseAsLocal("a second connection, to " + local.rm);
-            if (isSerializable() && isReader) {
+            if (isSerializable() && isReader && confinement == null) {
                 throw new SQLException("a serializable transaction cannot read " + local.rm + " on a separate "
                         + "connection: begin it with @GlobalTransactional, and use no replica in it", "25000");
             }
@@ -304,6 +316,7 @@ final class TxcTransaction implements Transaction {
             if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
             TransactionSavepoint savepoint = new TransactionSavepoint(this, owner);
             for (HeldConnection held : connections) savepoint.add(held);
+            checkSavepoint("JTA", "SAVEPOINT", savepoint);
             savepoints.add(savepoint);
             return savepoint;
         } finally {
@@ -318,11 +331,7 @@ final class TxcTransaction implements Transaction {
             int index = savepoints.indexOf(savepoint);
             if (index < 0) throw new SQLException("this savepoint has already ended", "3B001");
             savepoints.subList(isRelease ? index : index + 1, savepoints.size()).clear();
-            if (!isRelease && beforeCall.contains(savepoint)) {
-                var e = new SQLException("a savepoint cannot undo the call of a service: roll back " + this, "0A000");
-                setRollbackOnly(e);
-                throw e;
-            }
+            checkSavepoint("JTA", isRelease ? "RELEASE" : "ROLLBACK TO", savepoint);
             if (!isRelease && branches.values().stream().anyMatch(XaBranch.class::isInstance)) {
                 throw new SQLException(this + " has an XA resource, such as a broker, which cannot roll back to a "
                         + "savepoint: use a transaction of its own for the inner work", "0A000");
@@ -451,52 +460,84 @@ final class TxcTransaction implements Transaction {
 
     // --- calls of other services
 
-    String export() throws SQLException {
+    interface LibraryCall<T> {
+        T apply(Libtxcoord.Tx library) throws SQLException;
+    }
+
+    /** Uses the handle of a global transaction that has no outcome yet. The thread must hold no connection's lock. */
+    <T> T withLibrary(LibraryCall<T> call) throws SQLException {
         lock.lock();
         try {
-            if (isLocal()) throw refuseAsLocal("another service");
+            if (outcome != null) throw new SQLException(this + " has ended, so it takes no more calls: let it wait "
+                    + "for them, or call the service inside of alone()", "25000", rollbackCause.get());
+            return call.apply(tx);
+        } catch (SQLException e) {
+            if (outcome == null && tx.isRollbackOnly()) setRollbackOnly(e); // Otherwise the call can be repeated.
+            throw e;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    OutgoingCall beginCall(LibraryCall<String> makeTicket) throws SQLException {
+        if (isLocal()) throw refuseAsLocal("another service");
+        return new OutgoingCall(this, withLibrary(library -> {
             if (isOver()) throw over();
             if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
-            beforeCall = List.copyOf(savepoints);
-            return tx.export();
+            hasCalled = true;
+            if (manager.hasEntered(this)) helpers.add(Thread.currentThread());
+            return makeTicket.apply(library);
+        }));
+    }
+
+    /** True if the library must see the savepoints, which is needless before the first call. */
+    boolean watchesSavepoints() {
+        return hasCalled && !isOver();
+    }
+
+    /** See txc_tx_check_savepoints(3). */
+    void checkSavepoints(String scope, String sql) throws SQLException {
+        if (watchesSavepoints()) withLibrary(library -> library.checkSavepoints(scope, sql));
+    }
+
+    /** Does the same for a savepoint without SQL of its own. Its text is its name. */
+    void checkSavepoint(String scope, String verb, Object savepoint) throws SQLException {
+        if (hasCalled) checkSavepoints(scope, verb + " \"" + savepoint.toString().replace("\"", "\"\"") + "\"");
+    }
+
+    /** Closes the connections that a called service has left open, which shows changes without a commit. */
+    void closeHandles() {
+        lock.lock();
+        try {
+            connections.forEach(HeldConnection::closeHandles);
         } finally {
             lock.unlock();
         }
     }
 
-    void reattach(String receipt) throws SQLException {
+    /** True if one of the own transactions of this part has written. */
+    boolean hasWritten(TxcTransaction own) throws SQLException {
         lock.lock();
         try {
-            if (isLocal()) throw refuseAsLocal("another service");
-            if (outcome != null) throw over();
-            tx.reattach(receipt);
-        } catch (SQLException e) {
-            if (outcome == null && !isLocal() && tx.isRollbackOnly()) setRollbackOnly(e); // Else it can be dropped.
-            throw e;
+            for (HeldConnection held : connections) {
+                if (!isOver() && held instanceof JdbcBranch branch && branch.hasWritten(own)) return true;
+            }
+            return false;
         } finally {
             lock.unlock();
         }
     }
 
-    void drop(String ticket) throws SQLException {
-        lock.lock();
-        try {
-            if (outcome != null) throw over();
-            tx.drop(ticket);
-        } catch (SQLException e) {
-            setRollbackOnly(e);
-            throw e;
-        } finally {
-            lock.unlock();
-        }
-    }
-
-    void forbidWrites(String reason) {
-        lock.lock();
-        try {
-            if (outcome == null) tx.forbidWrites(reason);
-        } finally {
-            lock.unlock();
+    /**
+     * The further calls of a helper would be refused, and only half of its work would commit. A task that has delivered
+     * its result needs a moment to leave the context.
+     */
+    private void awaitHelpers() {
+        helpers.remove(Thread.currentThread());
+        for (long start = System.nanoTime(); !helpers.isEmpty() && isActive(); LockSupport.parkNanos(100_000)) {
+            if (System.nanoTime() - start < HELPER_WAIT_NANOS) continue;
+            setRollbackOnly(new IllegalStateException("a task that has called a service for this transaction is still "
+                    + "running: wait for it before the commit"));
         }
     }
 
@@ -504,6 +545,7 @@ final class TxcTransaction implements Transaction {
 
     @Override
     public void commit() throws RollbackException, HeuristicMixedException, SystemException {
+        awaitHelpers();
         lock.lock();
         try {
             checkCanEnd();
@@ -613,16 +655,15 @@ final class TxcTransaction implements Transaction {
 
     /** The release rolls back each local connection that has not committed. */
     private Libtxcoord.Outcome endLocal(boolean commit) {
-        if (within != null) within.ended(this, commit, rollbackCause.get());
+        SQLException refusal = within == null ? null : within.ended(this, commit, rollbackCause.get());
+        if (commit && refusal != null) return new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, refusal);
         if (commit && main != null) return main.commit();
         return new Libtxcoord.Outcome(commit ? Libtxcoord.OK : Libtxcoord.ROLLED_BACK, null);
     }
 
     private Libtxcoord.Outcome endGlobal(boolean commit) {
         Throwable cause = rollbackCause.get();
-        if (!commit && joined() != null && !branches.isEmpty() && TxcTransactionManager.isRetryable(cause)) {
-            tx.failTemporarily(branches.keySet().iterator().next(), cause.getMessage());
-        }
+        if (!commit && joined() != null && cause != null) tx.respond(null, 500, cause);
         Libtxcoord.Outcome result = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
         // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
         // The codes below OK are errors.
@@ -679,8 +720,9 @@ final class TxcTransaction implements Transaction {
 
     /** Returns the error for a resource that a local transaction cannot have, and leaves only a rollback. */
     SQLException refuseAsLocal(String resource) {
-        SQLException e = new SQLException("a local transaction cannot use " + resource + ", and must now roll back: "
-                + "put @GlobalTransactional on the method that begins the transaction", "25000");
+        SQLException e = confinement != null ? confinement.refuseWrite(null)
+                : new SQLException("a local transaction cannot use " + resource + ", and must now roll back: "
+                        + "put @GlobalTransactional on the method that begins the transaction", "25000");
         setRollbackOnly(e);
         return e;
     }

@@ -29,6 +29,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.ReadWriteLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
+import java.util.function.BooleanSupplier;
 import javax.sql.DataSource;
 import javax.transaction.xa.XAResource;
 
@@ -53,6 +54,11 @@ public final class TxcTransactionManager
 
     private final ThreadLocal<TxcTransaction> current = new ThreadLocal<>();
     private final ThreadLocal<JoinedCall> served = new ThreadLocal<>();
+    /** The context that the thread has entered. Threads do not inherit it, because those of a pool serve many. */
+    private final ThreadLocal<TransactionContext> entered = new ThreadLocal<>();
+    private final TransactionContext aloneContext = new TransactionContext(this, null, true, null);
+    private volatile BooleanSupplier isJob = () -> false;
+    private volatile boolean expectsCalls;
     /** In seconds; 0 is the default. */
     private final ThreadLocal<Integer> timeout = ThreadLocal.withInitial(() -> 0);
     /** The transactions that have no outcome yet. */
@@ -204,7 +210,7 @@ public final class TxcTransactionManager
      */
     public void begin(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
-        if (served() != null) {
+        if (served() != null || confinement() != null) {
             beginLocal(options);
             return;
         }
@@ -225,23 +231,42 @@ public final class TxcTransactionManager
     public void beginLocal(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         checkOpen();
-        associate(open(null, timeout.get(), options, null));
-        if (served() != null) served().begun(current());
+        associate(open(null, timeout.get(), options, null, confinement()));
+    }
+
+    /**
+     * Declares that this program serves calls. A thread without a transaction context could then be working for a
+     * caller, so its writes on the pools of {@link #dataSource} are refused. Run jobs and other requests
+     * {@link #alone}.
+     */
+    public void expectCalls() {
+        expectsCalls = true;
+    }
+
+    /**
+     * Lets a framework tell which threads run {@link #alone}, although they have entered no context.
+     *
+     * @param isJob runs in such a thread before its statements and calls; true for a scheduled job, for example
+     */
+    public void recognizeJobs(BooleanSupplier isJob) {
+        this.isJob = Objects.requireNonNull(isJob);
     }
 
     /**
      * Lets the thread work in the transaction of a caller, until the end of the call (doc/guide/propagation.md). The
      * thread can still begin and end transactions as usual, but none of them commits without the caller.
      *
-     * @param ticket the text of the caller's {@link OutgoingCalls.Call#ticket}; null is refused
+     * @param ticket the text of the caller's {@link OutgoingCall#ticket}; null is refused
      * @param options the isolation level and the access mode of the whole call; the others have no effect
-     * @return the call, which the thread must prepare or fail
-     * @throws NotSupportedException if the thread already has a transaction, or serves a call
+     * @return the call, which the thread must end with {@link JoinedCall#respond}
+     * @throws NotSupportedException if the thread already has a transaction or serves a call, or before
+     *     {@link #expectCalls}
      * @throws SystemException with a {@link JoinedCall.TicketException} as its cause, if the ticket is refused
      */
     public JoinedCall join(String ticket, TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         if (isServing()) throw new NotSupportedException("this thread already serves a call: end that first");
+        if (!expectsCalls) throw new NotSupportedException("call expectCalls() at the start of a program that joins");
         JoinedCall call = new JoinedCall(ticket);
         call.part = newTransaction(timeout.get(), options, call);
         served.set(call);
@@ -257,10 +282,13 @@ public final class TxcTransactionManager
      */
     public void beginAlone() throws NotSupportedException, SystemException {
         JoinedCall call = served();
+        TransactionContext former = entered.get();
         served.remove();
+        entered.set(aloneContext);
         try {
             beginLocal(TransactionOptions.DEFAULT);
         } finally {
+            entered.set(former);
             served.set(call);
         }
     }
@@ -282,24 +310,35 @@ public final class TxcTransactionManager
     public <T> T alone(Callable<T> work) throws Exception {
         JoinedCall call = served();
         TxcTransaction suspended = associate(null);
+        TransactionContext former = entered.get();
         served.remove();
+        entered.set(aloneContext);
         try {
             return work.call();
         } finally {
+            entered.set(former);
             served.set(call);
             associate(suspended);
         }
     }
 
-    /** {@return the calls of the thread's transaction, or of the call that it serves; null if it has neither} */
-    public OutgoingCalls calls() {
+    /** {@return the context of the thread's present work, with which that thread or another one calls services} */
+    public TransactionContext context() {
         TxcTransaction tx = isServing() ? served().part : current();
-        return tx == null ? null : tx.calls;
+        TransactionContext present = entered.get();
+        if (tx != null && tx.confinement == null) return new TransactionContext(this, tx, tx.isLocal(), present);
+        return present != null ? present.again() : new TransactionContext(this, null, isJob.getAsBoolean(), null);
+    }
+
+    /** {@return the context of work that belongs to no transaction, such as a job or a request without a ticket} */
+    public TransactionContext aloneContext() {
+        return aloneContext;
     }
 
     /** {@return true if the thread has a local transaction, which commits by itself} */
     public boolean isLocal() {
-        return current() != null && current().isLocal() && current().within == null;
+        TxcTransaction tx = current();
+        return tx != null && tx.isLocal() && tx.within == null && tx.confinement == null;
     }
 
     /**
@@ -507,6 +546,30 @@ public final class TxcTransactionManager
         return served.get();
     }
 
+    boolean expectsCalls() {
+        return expectsCalls;
+    }
+
+    /** For a thread without a transaction: returns its context if that forbids writes, and otherwise null. */
+    TransactionContext confinement() {
+        if (isServing() || !expectsCalls && entered.get() == null) return null;
+        TransactionContext context = entered.get() != null ? entered.get() : context();
+        return context.forbidsWrites() ? context : null;
+    }
+
+    /** Replaces the context that the thread has entered, and returns the previous one. Both can be null. */
+    TransactionContext enter(TransactionContext context) {
+        TransactionContext previous = entered.get();
+        entered.set(context);
+        TxcTransaction left = previous == null ? null : previous.global();
+        if (left != null && !hasEntered(left)) left.helpers.remove(Thread.currentThread());
+        return previous;
+    }
+
+    boolean hasEntered(TxcTransaction tx) {
+        return entered.get() != null && entered.get().global() == tx;
+    }
+
     /** Makes the part the thread's transaction, so that the thread can end it. */
     void endServing(TxcTransaction part) {
         served.remove();
@@ -522,16 +585,17 @@ public final class TxcTransactionManager
             throws SystemException {
         clientLock.readLock().lock();
         try {
-            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options, joined);
+            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options, joined, null);
         } finally {
             clientLock.readLock().unlock();
         }
     }
 
-    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options, JoinedCall joined)
-            throws SystemException {
+    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options, JoinedCall joined,
+            TransactionContext confinement) throws SystemException {
         try {
-            TxcTransaction tx = new TxcTransaction(this, client, seconds, options, joined);
+            TxcTransaction tx = new TxcTransaction(this, client, seconds, options, joined, confinement);
+            if (tx.within != null) tx.within.begun(tx);
             open.add(tx);
             return tx;
         } catch (SQLException e) {

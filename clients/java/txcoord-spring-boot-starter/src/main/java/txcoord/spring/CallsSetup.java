@@ -1,25 +1,40 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
+import jakarta.servlet.DispatcherType;
+import jakarta.servlet.Filter;
 import java.util.List;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
+import org.springframework.boot.web.servlet.FilterRegistrationBean;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Lazy;
+import org.springframework.core.Ordered;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
+import txcoord.TransactionContext;
 import txcoord.TxcTransactionManager;
 
 /** The beans for calls between services, as far as the application has their libraries. */
 @Configuration(proxyBeanMethods = false)
 @ConditionalOnClass(name = "org.springframework.http.client.ClientHttpRequestInterceptor")
+@Import({ThreadsSetup.class, ThreadsSetup.ForMicrometer.class})
 class CallsSetup {
+    /** The thread that starts the application works for no caller. */
     @Bean
+    @Lazy(false)
     ServiceCalls txcoordServiceCalls(TxcTransactionManager txcoord, TxcoordProperties properties) {
+        if (properties.calls().areUsed()) {
+            txcoord.aloneContext().enter();
+            txcoord.recognizeJobs(ThreadsSetup::isJob);
+        }
+        if (properties.calls().areServed()) txcoord.expectCalls();
         return new ServiceCalls(txcoord, properties.calls().services());
     }
 
@@ -83,6 +98,24 @@ class CallsSetup {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
     static class ForServlets {
+        /** A request works for no caller until it joins. */
+        @Bean
+        FilterRegistrationBean<Filter> txcoordRequestFilter(TxcTransactionManager txcoord,
+                TxcoordProperties properties) {
+            var registration = new FilterRegistrationBean<Filter>((request, response, chain) -> {
+                TransactionContext former = txcoord.aloneContext().enter();
+                try {
+                    chain.doFilter(request, response);
+                } finally {
+                    former.restore();
+                }
+            });
+            registration.setDispatcherTypes(DispatcherType.REQUEST, DispatcherType.ASYNC, DispatcherType.ERROR);
+            registration.setOrder(Ordered.HIGHEST_PRECEDENCE);
+            registration.setEnabled(properties.calls().areUsed());
+            return registration;
+        }
+
         /** A filter without an order comes last, so Spring Security checks a request before it joins. */
         @Bean
         JoinFilter txcoordJoinFilter(TxcTransactionManager txcoord, TxcoordProperties properties, Resources resources) {

@@ -10,8 +10,8 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import txcoord.JoinedCall;
-import txcoord.OutgoingCalls;
+import org.springframework.http.HttpHeaders;
+import txcoord.OutgoingCall;
 
 /** Does the same as {@link ServiceCalls} for Feign. Spring Cloud gives this bean to each of its clients. */
 public final class FeignCalls implements Capability {
@@ -24,35 +24,33 @@ public final class FeignCalls implements Capability {
     @Override
     public Client enrich(Client client) {
         return (request, options) -> {
-            String method = request.httpMethod().name();
-            var described = new ServiceCalls.Request(method, URI.create(request.url()),
-                    ServiceCalls.Request.bodyOf(request.body()), header(request.headers(), JoinedCall.TICKET_HEADER),
-                    header(request.headers(), JoinedCall.OPTIONAL_HEADER));
-            try (OutgoingCalls.Call call = calls.begin(calls.present(), described)) {
+            byte[] body = request.body() == null ? new byte[0] : request.body();
+            try (OutgoingCall call = calls.begin(calls::context, request.httpMethod().name(), URI.create(request.url()),
+                    body, copy(request.headers()))) {
                 if (call == null) return client.execute(request, options);
 
-                Response response = client.execute(withTicket(request, call.ticket()), withoutRedirects(options));
-                String receipt = header(response.headers(), JoinedCall.RECEIPT_HEADER);
-                ServiceCalls.takeReceipt(call, method, response.status(), receipt, response::close);
-                return response;
+                try (Response response = client.execute(withTicket(request, call), withoutRedirects(options))) {
+                    byte[] answer = response.body() == null ? null : response.body().asInputStream().readAllBytes();
+                    ServiceCalls.end(call, response.status(), copy(response.headers()));
+                    return response.toBuilder().body(answer).build();
+                }
             }
         };
     }
 
-    private static String header(Map<String, Collection<String>> headers, String name) {
-        return headers.entrySet().stream().filter(header -> header.getKey().equalsIgnoreCase(name))
-                .flatMap(header -> header.getValue().stream()).findFirst().orElse(null);
+    private static HttpHeaders copy(Map<String, Collection<String>> from) {
+        HttpHeaders headers = new HttpHeaders();
+        from.forEach((name, values) -> headers.addAll(name, List.copyOf(values)));
+        return headers;
     }
 
-    private static Request withTicket(Request request, String ticket) {
-        var headers = new HashMap<>(request.headers());
-        headers.keySet().removeIf(JoinedCall.TICKET_HEADER::equalsIgnoreCase);
-        headers.put(JoinedCall.TICKET_HEADER, List.of(ticket));
-        return Request.create(request.httpMethod(), request.url(), headers, request.body(), request.charset(),
+    private static Request withTicket(Request request, OutgoingCall call) {
+        Map<String, Collection<String>> all = new HashMap<>();
+        ServiceCalls.addHeaders(call, copy(request.headers()), all::put);
+        return Request.create(request.httpMethod(), request.url(), all, request.body(), request.charset(),
                 request.requestTemplate());
     }
 
-    /** A redirect could take the ticket to any host. */
     private static Request.Options withoutRedirects(Request.Options options) {
         return new Request.Options(options.connectTimeout(), options.connectTimeoutUnit(), options.readTimeout(),
                 options.readTimeoutUnit(), false);

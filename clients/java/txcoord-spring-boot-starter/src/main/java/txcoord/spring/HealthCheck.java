@@ -44,7 +44,7 @@ final class HealthCheck {
     /** Callers share an attempt that still waits for txcoord. */
     private synchronized FutureTask<Void> attempt() {
         if (attempt != null && !attempt.isDone()) return attempt;
-        attempt = new FutureTask<>(this::commitInAll);
+        attempt = new FutureTask<>(() -> txcoord.alone(this::commitInAll));
         Thread thread = new Thread(attempt, "txcoord health");
         thread.setDaemon(true);
         thread.start();

@@ -8,6 +8,7 @@ import jakarta.transaction.Transaction;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.UserTransaction;
 import java.util.List;
+import java.util.Set;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -57,12 +58,21 @@ final class HibernateSetup implements BeanPostProcessor, SmartInitializingSingle
             if (!(bean.getValue().getProperties().get(PLATFORM) instanceof Platform)) {
                 throw new IllegalStateException("The bean '" + bean.getKey() + "' " + OutsiderCheck.LACKS_JTA);
             }
+            if (beans.getBean(TxcoordProperties.class).calls().areServed() && hasSharedCache(sessions)) {
+                throw new IllegalStateException("The bean '" + bean.getKey() + "' " + OutsiderCheck.CACHES
+                        + "set hibernate.cache.use_second_level_cache and hibernate.cache.use_query_cache to false");
+            }
             beans.getBean(Resources.class).units.add(unit);
             Router router = PoolWrapper.find(unit.getDataSource(), Router.class);
             if (router == null) continue;
             EventListenerRegistry listeners = sessions.getEventEngine().getListenerRegistry();
             for (EventType<?> event : USES) listen(listeners, event, () -> keepDatabase(router, unit));
         }
+    }
+
+    private static boolean hasSharedCache(SessionFactoryImplementor sessions) {
+        Set<String> regions = sessions.getCache().getCacheRegionNames();
+        return regions != null && !regions.isEmpty();
     }
 
     /** With "open in view", the EntityManager outlives the transaction. */

@@ -17,7 +17,6 @@ import java.io.IOException;
 import java.time.Instant;
 import java.util.List;
 import java.util.Set;
-import org.springframework.http.HttpStatus;
 import org.springframework.http.server.PathContainer;
 import org.springframework.http.server.RequestPath;
 import org.springframework.web.filter.OncePerRequestFilter;
@@ -25,7 +24,6 @@ import org.springframework.web.util.ContentCachingResponseWrapper;
 import org.springframework.web.util.pattern.PathPattern;
 import org.springframework.web.util.pattern.PathPatternParser;
 import txcoord.JoinedCall;
-import txcoord.OutgoingCalls;
 import txcoord.TransactionOptions;
 import txcoord.TxcTransactionManager;
 
@@ -64,7 +62,7 @@ final class JoinFilter extends OncePerRequestFilter {
         if (matches(required, request) || ticket != null && matches(optional, request)) {
             join(ticket, request, response, chain);
         } else if (ticket != null) { // The work would commit alone, while the caller rolls back.
-            refuse(response, HttpStatus.BAD_REQUEST, "this path joins no transaction: add it to txcoord.calls.join, "
+            refuse(response, 400, "this path joins no transaction: add it to txcoord.calls.join, "
                     + "or call it without a ticket");
         } else {
             chain.doFilter(request, response);
@@ -77,107 +75,57 @@ final class JoinFilter extends OncePerRequestFilter {
         try {
             call = txcoord.join(ticket, TransactionOptions.DEFAULT);
         } catch (NotSupportedException | SystemException e) {
-            refuse(response, statusOf(e.getCause()), e.getMessage());
+            int status = e.getCause() instanceof JoinedCall.TicketException refusal ? refusal.status : 503;
+            refuse(response, status, e.getMessage());
             return;
         }
 
         var buffer = new HeldResponse(response);
-        var span = new CallSpan(call, resources.spans.apply(null));
-        boolean isKept;
+        TransactionSpan span = resources.spans.apply(null);
         try {
             chain.doFilter(new Synchronous(request), buffer);
-            isKept = end(call, span, request, response);
         } catch (ServletException | IOException | RuntimeException | Error e) {
-            fail(call, span, e instanceof ServletException && e.getCause() != null ? e.getCause() : e);
+            Throwable cause = e instanceof ServletException && e.getCause() != null ? e.getCause() : e;
+            response.setHeader(JoinedCall.RECEIPT_HEADER, end(call, span, request, 500, cause).receipt());
             throw e;
-        } finally {
-            if (call.receipt() != null) response.setHeader(JoinedCall.RECEIPT_HEADER, call.receipt());
-            span.end();
         }
-        if (isKept) buffer.release();
+
+        Throwable handled = response.isCommitted() ? new IOException("it has sent its response before the prepare")
+                : (Throwable) request.getAttribute(HANDLED_EXCEPTION);
+        JoinedCall.Result result = end(call, span, request, response.getStatus(), handled);
+        boolean isReplaced = result.status() != response.getStatus() && !response.isCommitted();
+        if (isReplaced) response.reset();
+        response.setHeader(JoinedCall.RECEIPT_HEADER, result.receipt());
+        if (isReplaced) {
+            logger.warn("a call has failed", result.failure());
+            refuse(response, result.status(), "the call has failed: " + result.failure().getMessage());
+        } else {
+            buffer.release();
+        }
     }
 
-    /** Returns false if an error has replaced the program's response. */
-    private boolean end(JoinedCall call, CallSpan span, HttpServletRequest request, HttpServletResponse response)
-            throws IOException {
-        int status = response.getStatus();
-        boolean isNotFound = OutgoingCalls.isNotFound(request.getMethod(), status);
-
-        // The service knows of these failures, so its own response can explain them, whatever its status.
-        Throwable handled = (Throwable) request.getAttribute(HANDLED_EXCEPTION);
-        boolean hasFailed = handled != null || call.hasFailed() || OutgoingCalls.isFailure(status);
-        if (!isNotFound && (hasFailed || response.isCommitted())) {
-            fail(call, span, handled != null ? handled : new IOException("it has answered with the status " + status
-                    + (call.hasFailed() ? ", and has rolled back a transaction" : "")));
-            return true;
-        }
-
+    private JoinedCall.Result end(JoinedCall call, TransactionSpan span, HttpServletRequest request, int status,
+            Throwable thrown) {
         Instant start = Instant.now();
-        try {
-            if (isNotFound) {
-                call.prepareUnlessWritten();
-            } else {
-                call.prepare();
-            }
-            span.addEnding("PREPARE", start, null);
-            return true;
-        } catch (RollbackException | HeuristicMixedException | SystemException e) {
-            span.addEnding("PREPARE", start, e);
-            logger.warn("a call has failed", e);
-            if (response.isCommitted()) return true;
-            response.reset();
-            refuse(response, HttpStatus.CONFLICT, "the call has failed: " + e.getMessage());
-            return false;
-        }
+        JoinedCall.Result result = call.respond(request.getMethod(), status, thrown);
+        String outcome = switch (result.failure()) {
+            case null -> "prepared";
+            case RollbackException _ -> "rolled_back";
+            case HeuristicMixedException _ -> "mixed";
+            default -> "unknown";
+        };
+        if (outcome.equals("mixed")) logger.error("a call may have committed a part of its work", result.failure());
+
+        // A rollback that the service has asked for is no failure of txcoord's.
+        boolean isAskedFor = outcome.equals("rolled_back") && (thrown != null || result.status() == status);
+        Exception failure = isAskedFor ? null : result.failure();
+        span.addEnding(isAskedFor ? "ROLLBACK" : "PREPARE", start, result.timings(), failure);
+        span.end(result.gtrid(), outcome, failure);
+        return result;
     }
 
-    private void fail(JoinedCall call, CallSpan span, Throwable cause) {
-        Instant start = Instant.now();
-        try {
-            call.fail(cause);
-            span.addEnding("ROLLBACK", start, null);
-        } catch (SystemException e) {
-            span.addEnding("ROLLBACK", start, e);
-            logger.error("a failed call may have committed a part of its work", e);
-        }
-    }
-
-    /** The span of a call's part. The exception of the prepare or of the rollback tells its outcome. */
-    private static final class CallSpan {
-        private final JoinedCall call;
-        private final TransactionSpan span;
-        private Exception failure;
-
-        CallSpan(JoinedCall call, TransactionSpan span) {
-            this.call = call;
-            this.span = span;
-        }
-
-        void addEnding(String operation, Instant start, Exception thrown) {
-            span.addEnding(operation, start, call.timings(), thrown);
-            if (thrown != null) failure = thrown;
-        }
-
-        void end() {
-            span.end(call.gtrid(), outcome(), failure);
-        }
-
-        private String outcome() {
-            if (failure == null) return call.isPrepared() ? "prepared" : "rolled_back";
-            if (failure instanceof RollbackException) return "rolled_back";
-            boolean isMixed = failure instanceof HeuristicMixedException
-                    || failure.getCause() instanceof HeuristicMixedException;
-            return isMixed ? "mixed" : "unknown";
-        }
-    }
-
-    private static HttpStatus statusOf(Throwable failureOfJoin) {
-        if (!(failureOfJoin instanceof JoinedCall.TicketException refusal)) return HttpStatus.SERVICE_UNAVAILABLE;
-        return refusal.isTooLate ? HttpStatus.CONFLICT : HttpStatus.BAD_REQUEST;
-    }
-
-    private static void refuse(HttpServletResponse response, HttpStatus status, String reason) throws IOException {
-        response.setStatus(status.value());
+    private static void refuse(HttpServletResponse response, int status, String reason) throws IOException {
+        response.setStatus(status);
         response.setContentType("text/plain;charset=UTF-8");
         response.getWriter().println(reason);
     }

@@ -26,6 +26,8 @@ import org.springframework.util.ClassUtils;
 final class OutsiderCheck implements SmartInitializingSingleton {
     static final String LACKS_JTA = "is a persistence unit that was built before the starter could give it JTA: return "
             + "the LocalContainerEntityManagerFactoryBean itself, without calling afterPropertiesSet or getObject";
+    static final String CACHES = "has a second-level cache, which would keep wrong rows, because a called service "
+            + "never learns whether its caller commits: ";
 
     private final ListableBeanFactory beans;
     private final TxcoordProperties properties;
@@ -103,6 +105,9 @@ final class OutsiderCheck implements SmartInitializingSingleton {
         for (var bean : singletons(beans, SqlSessionFactory.class).entrySet()) {
             var settings = bean.getValue().getConfiguration();
             checkUser(bean.getKey(), settings.getEnvironment().getDataSource());
+            if (properties.calls().areServed() && settings.isCacheEnabled() && !settings.getCacheNames().isEmpty()) {
+                note(bean.getKey(), CACHES + "set MyBatis's cacheEnabled to false");
+            }
             Router router = PoolWrapper.find(settings.getEnvironment().getDataSource(), Router.class);
             if (router == null || !router.hasSeveralDatabases()) continue;
             if (settings.getLocalCacheScope() == LocalCacheScope.STATEMENT) continue;

@@ -1,41 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.URI;
-import java.nio.ByteBuffer;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
+import java.util.function.BiConsumer;
 import java.util.function.Supplier;
+import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.http.HttpHeaders;
 import org.springframework.http.HttpRequest;
+import org.springframework.http.client.ClientHttpRequest;
 import org.springframework.http.client.ClientHttpRequestExecution;
+import org.springframework.http.client.ClientHttpRequestFactory;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.http.client.ClientHttpResponse;
+import org.springframework.http.client.InterceptingClientHttpRequestFactory;
+import org.springframework.http.client.support.HttpRequestWrapper;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.TransactionTemplate;
 import txcoord.JoinedCall;
-import txcoord.OutgoingCalls;
+import txcoord.OutgoingCall;
+import txcoord.TransactionContext;
 import txcoord.TxcTransactionManager;
 
 /**
  * Takes the thread's transaction along to the services in {@code txcoord.calls.services}. The starter gives this
  * interceptor to each bean that is a RestTemplate, a RestClient or its builder.
  *
- * <p>After a failed call, the transaction commits only if the same request is repeated, or if the request has the
- * header {@code Txcoord-Optional: true}.
+ * <p>After a failed call, the transaction commits only if the request is repeated, or if the request has the header
+ * {@code Txcoord-Optional: true}.
  */
 public final class ServiceCalls implements ClientHttpRequestInterceptor {
     /** Null if txcoord is not enabled. */
     private final TxcTransactionManager txcoord;
     private final List<String> origins;
-    /** The calls of the thread that has given work to this one; see {@link #inThisTransaction}. */
-    private final ThreadLocal<OutgoingCalls> lent = new ThreadLocal<>();
 
     ServiceCalls(TxcTransactionManager txcoord, Set<URI> services) {
         for (URI service : services) {
@@ -55,24 +59,15 @@ public final class ServiceCalls implements ClientHttpRequestInterceptor {
 
     /**
      * Wraps work for another thread, so that its calls of services belong to the present transaction. The transaction
-     * must wait for the work. The work's own statements do not belong to the transaction.
+     * must wait for the work. The work's own writes are refused; see {@link TransactionContext}.
      */
     public <T> Supplier<T> inThisTransaction(Supplier<T> work) {
-        OutgoingCalls calls = present();
-        return () -> {
-            OutgoingCalls former = lent.get();
-            lent.set(calls);
-            try {
-                return work.get();
-            } finally {
-                lent.set(former);
-            }
-        };
+        return txcoord == null ? work : txcoord.context().wrap(work);
     }
 
     /**
-     * Runs work in a called service that commits by itself, and stays if the caller rolls back, as an audit row must.
-     * The work does not see the request's other changes, and must not need their rows.
+     * Runs work that commits by itself, such as a job, or an audit row that must stay if the caller rolls back. The
+     * work does not see the transaction's changes, and must not need their rows.
      */
     public void alone(Runnable work) {
         if (txcoord == null) {
@@ -83,61 +78,54 @@ public final class ServiceCalls implements ClientHttpRequestInterceptor {
         // Spring must put its own resources aside, too, such as the EntityManager of the present transaction.
         var outside = new TransactionTemplate(new TxcoordJtaTransactionManager(txcoord));
         outside.setPropagationBehavior(TransactionDefinition.PROPAGATION_NOT_SUPPORTED);
-        outside.executeWithoutResult(status -> unchecked(() -> txcoord.alone(Executors.callable(work))));
-    }
-
-    private static void unchecked(Callable<?> work) {
-        try {
-            work.call();
-        } catch (Exception e) {
-            throw e instanceof RuntimeException unchanged ? unchanged : new IllegalStateException(e);
-        }
+        outside.executeWithoutResult(_ -> {
+            try {
+                txcoord.alone(Executors.callable(work));
+            } catch (Exception e) {
+                throw e instanceof RuntimeException unchanged ? unchanged : new IllegalStateException(e);
+            }
+        });
     }
 
     boolean namesNoService() {
         return origins.isEmpty();
     }
 
-    /** Returns the calls of the thread's transaction, or null. */
-    OutgoingCalls present() {
-        OutgoingCalls own = txcoord == null ? null : txcoord.calls();
-        return own == null ? lent.get() : own;
+    TransactionContext context() {
+        return txcoord.context();
     }
 
-    /** A request, as far as txcoord needs to know it. The two headers can be null. */
-    record Request(String method, URI url, Object body, String ticket, String optional) {
-        /** Returns what stands for the bytes of a body, which can be null. */
-        static Object bodyOf(byte[] bytes) {
-            return ByteBuffer.wrap(bytes == null ? new byte[0] : bytes.clone());
+    /** Returns null if the request takes no transaction along. */
+    OutgoingCall begin(Supplier<TransactionContext> context, String method, URI url, byte[] body, HttpHeaders headers) {
+        OutgoingCall call = null;
+        try {
+            if (!origins.isEmpty() && origins.contains(originOf(url))) {
+                call = context.get().beginCall(method, url.toString(), body, headers::getFirst);
+            }
+        } catch (SQLException e) {
+            throw new UnexpectedRollbackException(e.getMessage(), e);
         }
-    }
-
-    /** Returns null if the request takes no transaction along, or already does. calls can be null. */
-    OutgoingCalls.Call begin(OutgoingCalls calls, Request request) {
-        if (calls != null && request.ticket() != null && calls.isRunning(request.ticket())) return null;
-        boolean isNamed = !origins.isEmpty() && origins.contains(originOf(request.url()));
-        if (request.ticket() != null && (!isNamed || calls == null)) {
+        if (call == null && headers.getFirst(JoinedCall.TICKET_HEADER) != null) {
             throw new IllegalArgumentException("the request has a ticket, but belongs to no transaction, or goes to a "
                     + "host that txcoord.calls.services does not name: "
                     + "do not pass the header " + JoinedCall.TICKET_HEADER + " on");
         }
-
-        boolean isLookUp = request.method().equals("GET") || request.method().equals("HEAD");
-        if (!isNamed || calls == null || calls.isLocal() && isLookUp) return null;
-        try {
-            return calls.begin(List.of(request.method(), request.url(), request.body()),
-                    Boolean.parseBoolean(request.optional()));
-        } catch (SQLException e) {
-            throw new UnexpectedRollbackException(e.getMessage(), e);
-        }
+        return call;
     }
 
-    static void takeReceipt(OutgoingCalls.Call call, String method, int status, String receipt,
-            Runnable closeResponse) {
+    /** A service that forwards the headers of txcoord would make its own calls optional, so they stay here. */
+    static void addHeaders(OutgoingCall call, HttpHeaders from, BiConsumer<String, List<String>> to) {
+        from.forEach((name, values) -> {
+            if (!name.toLowerCase(Locale.ROOT).startsWith("txcoord-")) to.accept(name, values);
+        });
+        to.accept(JoinedCall.TICKET_HEADER, List.of(call.ticket()));
+    }
+
+    /** Read the body first: a program repeats a request whose body it has lost, and both tries could commit. */
+    static void end(OutgoingCall call, int status, HttpHeaders headers) {
         try {
-            call.answered(method, status, receipt);
+            call.answered(status, headers.getFirst(JoinedCall.RECEIPT_HEADER));
         } catch (SQLException e) {
-            closeResponse.run();
             throw new UnexpectedRollbackException(e.getMessage(), e);
         }
     }
@@ -146,16 +134,55 @@ public final class ServiceCalls implements ClientHttpRequestInterceptor {
     public ClientHttpResponse intercept(HttpRequest request, byte[] body, ClientHttpRequestExecution execution)
             throws IOException {
         HttpHeaders headers = request.getHeaders();
-        String method = request.getMethod().name();
-        try (OutgoingCalls.Call call = begin(present(), new Request(method, request.getURI(), Request.bodyOf(body),
-                headers.getFirst(JoinedCall.TICKET_HEADER), headers.getFirst(JoinedCall.OPTIONAL_HEADER)))) {
+        try (OutgoingCall call = begin(this::context, request.getMethod().name(), request.getURI(), body, headers)) {
             if (call == null) return execution.execute(request, body);
 
-            headers.set(JoinedCall.TICKET_HEADER, call.ticket());
-            ClientHttpResponse response = execution.execute(request, body);
-            String receipt = response.getHeaders().getFirst(JoinedCall.RECEIPT_HEADER);
-            takeReceipt(call, method, response.getStatusCode().value(), receipt, response::close);
-            return response;
+            ClientHttpRequest sent = restOfChain(request).createRequest(request.getURI(), request.getMethod());
+            addHeaders(call, headers, sent.getHeaders()::addAll);
+            sent.getAttributes().putAll(request.getAttributes());
+            sent.getBody().write(body);
+            try (ClientHttpResponse response = sent.execute()) {
+                ClientHttpResponse copy = inMemory(response);
+                end(call, response.getStatusCode().value(), response.getHeaders());
+                return copy;
+            }
+        }
+    }
+
+    /** Spring's own execution would not show the request of the underlying client, which {@link Redirects} needs. */
+    private ClientHttpRequestFactory restOfChain(HttpRequest request) {
+        if (request instanceof HttpRequestWrapper wrapper) return restOfChain(wrapper.getRequest());
+        var fields = new DirectFieldAccessor(request);
+        Object found = fields.isReadableProperty("interceptors") ? fields.getPropertyValue("interceptors") : null;
+        if (!(found instanceof List<?> all) || !all.contains(this)) {
+            throw new IllegalStateException("add ServiceCalls itself to the interceptors of the client, not a wrapper");
+        }
+        var factory = (ClientHttpRequestFactory) fields.getPropertyValue("requestFactory");
+        var rest = all.stream().skip(all.indexOf(this)).filter(one -> one != this)
+                .map(ClientHttpRequestInterceptor.class::cast).toList();
+        return new InterceptingClientHttpRequestFactory((url, method) -> {
+            ClientHttpRequest created = factory.createRequest(url, method);
+            Redirects.turnOff(created);
+            return created;
+        }, rest);
+    }
+
+    private static ClientHttpResponse inMemory(ClientHttpResponse response) throws IOException {
+        byte[] body = readBody(response);
+        return Proxies.of(ClientHttpResponse.class, (_, method, arguments) -> switch (method.getName()) {
+            case "getBody" -> new ByteArrayInputStream(body);
+            case "close" -> null;
+            default -> Proxies.forward(response, method, arguments);
+        });
+    }
+
+    /** HttpURLConnection throws if an error has no body. */
+    private static byte[] readBody(ClientHttpResponse response) throws IOException {
+        try {
+            return response.getBody().readAllBytes();
+        } catch (IOException e) {
+            if (response.getStatusCode().isError()) return new byte[0];
+            throw e;
         }
     }
 }

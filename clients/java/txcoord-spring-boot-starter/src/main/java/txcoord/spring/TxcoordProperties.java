@@ -31,7 +31,15 @@ public record TxcoordProperties(@DefaultValue("ipc:///run/txcoord/socket") Strin
      * @param independent called services may work in the same database, where no call sees the changes of another one
      */
     public record Calls(@DefaultValue Set<String> join, @DefaultValue Set<String> mayJoin,
-            @DefaultValue Set<URI> services, boolean independent) {}
+            @DefaultValue Set<URI> services, boolean independent) {
+        boolean areServed() {
+            return !join.isEmpty() || !mayJoin.isEmpty();
+        }
+
+        boolean areUsed() {
+            return areServed() || !services.isEmpty();
+        }
+    }
 
     /** Returns the database of a pool, also of a replica's, or null. */
     String databaseOf(String pool) {

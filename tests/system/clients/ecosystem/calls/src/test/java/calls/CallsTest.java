@@ -13,7 +13,6 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
@@ -22,12 +21,14 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.*;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
-import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
+import org.springframework.core.io.buffer.DataBuffer;
 import org.springframework.http.*;
 import org.springframework.http.HttpStatus;
+import org.springframework.http.client.reactive.ClientHttpResponseDecorator;
+import org.springframework.http.client.reactive.JdkClientHttpConnector;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.*;
 import org.springframework.transaction.annotation.Transactional;
@@ -39,17 +40,14 @@ import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
 import org.springframework.web.server.ResponseStatusException;
+import reactor.core.publisher.Flux;
 import txcoord.spring.*;
 import txcoord.spring.GlobalTransactional;
 
-/** The application calls itself. It has one thread and two connections, which each request must leave clean. */
-@SpringBootTest(webEnvironment = SpringBootTest.WebEnvironment.DEFINED_PORT, properties = {
-    "txcoord.data-sources.dataSource=${RM}", "txcoord.calls.join=/must/**", "txcoord.calls.may-join=/may/**",
-    "txcoord.calls.services=http://127.0.0.1:${server.port}", "server.address=127.0.0.1", "logging.level.root=off",
-    "server.tomcat.threads.max=1", "server.tomcat.threads.min-spare=1", "spring.datasource.hikari.maximum-pool-size=2"})
+@CallsApplication
 class CallsTest {
-    private static final String URL = "http://127.0.0.1:" + System.getenv("SERVER_PORT");
-    private static volatile int account, completion;
+    static final String URL = "http://127.0.0.1:" + System.getenv("SERVER_PORT");
+    private static volatile int account = 1, completion;
 
     @Entity(name = "acct")
     static class Account {
@@ -59,7 +57,7 @@ class CallsTest {
     }
 
     @SpringBootApplication
-    @Import({Root.class, Habits.class})
+    @Import({Root.class, Habits.class, ThreadsTest.Background.class, ThreadsTest.Careless.class})
     @RestController
     static class Service {
         @Bean
@@ -97,6 +95,11 @@ class CallsTest {
                 case "hook" -> TransactionSynchronizationManager.registerSynchronization(new Hook());
                 default -> TransactionSynchronizationManager.registerSynchronization(new Observer());
             }
+        }
+
+        @GetMapping("/may/redirect/{port}")
+        ResponseEntity<Void> redirect(@PathVariable int port) {
+            return ResponseEntity.status(307).header("Location", "http://127.0.0.1:" + port + "/").build();
         }
 
         @TransactionalEventListener
@@ -280,7 +283,7 @@ class CallsTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"rest, 1", "rest, 0", "feign, 1", "feign, 0", "web, 1", "web, 0", "thread, 1", "thread, 0"})
+    @CsvSource({"rest, 1", "rest, 0", "feign, 1", "feign, 0", "web, 1", "web, 0"})
     void theCallerDecides(String client, int change) {
         global(status -> {
             assertThat(ask(HttpMethod.GET, URL + "/must/read")).isEqualTo(200);
@@ -289,8 +292,6 @@ class CallsTest {
             } else if (client.equals("web")) {
                 webClient.post().uri(URL + "/may/add").retrieve().toBodilessEntity()
                         .subscribeOn(reactor.core.scheduler.Schedulers.parallel()).block();
-            } else if (client.equals("thread")) {
-                CompletableFuture.supplyAsync(calls.inThisTransaction(() -> post("/may/add"))).join();
             } else {
                 assertThat(Feign.builder().addCapability(feignCalls).target(Api.class, URL).add()).isEqualTo("done");
             }
@@ -302,9 +303,9 @@ class CallsTest {
 
     @ParameterizedTest
     @CsvSource({"/must/throw, 500, has failed", "/must/refuse, 402, status 402", "/must/overdraw, 500, has failed",
-        "/must/hook, 500, outbox", "/must/event, 500, outbox", "/must/habit/second-throws, 200, rolled back",
+        "/must/hook, 500, outbox", "/must/event, 500, outbox", "/must/habit/second-throws, 409, rolled back",
         "/must/habit/inner-new, 500, alone()", "/must/habit/jdbc-forget, 409, without a commit",
-        "/must/async, 500, has failed", "/must/habit/handled, 200, no stock", "/must/habit/returning, 500, read-only",
+        "/must/async, 500, has failed", "/must/habit/handled, 409, no stock", "/must/habit/returning, 500, read-only",
         "/must/strict, 500, isolation level", "/other/add, 400, no receipt"})
     void aSwallowedFailureRollsBack(String path, int answer, String reason) {
         assertThatThrownBy(() -> global(status -> assertThat(post(path)).isEqualTo(answer)))
@@ -428,13 +429,23 @@ class CallsTest {
     }
 
     @Test
-    void aSavepointCannotUndoACall() {
-        assertThatThrownBy(() -> global(status -> {
-            Object savepoint = status.createSavepoint();
+    void reactorsRetryRepeatsARequestWhoseBodyWasLost() {
+        var isLost = new AtomicBoolean(true);
+        var connector = new JdkClientHttpConnector();
+        WebClient client = webClient.mutate().clientConnector((method, url, callback) -> connector
+                .connect(method, url, callback).map(response -> new ClientHttpResponseDecorator(response) {
+                    @Override
+                    public Flux<DataBuffer> getBody() {
+                        return isLost.getAndSet(false) ? Flux.error(new IOException()) : super.getBody();
+                    }
+                })).build();
+        global(status -> {
+            assertThat(client.post().uri(URL + "/must/read").bodyValue("body").retrieve().bodyToMono(String.class)
+                    .retry(1).block()).isEqualTo("done");
             post("/must/add");
-            assertThatThrownBy(() -> status.rollbackToSavepoint(savepoint));
-        })).hasStackTraceContaining("cannot undo the call");
-        assertThat(change()).isZero();
+        });
+        assertThat(isLost).isFalse();
+        assertThat(change()).isOne();
     }
 
     @Test
