@@ -372,23 +372,44 @@ func TestRunWaitsUntilTheAgentHasCommittedInMariaDB(t *testing.T) {
 	}
 }
 
+func toOtherTxgate(r *http.Request) (*http.Response, error) {
+	r.URL.Host = strings.TrimPrefix(os.Getenv("OTHER_TXGATE"), "http://")
+	r.Host = r.URL.Host
+	return forward(r)
+}
+
 // Another txgate knows only the decision, as one that has restarted. The absent standby holds up COMMIT PREPARED.
 func TestRunWaitsForPostgreSQLIfTxgateTellsOnlyTheDecision(t *testing.T) {
 	b := newBank(t, "postgres")
 	defer b.requireStandby(false)
-	isDecided := false
-	b.onStep(prepares, keepAnswer, func(r *http.Request) (*http.Response, error) {
-		if !isDecided {
-			isDecided = true
-			b.requireStandby(true)
-			return lose(r)
-		}
-		r.URL.Host = strings.TrimPrefix(os.Getenv("OTHER_TXGATE"), "http://")
-		r.Host = r.URL.Host
-		return forward(r)
-	})
 	done := make(chan error, 1)
-	go func() { done <- b.book(background, nil) }()
+	b.await("the decision comes before the agent misses the standby", func() bool {
+		isDecided := make(chan bool, 1)
+		var route roundTripper
+		b.onStep(prepares, keepAnswer, func(r *http.Request) (*http.Response, error) {
+			if route != nil {
+				return route(r)
+			}
+			b.requireStandby(true)
+			_, text, _ := peek(r)
+			route = forward
+			if strings.Contains(text, commits) {
+				route = toOtherTxgate
+			}
+			isDecided <- strings.Contains(text, commits)
+			return nil, errLost
+		})
+		go func() { done <- b.book(background, nil) }()
+		if <-isDecided {
+			return true
+		}
+
+		// The agent has noticed the setting first, and so the coordinator waits for the standby before it decides.
+		b.requireStandby(false)
+		b.must(<-done)
+		b.expect(1)
+		return false
+	})
 	b.await("Run asks PostgreSQL", func() bool {
 		if len(done) > 0 {
 			t.Fatalf("Run has returned %v, and PostgreSQL shows %d orders", <-done, b.number(pgAdmin, b.count()))
