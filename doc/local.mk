@@ -17,6 +17,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/internals/key-value-store.md doc/internals/waits-and-deadlocks.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \
 	doc/guide/lists.md doc/guide/sql.md doc/guide/propagation.md doc/guide/python-reference.md \
+	doc/guide/python-services.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
 	doc/guide/tcc.md doc/guide/example-projects.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
 	doc/internals/architecture.md doc/internals/crash-tests.md doc/internals/clients.md doc/internals/found-bugs.md \

@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import functools
 import inspect
+import sys
 
 import aiomysql
 import asyncpg
@@ -37,11 +38,17 @@ ALIASES = dict(zip(("default", "other"), RMS))  # of Django
 
 
 def now(result):
-    return await_only(_awaited(result)) if inspect.isawaitable(result) else result
+    return await_only(_awaited(result, sys.exception())) if inspect.isawaitable(result) else result
 
 
-async def _awaited(result):
-    return await result
+async def _awaited(result, handled):
+    """In a program of asyncio, the task itself would be handling the greenlet's exception."""
+    if handled is None:
+        return await result
+    try:
+        raise handled
+    except BaseException:
+        return await result
 
 
 # --- one database in a transaction

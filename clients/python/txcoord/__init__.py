@@ -16,14 +16,15 @@ RolledBack, Mixed, Hazard, OutcomeUnknown.
 pip puts the library into the package. Without it, the system's libtxcoord.so.3 is used. TXCOORD_LIBRARY can name
 another file.
 """
+lazy from . import propagation  # noqa: F401  Its import wraps ThreadPoolExecutor.submit.
 from .client import Client, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
+from .context import alone
 from .drivers import MARIADB, POSTGRESQL, Driver, Reply
 from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoEntry, OutcomeError, OutcomeUnknown,
                      RolledBack, UnexpectedRows)
 from .kv import NO_ENTRY, Lock, Entry, Entries, Watch
 from .parameters import Json, Parameter
-from .propagation import alone
 from .result import Column, Result, Value
 from .retryable import is_retryable
 from .snapshot import Snapshot

@@ -143,7 +143,8 @@ class _Asyncpg(_OnLoop):
         else:
             self.watcher.before(sql, self.is_idle(), self._module.PostgresError)
         try:
-            return await method(*arguments, **more)
+            with self.watcher.running(sql):
+                return await method(*arguments, **more)
         except self._module.PostgresError as error:
             self.watcher.failed(error)
             raise
@@ -329,9 +330,10 @@ class _Aiomysql(_OnLoop, MySql):
     def _is_closed(self) -> bool:
         return False  # this driver does not tell who has closed it
 
-    async def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+    async def _request(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
         try:
-            return await super()._in_session(request, *arguments, **more)
+            with self._running(arguments, more):
+                return await self._in_session(request, *arguments, **more)
         except self._module.Error as error:
             rolls_back = await self._run(self.TIMEOUT_ROLLS_BACK) if self._is_lock_timeout(error) else Reply()
             self._note_failure(error, rolls_back)

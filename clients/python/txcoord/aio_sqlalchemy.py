@@ -10,8 +10,8 @@ from sqlalchemy.ext.asyncio import AsyncSession
 
 from . import aio
 from .client import Retries
+from .context import served_call
 from .kv import Acquisition
-from .propagation import served_call
 from .sqlalchemy import GlobalSession, SessionBlock, require_isolation
 
 __all__ = ["AsyncGlobalSession"]
@@ -33,7 +33,7 @@ class AsyncGlobalSession(AsyncSession):
                 return await function(self)
 
         session = self.sync_session
-        retries = Retries(tries, session.default_options | options)
+        retries = Retries(tries, session.options_for(options))
         while True:
             tx = retries.begin(await aio.call_in_thread(session.connected_client))
             block = session.must_commit(SessionBlock(tx, session, retries.options))

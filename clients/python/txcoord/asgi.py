@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/propagation.md)."""
+import functools
 import importlib
 import os
 import sys
@@ -8,10 +9,13 @@ from http import HTTPStatus
 from typing import Any, Optional, Union
 
 from . import aio
-from .propagation import RECEIPT_HEADER, TICKET_HEADER, ServedCall, is_failure, serving, status_of
+from .block import DIALECTS
 from .client import Client, refuse_join_in_lock, shared_client
 from .codes import Code
+from .context import begin_request, end_request, joining, served_call, serving
 from .errors import Error
+from .propagation import RECEIPT_HEADER, TICKET_HEADER
+from .served import ServedCall, status_after
 from .transaction import Part
 
 __all__ = ["JoinMiddleware"]
@@ -23,23 +27,36 @@ class JoinMiddleware:
     The response waits in memory until the work is prepared.  A status from 400 on fails the call, and so does an
     exception that ends a session's transaction.  Code without SQLAlchemy enlists its connections in scope["txcoord"], a
     txcoord.aio.Part.
+
+    Once the middleware serves, work outside of a request may write through the engines only inside of txcoord.alone().
     """
 
     def __init__(self, app: Any, *, paths: Sequence[str], client: Union[Client, str, None] = None,
-                 required: bool = True, **options: Any) -> None:
+                 required: bool = True, engines: Sequence[Any] | None = None, **options: Any) -> None:
         """paths: requests join for these, and for all paths below them.  client: a Client, or endpoints [$TXCOORD].
-        required: a request without a ticket gets the status 400.  options: of Client.join."""
+        required: a request without a ticket gets the status 400.  engines: those of SQLAlchemy that join, so that jobs
+        can use the others freely [all].  options: of Client.join."""
         if isinstance(paths, str) or not all(path.startswith("/") and "{" not in path for path in paths):
             raise TypeError('paths must be a list of prefixes without parameters, as in ["/charges"]')
         self._app, self._client, self._required, self._options = app, client, required, options
         self._prefixes = tuple(path.rstrip("/") + "/" for path in paths)
-        if "sqlalchemy" in sys.modules:  # The listeners of this module refuse the writes of a plain Session.
-            importlib.import_module("txcoord.sqlalchemy")
+        self._engines = None if engines is None else [getattr(engine, "sync_engine", engine) for engine in engines]
+        self._serves = False
+
+    def _joins(self, pool: Any) -> bool:
+        if self._engines is not None:
+            return any(engine.pool is pool for engine in self._engines)
+        return pool is None or (not isinstance(pool, str) and pool._dialect.name in DIALECTS)
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        if not self._serves:  # A process that only imports the application stays as it is.
+            self._serves = True
+            joining.append(self._joins)
+            _watch_frameworks()
+
         ticket = dict(scope.get("headers", ())).get(TICKET_HEADER.lower().encode())
         if scope["type"] != "http" or (ticket is None and not (self._required and self._covers(scope))):
-            await self._app(scope, receive, send)
+            await self._serve_without_ticket(scope, receive, send)
             return
         try:
             if not self._covers(scope):  # The work would commit alone, while the caller rolls back.
@@ -48,10 +65,30 @@ class JoinMiddleware:
             refuse_join_in_lock(self._options.get("unguarded", False))
             part = await aio.call_in_thread(self._join, ticket)
         except Error as error:
-            for message in _response(status_of(error), str(error)):
+            for message in _response(status_after(error), str(error)):
                 await send(message)
             return
         await self._serve(ServedCall(part, scope["method"], self._options), scope, receive, send)
+
+    async def _serve_without_ticket(self, scope: Any, receive: Any, send: Any) -> None:
+        """Start-up and shutdown count as a request.  The tasks that run between them are jobs."""
+        async def receive_in_lifespan() -> Any:
+            message = await receive()
+            request.has_ended = False
+            return message
+
+        async def send_in_lifespan(message: Any) -> None:
+            request.has_ended = True
+            await send(message)
+
+        request = begin_request(has_ticket=False)
+        try:
+            if scope["type"] == "lifespan":
+                await self._app(scope, receive_in_lifespan, send_in_lifespan)
+            else:
+                await self._app(scope, receive, send)
+        finally:
+            end_request()
 
     def _covers(self, scope: Any) -> bool:
         """Only some servers and versions of Starlette include root_path in path."""
@@ -79,6 +116,9 @@ class JoinMiddleware:
             except Exception as error:  # The server would answer by itself, without the receipt that has the reason.
                 failure, messages = error, _response(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal Server Error")
                 call.note_failure(error)
+            finally:
+                if call.n_statements:
+                    await aio.call_in_thread(call.await_statements)
 
             for kept in call.kept.values():
                 await kept.end_session()
@@ -97,16 +137,34 @@ class JoinMiddleware:
             raise failure  # for the server's log
 
 
+def _watch_frameworks() -> None:
+    if "sqlalchemy" in sys.modules:  # This module refuses the writes of a plain Session.
+        importlib.import_module("txcoord.sqlalchemy")
+    if "starlette.background" in sys.modules:
+        _refuse_background_tasks(sys.modules["starlette.background"].BackgroundTask)
+
+
+@functools.cache
+def _refuse_background_tasks(kind: Any) -> None:
+    async def run(task: Any) -> None:
+        if call := served_call():
+            call.refuse("a background task would run before the caller's outcome is known: write to an outbox, or do "
+                        "the work before the response")
+        await plain_run(task)
+
+    plain_run, kind.__call__ = kind.__call__, run
+
+
 def _finish(call: ServedCall, messages: list[Any]) -> list[Any]:
     """Ends the part, and returns the response with its receipt."""
     part, status = call.part, messages[0]["status"]
     try:
-        if part.outcome is None and (call.decide(status) or not is_failure(status)):
+        if part.outcome is None:
+            call.respond(status)
             part.commit()  # After a failure, this raises the reason.
-        elif part.outcome is None:
-            part.rollback()
     except Error as error:
-        messages = _response(status_of(error), str(error))
+        if status_after(error, status) != status:
+            messages = _response(status_after(error, status), str(error))
 
     if part.receipt:
         header = RECEIPT_HEADER.lower().encode(), part.receipt.encode()

@@ -5,12 +5,13 @@ names.
 Any other connection to such a database is an *outsider*: it would commit by itself, even if the transaction is rolled
 back.
 """
+import asyncio
 import contextlib
 import functools
 import os
 import threading
 import weakref
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple, NoReturn, Optional, Union
 
@@ -78,6 +79,16 @@ class Link(NamedTuple):
             self.notes[Place] = place
         return place
 
+    def run(self, sql: str) -> bool:
+        """Runs a statement, and returns whether it has given a row.  Raises the driver's errors."""
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.execute(sql)
+            return bool(cursor.description and cursor.fetchall())
+
+    def is_in_transaction(self) -> bool:
+        """True if the driver knows that its session of PostgreSQL has one."""
+        return self._libpq("transaction_status") not in (_IDLE, None)
+
     def has_failed(self) -> bool:
         """True if PostgreSQL accepts only a rollback on this connection."""
         return bool(self._libpq("transaction_status") == _FAILED)
@@ -98,6 +109,27 @@ class Branch(NamedTuple):
     place: Place
 
 
+def present_task() -> asyncio.Task[Any] | None:
+    return asyncio.current_task() if asyncio._get_running_loop() else None
+
+
+class Origin:
+    """The task in which a transaction begins.  SQLAlchemy can end it in another one, which has a copy of the context.
+    """
+
+    def __init__(self) -> None:
+        task = present_task()
+        self._task = task and weakref.ref(task)
+
+    def run(self, change: Callable[[], object]) -> None:
+        """Changes variables in the caller's context, and in that of the task."""
+        change()
+        task = self._task() if self._task else None
+        if task is not None and task.get_loop() is asyncio._get_running_loop():
+            with contextlib.suppress(RuntimeError):  # The caller is in that context.
+                task.get_context().run(change)
+
+
 class Block:
     """The databases of one transaction.
 
@@ -114,6 +146,12 @@ class Block:
         self.has_ended = False  # the transaction has ended, but the program may still be inside of the block
         self._owner: Optional[tuple[int, int]] = None  # the process and the thread, while the block is open
         self._enters_trace = False
+        self._origin = Origin()
+        self.enter_alone: Callable[[], Any] = contextlib.nullcontext  # gives Django other connections for a while
+
+    @property
+    def is_open(self) -> bool:
+        return self._owner is not None
 
     def enlist(self, rm: str, link: Link) -> None:
         """Makes the connection the branch at a resource manager."""
@@ -152,7 +190,10 @@ class Block:
     def open(self) -> None:
         """From now on outsiders are refused."""
         self._owner = os.getpid(), threading.get_ident()
-        _blocks.set((*open_blocks(), self))
+        self._origin = Origin()
+        around = entered_blocks.get()
+        ended = [block for block in around if not block.is_open][:1]  # One tells as much as a growing chain.
+        entered_blocks.set((*ended, *(block for block in around if block.is_open), self))
         self._enters_trace = not self.tx.trace.is_entered()
         self.tx.trace.enter()
 
@@ -162,7 +203,7 @@ class Block:
         It may be called twice, and in another thread or context than open, as FastAPI does.
         """
         self._owner = None
-        _blocks.set(tuple(open_blocks()))
+        self._origin.run(lambda: entered_blocks.set(tuple(one for one in entered_blocks.get() if one is not self)))
         if self._enters_trace:
             self.tx.trace.leave()
 
@@ -198,7 +239,7 @@ class Block:
                             f"transaction: {advice}", rm)
 
 
-_blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=())
+entered_blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=())
 
 
 def open_blocks() -> list[Block]:
@@ -206,17 +247,23 @@ def open_blocks() -> list[Block]:
 
     A thread or a process that has inherited the context is not inside of them.
     """
-    blocks = _blocks.get()
+    blocks = entered_blocks.get()
     if not blocks:  # Each statement of the process comes here.
         return []
     return [block for block in blocks if block._owner == (os.getpid(), threading.get_ident())]
 
 
+def inherited_blocks() -> list[Block]:
+    """Returns the blocks that have started the caller, and that have ended or belong to another thread."""
+    own = open_blocks()
+    return [block for block in entered_blocks.get() if block not in own]
+
+
 @contextlib.contextmanager
 def outside_of_blocks() -> Iterator[None]:
     """No connection is refused in here."""
-    token = _blocks.set(())
+    token = entered_blocks.set(())
     try:
         yield
     finally:
-        _blocks.reset(token)
+        entered_blocks.reset(token)

@@ -5,7 +5,6 @@ import contextvars
 import functools
 import inspect
 import os
-import random
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -14,11 +13,11 @@ from types import TracebackType
 from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
+from .context import write_refusal
 from .kv import Data, Lock, Entry, Entries, Watch, acquire_with, expected_version, get_entry, put_arguments
 from .lock_blocks import LockBlock, lock_blocks
 from .native import (ClientOptions, DEFAULT_WAIT, TxOptions, count, encode, lib, make_error,
                      milliseconds, plain_error, tx_begin, tx_join)
-from .propagation import served_call
 from .retryable import is_retryable
 from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
@@ -143,9 +142,8 @@ class Client:
         parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.
         unguarded: inside of the block of a lock, the transaction commits even if that lock is no longer held.
         """
-        if not read_only and (call := served_call()):
-            call.refuse("a new transaction in a called service would commit even if the caller rolls back: use a "
-                        "GlobalSession, or begin it inside of txcoord.alone() if that is meant")
+        if not read_only and (refuse := write_refusal(None)):
+            refuse()
         if isinstance(isolation, str):
             isolation = Isolation.named(isolation)
         if isinstance(mode, str):
@@ -319,7 +317,6 @@ class Retries:
     """The tries of one call of run, which share one time-out."""
 
     DEFAULT_TIMEOUT = 60
-    LEAST_TRY = 0.01  # A try with fewer seconds would only replace the real error with a time-out.
 
     def __init__(self, tries: int, options: dict[str, Any]) -> None:
         if tries < 1:
@@ -351,12 +348,12 @@ class Retries:
         except Exception as error:
             if may_be_committed(transaction) or not is_retryable(error):
                 raise
-            self.pause = random.uniform(0, 0.01 * 2**min(self._failures, 6))
             self._failures += 1
-            left = self._began + self._timeout - time.monotonic() - self.pause
-            if self._failures == self._tries or left < self.LEAST_TRY:
+            left = self._began + self._timeout - time.monotonic()
+            self.pause = lib.txc_retry_pause_ms(self._failures, max(int(left * 1000), 0)) / 1000
+            if self._failures == self._tries or self.pause < 0:
                 raise
-            self.options = self.options | {"timeout": left}
+            self.options = self.options | {"timeout": left - self.pause}
 
 
 def run(client: Client, function: Callable[[Transaction], Returned], *, tries: int = 10,

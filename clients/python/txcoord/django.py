@@ -13,7 +13,9 @@ from typing import Any, Optional, TypeVar, cast
 
 from django.conf import settings  # type: ignore
 from django.core.exceptions import BadRequest, ImproperlyConfigured  # type: ignore
+from django.core.handlers.base import BaseHandler  # type: ignore
 from django.core.handlers.exception import convert_exception_to_response  # type: ignore
+from django.core.signals import request_finished, request_started  # type: ignore
 from django.db import Error, connections, transaction  # type: ignore
 from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
 from django.http import HttpResponse  # type: ignore
@@ -21,12 +23,15 @@ from django.utils.module_loading import import_string  # type: ignore
 
 from . import errors
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
-from .propagation import CHANGE, RECEIPT_HEADER, TICKET_HEADER, ServedCall, is_failure, served_call, serving, status_of
 from .client import Client, call_now, close_shared_client, new_snapshot, refuse_deferred, shared_client
 from .client import run as run_transaction
+from .context import begin_request, end_request, joining, scope, serving, unrestricted, write_refusal
 from .enlist import add_psycopg2_factory
 from .kv import Acquisition
+from .propagation import RECEIPT_HEADER, TICKET_HEADER
+from .read_only import ReadingCursor, is_restricted, lift
 from .refusals import Replacement, intercept, require_private
+from .served import ServedCall, status_after
 from .snapshot import Snapshot
 from .transaction import Transaction
 
@@ -211,6 +216,7 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
         return
     for connection in used:
         _make_ready(connection)
+    block.enter_alone = functools.partial(_other_connections, databases)
     hooks: dict[Any, list[Any]] = {}
     try:
         with contextlib.ExitStack() as stack, block.tx:
@@ -277,6 +283,8 @@ def _make_ready(connection: Any) -> None:
             "its method dispatch.  In a test, list all aliases in `databases`")
     connection.close_if_health_check_failed()
     connection.ensure_connection()
+    with connection.wrap_database_errors:
+        lift(_link(connection))
     _refuse_outsider(connection)
 
 
@@ -436,6 +444,8 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
     ends an outermost atomic block, even if the view catches it.  on_commit is refused.  required: a
     request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join;
     they hold without a ticket, too.
+
+    Once the process serves, work outside of a request may write to these databases only inside of txcoord.alone().
     """
     def decorate(view: Function) -> Function:
         @functools.wraps(view)
@@ -448,17 +458,42 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
             try:
                 part = client.join(ticket, **chosen)
             except errors.Error as error:
-                return _refusal(error)
+                return _refusal(error, status_after(error))
             return _serve(ServedCall(part, request.method, chosen), request, lambda: view(request, *arguments, **more))
 
         alone = _Reusable(lambda: _request(**options))(view)
         return _without_atomic_requests(cast(Function, joined))
 
+    _watch_requests()
     return decorate
 
 
-def _refusal(error: errors.Error) -> Any:
-    return HttpResponse(f"{error}\n", "text/plain; charset=utf-8", status_of(error))
+def _is_joining(alias: Any) -> bool:
+    return alias is None or alias in getattr(settings, "TXCOORD_DATABASES", ())
+
+
+def _request_begins(environ: Any = (), **more: Any) -> None:
+    headers = dict((more.get("scope") or {}).get("headers", ()))  # ASGI's
+    begin_request("HTTP_TXCOORD_TICKET" in environ or TICKET_HEADER.lower().encode() in headers)
+    if _is_joining not in joining:  # A command or a worker of Celery only imports the views, and stays as it is.
+        joining.append(_is_joining)
+
+
+@functools.cache
+def _watch_requests() -> None:
+    """Django imports the views during the first requests, after their signal.  It then calls make_view_atomic."""
+    def make_view_atomic(handler: Any, view: Any) -> Any:
+        if scope.get() is None:
+            _request_begins()
+        return plain(handler, view)
+
+    plain, BaseHandler.make_view_atomic = BaseHandler.make_view_atomic, make_view_atomic
+    request_started.connect(_request_begins)
+    request_finished.connect(lambda **_: end_request(), weak=False)
+
+
+def _refusal(error: errors.Error, status: int) -> Any:
+    return HttpResponse(f"{error}\n", "text/plain; charset=utf-8", status)
 
 
 @contextlib.contextmanager
@@ -487,14 +522,6 @@ def _watch_call(call: ServedCall, connection: Any, stack: contextlib.ExitStack) 
     stack.callback(intercept(connection, ["savepoint_rollback"], note_rollback).remove)
 
 
-def _refuse_change(execute: Callable[..., Any], sql: str, *arguments: Any) -> Any:
-    """Lets a called service only read from an alias that txcoord does not know."""
-    call = served_call()
-    if call is not None and CHANGE.match(sql):
-        call.refuse_outside_change("an alias that TXCOORD_DATABASES lacks", "add it there")
-    return execute(sql, *arguments)
-
-
 def _respond(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
     """Runs the view.  Its exception becomes Django's usual response here, so that this can carry the receipt."""
     def render(_request: Any) -> Any:
@@ -513,22 +540,19 @@ def _respond(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
 
 def _serve(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
     part, databases = call.part, configured_databases()
-    call.enter_alone = functools.partial(_other_connections, databases)
+    response = None
     try:
-        with contextlib.suppress(_RollBack), part, _outermost(Block(part, call.options), databases, None), \
-                contextlib.ExitStack() as stack, serving(call):
-            for connection in connections.all():
-                if connection.alias in databases:
-                    _watch_call(call, connection, stack)
-                else:
-                    stack.enter_context(connection.execute_wrapper(_refuse_change))
-
-            response = _respond(call, request, view)
-            if not call.decide(response.status_code) and is_failure(response.status_code):
-                raise _RollBack()
+        with part, _outermost(Block(part, call.options), databases, None), contextlib.ExitStack() as stack:
+            for alias in databases:
+                _watch_call(call, connections[alias], stack)
+            with serving(call):
+                response = _respond(call, request, view)
+            call.respond(response.status_code)
     except errors.Error as error:
-        logging.getLogger("txcoord").exception("a call has failed")
-        response = _refusal(error)
+        status = status_after(error, 0 if response is None else response.status_code)
+        if response is None or status != response.status_code:
+            logging.getLogger("txcoord").exception("a call has failed")
+            response = _refusal(error, status)
     if part.receipt:
         response[RECEIPT_HEADER] = part.receipt
     return response
@@ -541,7 +565,9 @@ _notes: weakref.WeakKeyDictionary[Any, dict[Any, Any]] = weakref.WeakKeyDictiona
 
 def _link(connection: Any) -> Link:
     dialect = DIALECTS.get(connection.vendor)
-    return Link(connection.connection, dialect, {} if dialect is None else _notes.setdefault(connection.connection, {}))
+    if dialect is None:  # A connection of SQLite takes no weak reference.
+        return Link(connection.connection, None, vars(connection).setdefault("txcoord_notes", {}))
+    return Link(connection.connection, dialect, _notes.setdefault(connection.connection, {}))
 
 
 def _refuse_outsider(connection: Any) -> None:
@@ -562,10 +588,23 @@ def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
     return checked
 
 
+def _refusing_writes(prepare: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+    @functools.wraps(prepare)
+    def checked(connection: Any, cursor: Any) -> Any:
+        if getattr(connection, "txcoord_block", None) is None and connection.connection is not None:
+            link, refuse = _link(connection), write_refusal(connection.alias)
+            if refuse or is_restricted(link.notes):
+                cursor = ReadingCursor(cursor, link, connection.vendor, refuse)
+        return prepare(connection, cursor)
+
+    return checked
+
+
 def _connecting(connect: Callable[[Any], None]) -> Callable[[Any], None]:
     @functools.wraps(connect)
     def call(connection: Any) -> None:
-        with outside_of_blocks(), contextlib.ExitStack() as stack:
+        vars(connection).pop("txcoord_notes", None)
+        with outside_of_blocks(), unrestricted(), contextlib.ExitStack() as stack:
             if getattr(getattr(connection, "Database", None), "__name__", "") == "psycopg2":
                 parameters = connection.get_connection_params
                 stack.callback(Replacement(
@@ -578,7 +617,7 @@ def _connecting(connect: Callable[[Any], None]) -> Callable[[Any], None]:
 # Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its
 # execute_wrappers would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused,
 # because the connection would then stay open without its settings, such as the time zone.
-BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(BaseDatabaseWrapper._prepare_cursor)
+BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(_refusing_writes(BaseDatabaseWrapper._prepare_cursor))
 BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(
     BaseDatabaseWrapper.validate_no_broken_transaction)
 BaseDatabaseWrapper.connect = _connecting(BaseDatabaseWrapper.connect)

@@ -7,6 +7,7 @@ import contextlib
 import functools
 import importlib
 import inspect
+import itertools
 import select
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional, Protocol
@@ -453,7 +454,13 @@ class Psycopg3(Psycopg):
             self.connection.autocommit = False
 
     def hooks(self) -> dict[str, Callable[..., Any]]:
-        return super().hooks() | {"wait": functools.partial(self._wait_for_request, self.connection.wait)}
+        return super().hooks() | {"wait": functools.partial(self._wait_for_request, self.connection.wait),
+                                  "_exec_command": functools.partial(self._command, self.connection._exec_command)}
+
+    def _command(self, run: Callable[..., Any], command: Any, /, *arguments: Any, **more: Any) -> Any:
+        """The savepoints of the connection's `transaction` pass no cursor."""
+        with self.watcher.running(command):
+            return (yield from run(command, *arguments, **more))
 
     def _wait_for_request(self, wait: Callable[..., Any], request: Any, /, *arguments: Any, **more: Any) -> Any:
         with self._watching(request):
@@ -464,11 +471,12 @@ class Psycopg3(Psycopg):
         """Each cursor, however old, passes its requests to the connection's `wait`, as generators that have not begun.
         """
         given = request.gi_frame.f_locals if inspect.isgenerator(request) and request.gi_frame else {}
-        self.watcher.before(self._text(given.get("query", given.get("statement"))), self.is_idle(),
-                            self._errors.InternalError)
+        sql = self._text(given.get("query", given.get("statement")))
+        self.watcher.before(sql, self.is_idle(), self._errors.InternalError)
         self._is_waiting = True
         try:
-            yield
+            with self.watcher.running(sql):
+                yield
         except self._errors.Error as error:
             self.watcher.failed(error)
             raise
@@ -625,8 +633,16 @@ class MySql(Adapter):
         self._begun_in = self._session()
 
     def hooks(self) -> dict[str, Callable[..., Any]]:
-        return {name: functools.partial(self._in_session, getattr(self.connection, name))
+        return {name: functools.partial(self._request, getattr(self.connection, name))
                 for name in self.REQUESTS if hasattr(self.connection, name)}
+
+    def _request(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        with self._running(arguments, more):
+            return self._in_session(request, *arguments, **more)
+
+    def _running(self, arguments: Sequence[Any], more: dict[str, Any]) -> contextlib.AbstractContextManager[None]:
+        """A request that has a statement has it first."""
+        return self.watcher.running(next(itertools.chain(arguments, more.values()), None))
 
     def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
         """Refuses a request if the driver has connected again, or would do so.
@@ -674,7 +690,23 @@ class MySql(Adapter):
 class _Connector(MySql):
     """mysql-connector-python."""
 
-    REQUESTS = ("cmd_query", "cmd_query_iter", "cmd_stmt_prepare", "cmd_stmt_execute")
+    REQUESTS = ("cmd_query", "cmd_query_iter")
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        """A prepared statement counts each time that it runs."""
+        texts: dict[Any, Any] = {}  # by the ids of the statements
+        plain_prepare, plain_execute = self.connection.cmd_stmt_prepare, self.connection.cmd_stmt_execute
+
+        def prepare(statement: Any, *arguments: Any, **more: Any) -> Any:
+            prepared = self._in_session(plain_prepare, statement, *arguments, **more)
+            texts[prepared["statement_id"] if isinstance(prepared, dict) else prepared] = statement
+            return prepared
+
+        def execute(statement_id: Any, *arguments: Any, **more: Any) -> Any:
+            with self.watcher.running(texts.get(statement_id)):
+                return self._in_session(plain_execute, statement_id, *arguments, **more)
+
+        return super().hooks() | {"cmd_stmt_prepare": prepare, "cmd_stmt_execute": execute}
 
     def begin(self) -> None:
         super().begin()

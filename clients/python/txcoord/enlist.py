@@ -14,6 +14,7 @@ from .errors import Error
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
 from .retryable import is_retryable
+from .savepoints import Savepoints
 from .uninterrupted import in_callers_hub
 
 PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, "
@@ -263,9 +264,10 @@ class Enlisted:
         self._process = os.getpid()
         return described
 
-    def hand_over(self) -> None:
+    def hand_over(self, savepoints: Savepoints) -> None:
         """The branch has begun, and the program's statements follow."""
         self.driver.watcher.refused = self._refused_for
+        self.driver.watcher.branch = self.rm, savepoints
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
         """Starts a step, as Adapter.start does.  If the program has ended the branch, the reply says so instead."""

@@ -15,15 +15,16 @@ _WITH_TEXT = {"execute": "query", "executemany": "query", "copy_expert": "sql"} 
 _WITHOUT_TEXT = ("callproc", "copy_from", "copy_to")
 
 
-def screen(cursor: Any, sql: Any) -> None:
-    """Raises if the cursor's connection is enlisted, and must not run this statement."""
+def screen(cursor: Any, sql: Any) -> Any:
+    """Raises if the cursor's connection is enlisted, and must not run this statement.  Returns its text."""
     connection = cursor.connection
     if (watcher := watchers.get(id(connection))) is None or connection.closed:
-        return
+        return sql
     if hasattr(sql, "as_string"):
         sql = sql.as_string(connection)
     is_idle = connection.get_transaction_status() == psycopg2.extensions.TRANSACTION_STATUS_IDLE
     watcher.before(sql.decode("latin-1") if isinstance(sql, bytes) else str(sql), is_idle, psycopg2.InternalError)
+    return sql
 
 
 def _watched(method: Callable[..., Any], parameter: str) -> Callable[..., Any]:
@@ -33,9 +34,10 @@ def _watched(method: Callable[..., Any], parameter: str) -> Callable[..., Any]:
         if watcher is None:
             return method(cursor, *arguments, **more)
 
-        screen(cursor, arguments[0] if arguments and parameter else more.get(parameter, ""))
+        sql = screen(cursor, arguments[0] if arguments and parameter else more.get(parameter, ""))
         try:
-            return method(cursor, *arguments, **more)
+            with watcher.running(sql):
+                return method(cursor, *arguments, **more)
         except psycopg2.Error as error:
             watcher.failed(error)
             raise

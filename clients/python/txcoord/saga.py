@@ -149,7 +149,9 @@ def _block_or_transaction(within: Any) -> _Within:
     session = getattr(within, "sync_session", within)
     if hasattr(session, "global_block"):
         return cast(Block, session.global_block())
-    return transaction_of(PRESENT if within is None else within)
+    if (tx := transaction_of(PRESENT if within is None else within)) is None:
+        raise Error(Code.EPROTO, "the saga is outside of a transaction: pass one, or a GlobalSession")
+    return tx
 
 
 class Saga:

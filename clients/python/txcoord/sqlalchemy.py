@@ -7,38 +7,44 @@ import itertools
 import os
 import re
 import sys
+import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from typing import Any, Optional, TypeVar, Union, cast
+from typing import Any, NoReturn, Optional, TypeVar, Union, cast
 
 from sqlalchemy import event, text
 from sqlalchemy.engine import Connection, Engine
-from sqlalchemy.exc import DBAPIError, InvalidRequestError
-from sqlalchemy.orm import Session
-from sqlalchemy.pool import Pool
+from sqlalchemy.exc import DBAPIError, DisconnectionError, InvalidRequestError
+from sqlalchemy.orm import Session, SessionTransactionOrigin
+from sqlalchemy.pool import Pool, _ConnectionFairy
 from sqlalchemy.util import await_only, greenlet_spawn
+from sqlalchemy.util.concurrency import in_greenlet
 
 from . import aio
 from .aio_enlist import driver_below
-from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Place, open_blocks, outside_of_blocks, strength
-from .propagation import CHANGE, ServedCall, ended_call, note_session, served_call
-from .client import Client, call_now, new_snapshot, shared_client
+from .block import (DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Origin, Place, open_blocks, outside_of_blocks,
+                    strength)
+from .client import Client, call_now, guarding_locks, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
-from .drivers import Rows
+from .context import Refusal, present_worker, served_call, session_in_use, write_refusal
+from .drivers import POSTGRESQL, Rows
 from .enlist import add_psycopg2_factory, is_enlisted, refuse_changes_of_isolation, renew
 from .errors import Error, error_class
 from .kv import Acquisition
+from .read_only import ReadingCursor, is_restricted, lift
 from .refusals import Replacement, intercept, require_private
 from .retryable import MARK
+from .savepoints import OF_SESSION
+from .served import ENDED, ServedCall
 from .snapshot import Snapshot
-from .transaction import Transaction, is_aborted, may_be_committed, note_failure, roll_back_quietly
+from .transaction import Transaction, guard_blocks, is_aborted, may_be_committed, note_failure, roll_back_quietly
 
 __all__ = ["GlobalSession"]
 
 _TESTED = "SQLAlchemy 2.0 or 2.1"
 require_private(Session, ["_connection_for_bind"], _TESTED)
-require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception"], _TESTED)
+require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception", "_execute_context"], _TESTED)
 require_private(Pool, ["_dialect", "_invalidate"], _TESTED)
 
 Returned = TypeVar("Returned")
@@ -69,6 +75,8 @@ class GlobalSession(Session):
         self._is_async = any(engine.dialect.is_async for engine in self._engines)
         self._client, self.default_options = client, dict(options or {})
         self._block: Optional[SessionBlock] = None  # of the present transaction, once that needs txcoord
+        self._has_ended_transaction = False
+        self._origin = Origin()  # of the present transaction
         # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
         Replacement(self, {"get_bind": functools.partial(self._get_enlisted_bind, self.get_bind)})
 
@@ -109,7 +117,7 @@ class GlobalSession(Session):
             require_isolation(call, options)
             with self.begin():
                 return call_now(function, self)
-        options = self.default_options | options
+        options = self.options_for(options)
         return run_transaction(self.connected_client(), once, tries=tries, **options)
 
     @contextlib.contextmanager
@@ -132,9 +140,29 @@ class GlobalSession(Session):
         return self._present_block().tx.gtrid
 
     def global_transaction(self) -> Transaction:
-        """Returns the present transaction for a call of a service, and begins one if there is none.  This can wait for
-        the first connection to the coordinator."""
+        """Returns the present transaction, and begins one if there is none.  This can wait for the first connection to
+        the coordinator."""
         return self.global_block().tx
+
+    def transaction_for_call(self) -> Transaction:
+        """As global_transaction, but a call that comes too late must not end up in the session's next transaction."""
+        present, noted = self.get_transaction(), session_in_use.get()
+        used = noted() if noted else None
+        if noted and (used is None or used.session is self):
+            is_meant = present is not None and used is present
+        else:
+            is_meant = present is not None and present.origin is SessionTransactionOrigin.BEGIN
+        if self._has_ended_transaction and not is_meant:
+            raise Error(Code.EPROTO, "the session has ended the transaction that this call may belong to: wait for the "
+                        "call before the commit; for the next transaction, pass session.global_transaction()")
+        return self.global_transaction()
+
+    def options_for(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the options of the next transaction, which only reads if it must not commit by itself."""
+        return {**self.default_options, **options, **({"read_only": True} if self.write_refusal() else {})}
+
+    def write_refusal(self) -> Optional[Refusal]:
+        return next(filter(None, (write_refusal(engine.engine.pool) for engine in self._engines)), None)
 
     def global_block(self) -> SessionBlock:
         """As global_transaction, for the other modules of this package."""
@@ -173,7 +201,7 @@ class GlobalSession(Session):
         return await_only(aio.call_in_thread(call, *arguments)) if self._is_async else call(*arguments)
 
     def _present_block(self, connect: Optional[Callable[[], Client]] = None) -> SessionBlock:
-        note_session(self)
+        self._note_use()
         call = served_call()
         if call and self._block is not None and self._block.tx is not call.part:
             call.refuse("the session has begun its transaction before this request joined, and would commit alone: "
@@ -183,9 +211,22 @@ class GlobalSession(Session):
                 self._block = _CallBlock(call, self)
             else:
                 client = connect() if connect else self._wait_for(self.connected_client)
-                self._block = SessionBlock(client.begin(**self.default_options), self, self.default_options)
+                options = self.options_for({})
+                self._block = SessionBlock(client.begin(**options), self, options)
             self._block.add_engines()
         return self._block
+
+    def _note_use(self) -> None:
+        """A call finds the transaction by this note.  FastAPI may have made the session in another thread."""
+        if (transaction := self.get_transaction()) is not None:
+            session_in_use.set(weakref.ref(transaction))
+
+    def _handled_error(self) -> Optional[BaseException]:
+        """The greenlet of an AsyncSession does not see the exception that its task handles."""
+        async def of_task() -> Optional[BaseException]:
+            return sys.exception()
+
+        return sys.exception() or (await_only(of_task()) if self._is_async and in_greenlet() else None)
 
     def _end_block(self) -> None:
         block, self._block = self._block, None
@@ -248,7 +289,10 @@ class SessionBlock(Block):
 
     def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
         super().__init__(tx, options)
-        self._session = session
+        self._session, self._options = session, options
+        self._refuse_write = None if isinstance(self, _CallBlock) else session.write_refusal()
+        tx.savepoints.has_session = True
+        tx.refuse_call = self._refuse_write
         self._wait_for = session._wait_for
         self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
         self._waiting: list[_Named] = []  # the engines that are not enlisted yet
@@ -409,18 +453,20 @@ class SessionBlock(Block):
             raise
         if connection.engine.pool not in self._connections:
             self._watch_end(connection)
-            event.listen(connection, "before_cursor_execute", self._refuse_change)
-            self._undo.callback(event.remove, connection, "before_cursor_execute", self._refuse_change)
+            self._only_read(connection, functools.partial(self._refuse_change, connection.engine.url))
+        elif self._refuse_write:
+            self._only_read(connection, self._refuse_write)
 
-    def _refuse_change(self, connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any,
-                       _many: bool) -> None:
-        """Lets the session only read from an engine that the block does not name, such as a replica."""
-        if _is_change(sql, context):
-            url = connection.engine.url
-            database = url.database or url.query.get("database") or url.query.get("dbname")
-            self.refuse(f"the session changes the database '{database}', "
-                        "which its argument engines does not name, so the change would commit by itself: "
-                        "add this engine, or use another session")
+    def _only_read(self, connection: Any, refuse: Refusal) -> None:
+        connection.info[_REFUSAL] = refuse
+        self._undo.callback(connection.info.pop, _REFUSAL, None)
+
+    def _refuse_change(self, url: Any) -> NoReturn:
+        """The session may only read from an engine that the block does not name, such as a replica."""
+        database = url.database or url.query.get("database") or url.query.get("dbname")
+        self.refuse(f"the session changes the database '{database}', "
+                    "which its argument engines does not name, so the change would commit by itself: "
+                    "add this engine, or use another session")
 
     # --- the end
 
@@ -430,6 +476,12 @@ class SessionBlock(Block):
         if self.has_ended:
             self.raise_unless_committed()
         session = self._session
+        locks = guarding_locks(self._options.get("mode", "2pc"), self._options.get("unguarded", False))
+        if locks and not isinstance(self.tx, Snapshot):  # An earlier read may have begun the transaction.
+            try:
+                self._wait_for(guard_blocks, self.tx, locks)
+            except Error as error:  # The commit raises the first reason.
+                note_failure(self.tx, error)
         if self._connections or session.new or session.deleted or any(map(session.is_modified, session.dirty)):
             return  # The flush takes a connection.
         try:
@@ -538,49 +590,65 @@ class _Kept:
 
     def __init__(self, call: ServedCall, connection: Any, branch: Branch) -> None:
         self._call, self.connection, self.branch = call, connection, branch
-        self._block: Optional[_CallBlock] = None  # whose savepoint is open
+        self.block: Optional[_CallBlock] = None  # whose savepoint is open
         self.has_written = self.has_open_change = False
         self._ends = Replacement(connection, {"_commit_impl": self._commit, "_rollback_impl": self._roll_back})
+        Replacement(connection, {"_execute_context": functools.partial(self._execute, connection._execute_context)})
 
-    def _run(self, sql: str) -> None:
+    def _execute(self, execute: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        with self._call.statement(present_worker()):
+            result = execute(*arguments, **more)
+            if self._is_change(result):
+                self.has_written = self.has_open_change = True
+            return result
+
+    def _is_change(self, result: Any) -> bool:
+        """Reads the server's reply.  Rows may also come from a text with WITH or RETURNING, so PostgreSQL is asked."""
+        if result.context.is_crud or not result.returns_rows:
+            return bool(result.context.is_crud or result.rowcount > 0)
+        if self.has_written or not result.context.is_text or self.branch.link.dialect != POSTGRESQL:
+            return False
+        return self._run("SELECT 1 WHERE pg_catalog.txid_current_if_assigned() IS NOT NULL")
+
+    def _run(self, sql: str) -> bool:
+        """Returns whether the statement has given a row."""
         try:
-            with contextlib.closing(self.connection.connection.cursor()) as cursor:
-                cursor.execute(sql)
+            return self.branch.link.run(sql)
         except self.connection.dialect.dbapi.Error as error:
             # The error that is being handled tells more.
             self._call.doom(error.__context__ or error)
             raise DBAPIError.instance(sql, None, error, self.connection.dialect.dbapi.Error) from error
 
     def begin(self, block: _CallBlock) -> None:
-        if self._block is not None:
-            self._call.refuse(f"two sessions use '{self.branch.rm}' at the same time, but a called service has one "
-                              "connection there: end the first session's transaction, or use that session")
-        if self.connection.invalidated:
-            self._call.refuse(f"the connection to '{self.branch.rm}' was lost, with the earlier work of this request")
-        self._run("SAVEPOINT txcoord_session")
-        self._block, self.has_open_change = block, False
-
-    def refuse_after_the_end(self) -> None:
-        if self._call.has_ended:
-            raise Error(Code.EPROTO, "the request that this session belongs to has ended: await the task before the "
-                        "response, or let it work inside of txcoord.alone()")
+        with self._call.lock:
+            if self.block is not None:
+                self._call.refuse(f"two sessions use '{self.branch.rm}' at the same time, but a called service has one "
+                                  "connection there: end the first session's transaction, or use that session")
+            if self.connection.invalidated:
+                self._call.refuse(f"the connection to '{self.branch.rm}' was lost, with the request's earlier work")
+            self.block, self.has_open_change = block, False
+        self._run(OF_SESSION)
 
     def _commit(self, **_options: Any) -> None:
-        self.refuse_after_the_end()
-        if self._block is not None:
-            self._block = None
-            self._run("RELEASE SAVEPOINT txcoord_session")
+        with self._call.statement(present_worker()):
+            if self.block is not None:
+                self._run(f"RELEASE {OF_SESSION}")
+                self.block = None
 
     def _roll_back(self, **_options: Any) -> None:
+        with contextlib.suppress(Error), self._call.statement(present_worker()):  # After the end, end_session does it.
+            self._undo()
+
+    def _undo(self) -> None:
         """A failure here leaves the call only a rollback, and must not hide the error that is being handled."""
-        block, self._block = self._block, None
         if self.connection.invalidated:
             self._call.doom(sys.exc_info()[1] or ConnectionError("a connection was lost"))
-        elif block is not None:
-            block.note_rollback()
+        elif self.block is not None:
+            self.block.note_rollback()
             with contextlib.suppress(DBAPIError):
-                self._run("ROLLBACK TO SAVEPOINT txcoord_session")
-                self._run("RELEASE SAVEPOINT txcoord_session")
+                self._run(f"ROLLBACK TO {OF_SESSION}")
+                self._run(f"RELEASE {OF_SESSION}")
+        self.block = None
 
     async def _in_background(self, work: Callable[[], None]) -> None:
         if self.connection.dialect.is_async:
@@ -590,11 +658,10 @@ class _Kept:
 
     async def end_session(self) -> None:
         """Ends a session that the program has left open.  If it has written, a task may still want to commit it."""
-        if self._block is not None and self.has_open_change:
-            self._block = None
+        if self.block is not None and self.has_open_change:
             self._call.doom(Error(Code.EPROTO, "a session has written, and is still open at the end of the request"))
-        elif self._block is not None:
-            await self._in_background(self._roll_back)
+        elif self.block is not None:
+            await self._in_background(self._undo)
 
     async def release(self) -> None:
         """Returns the connection to its pool, after the end of the part."""
@@ -619,17 +686,18 @@ class _CallBlock(SessionBlock):
         call.part.block = functools.partial(
             call.refuse, "the sessions of a called service share their transaction: pass the session instead")
         self._call = call
-        self._handled = sys.exc_info()[1]
+        self._handled = session._handled_error()
 
     def _enlist_named(self, named: _Named) -> None:
-        if isinstance(named.bind, Connection) or self._call.has_ended:
-            self._call.refuse("a session of a called service must be bound to engines, and end with its request")
+        if isinstance(named.bind, Connection):
+            self._call.refuse("a session of a called service must be bound to engines")
 
         pool = named.bind.pool
-        if pool not in self._call.kept:
-            self._call.kept[pool] = self._keep(named)
-        kept = self._call.kept[pool]
-        kept.begin(self)
+        with self._call.statement(present_worker()):
+            if pool not in self._call.kept:
+                self._call.kept[pool] = self._keep(named)
+            kept = self._call.kept[pool]
+            kept.begin(self)
 
         self.branches.append(kept.branch)
         self._connections[pool] = kept.connection
@@ -655,7 +723,12 @@ class _CallBlock(SessionBlock):
     def _watch_end(self, connection: Any) -> None:
         """The end of a connection to an engine that the session does not name means nothing here."""
 
+    def has_open_change(self) -> bool:
+        return any(kept.block is self and kept.has_open_change for kept in list(self._call.kept.values()))
+
     def before_commit(self) -> None:
+        if self._call.has_ended:
+            self._call.refuse(ENDED)
         if self._session.dispatch.after_commit:
             self.refuse("a called service never learns of the commit, so its session cannot have a listener of "
                         "after_commit: write to an outbox instead")
@@ -667,40 +740,66 @@ class _CallBlock(SessionBlock):
 
     def note_rollback(self) -> None:
         """A call is all or nothing, so it fails if an exception has ended one of its transactions."""
-        error = sys.exc_info()[1]
+        error = self._session._handled_error()
         if isinstance(error, Exception) and error is not self._handled:
             self._call.note_failure(error)
 
 
-def _is_change(sql: str, context: Any) -> bool:
-    is_construct = context is not None and (context.isinsert or context.isupdate or context.isdelete)
-    return bool(is_construct or CHANGE.match(sql))
-
-
-def _check_in_call(call: ServedCall, connection: Any, sql: str, context: Any) -> None:
-    """Refuses a statement that would commit by itself, or that would miss the request's earlier changes."""
-    own = call.kept.get(connection.engine.pool)
-    if own is not None and own.connection is connection:
-        if _is_change(sql, context):
-            own.has_written = own.has_open_change = True
-        return
+def _refuse_stale_read(call: ServedCall, connection: Any) -> None:
+    """Refuses a statement that would miss the request's earlier changes."""
     if is_enlisted(connection):
         return
-    if _is_change(sql, context):
-        call.refuse_outside_change("a plain Session or Connection", "use a GlobalSession")
-
     link = _link(connection.connection, connection.dialect)
-    for kept in call.kept.values():
+    for kept in list(call.kept.values()):
         is_comparable = kept.has_written and kept.branch.link.dialect == link.dialect and not link.has_failed()
         if is_comparable and kept.branch.place.overlaps(link.place()):
-            call.refuse(f"a plain Session or Connection reads '{kept.branch.rm}', and would not see the changes of "
-                        "this request: use a GlobalSession")
+            call.refuse(f"a plain Session or Connection uses '{kept.branch.rm}', and would not see the changes of this "
+                        "request: use a GlobalSession, or txcoord.alone() if that is meant")
 
 
-# --- listeners for all engines and pools of the process.  Outside of a block they refuse nothing.
+class _Savepoint:
+    """Shows the library a nested transaction of a session, or the outermost one in a called service.
+
+    Their SQL comes only with the first statement, and so can be later than a call.
+    """
+
+    def __init__(self, session: Any, transaction: Any) -> None:
+        self._session, self._transaction = session, transaction
+        self._close, self._rollback = transaction.close, transaction.rollback
+        self._call = served_call()
+        self._methods = Replacement(transaction, {"close": self._closes, "rollback": self._rolls_back})
+        self._note("SAVEPOINT")
+
+    def _note(self, verb: str) -> None:
+        block = self._session._block
+        if tx := block.tx if block else self._call and self._call.part:
+            tx.savepoints.note(f"session {id(self._session)}", f"{verb} s{id(self._transaction)}")
+
+    def _closes(self, *arguments: Any, **more: Any) -> None:
+        """A service often leaves the transaction of its reads to the session's close, which is no wish to undo a call.
+        """
+        transaction, block = self._transaction, self._session._block
+        has_only_read = transaction.is_active and transaction.origin is SessionTransactionOrigin.AUTOBEGIN and \
+            not (isinstance(block, _CallBlock) and block.has_open_change())
+        if transaction._state.name != "COMMITTED" and not has_only_read:
+            self._note("ROLLBACK TO")
+        self._note("RELEASE")
+        self._methods.remove()
+        self._close(*arguments, **more)
+
+    def _rolls_back(self, *arguments: Any, **more: Any) -> None:
+        self._rollback(*arguments, **more)
+        block = self._session._block  # None if the whole transaction has ended
+        if block is not None and self._session._handled_error() is None:
+            block.tx.savepoints.raise_refusal()
+
+
+# --- listeners for all engines and pools of the process.  Outside of a block they refuse nothing, unless the
+# process serves calls.
 
 _WHO = "another connection of SQLAlchemy"
 _ADVICE = "use the block's session or session.connection(), and session.begin_nested() for an inner block"
+_REFUSAL = "txcoord.refusal"  # in the info of a connection from which a GlobalSession may only read
 
 _on_begin: ContextVar[Optional[Callable[[Any], None]]] = ContextVar("txcoord.on_begin", default=None)
 
@@ -725,17 +824,29 @@ def _begins(connection: Any) -> None:
         enlist(connection)
 
 
+def _new_cursor(pooled: Any, /, *arguments: Any, **more: Any) -> Any:
+    """SQLAlchemy's own cursors come from here, and those of raw_connection."""
+    cursor, dialect = _plain_cursor(pooled, *arguments, **more), pooled._pool._dialect
+    refuse = pooled.info.get(_REFUSAL) or write_refusal(pooled._pool)
+    if not (refuse or is_restricted(pooled.info)) or (_REFUSAL not in pooled.info and is_enlisted(pooled)):
+        return cursor
+    return ReadingCursor(cursor, _link(pooled, dialect), getattr(dialect, "name", ""), refuse)
+
+
 def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
+    if is_restricted(pooled.info):
+        try:
+            lift(_link(pooled, pooled._pool._dialect))
+        except Exception as error:  # of whichever driver
+            raise DisconnectionError(str(error)) from error
     if open_blocks() and _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
         _refuse_outsider(pooled, pooled._pool._dialect)
 
 
-def _executes(connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any, _many: bool) -> None:
+def _executes(connection: Any, *_statement: Any) -> None:
     """Finds the outsiders that were checked out before the block."""
     if call := served_call():
-        _check_in_call(call, connection, sql, context)
-    elif (call := ended_call()) and (kept := call.kept.get(connection.engine.pool)) and kept.connection is connection:
-        kept.refuse_after_the_end()
+        _refuse_stale_read(call, connection)
     if open_blocks() and _on_begin.get() is None:
         _refuse_outsider(connection.connection, connection.dialect)
 
@@ -745,8 +856,12 @@ def _session_has_begun(session: Any, transaction: Any, connection: Any) -> None:
         session._present_block().after_begin(connection)
 
 
-def _session_has_transaction(session: Any, _transaction: Any) -> None:
-    note_session(session)
+def _session_has_transaction(session: Any, transaction: Any) -> None:
+    if transaction.parent is None:
+        session._origin = Origin()
+    session._note_use()
+    if transaction.nested or (transaction.parent is None and served_call()):
+        _Savepoint(session, transaction)
 
 
 def _session_commits(session: Any) -> None:
@@ -755,7 +870,13 @@ def _session_commits(session: Any) -> None:
 
 
 def _session_has_ended(session: Any, transaction: Any) -> None:
+    def forget() -> None:
+        if (noted := session_in_use.get()) and noted() is transaction:
+            session_in_use.set(None)
+
     if transaction.parent is None:
+        session._has_ended_transaction = True
+        session._origin.run(forget)
         session._end_block()
 
 
@@ -767,4 +888,6 @@ event.listen(Engine, "do_connect", _connects)
 event.listen(Engine, "begin", _begins)
 event.listen(Pool, "checkout", _checks_out)
 event.listen(Engine, "before_cursor_execute", _executes)
+_plain_cursor = _ConnectionFairy.cursor
+setattr(_ConnectionFairy, "cursor", _new_cursor)
 refuse_changes_of_isolation()

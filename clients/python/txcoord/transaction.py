@@ -19,6 +19,7 @@ from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Ste
 from .parameters import Json, Parameter, parameters
 from .result import Query, Result, Value, read_result
 from .retryable import MARK, is_retryable
+from .savepoints import Savepoints
 from .shared_handle import SharedHandle
 from .statement import Results, Statements, convert_statements, read_results
 from .tracing import NO_TRACE, begin_trace
@@ -80,6 +81,16 @@ def _info_of(error: BaseException, rm: str) -> ErrorInfo:
     return ErrorInfo(Code.ERM, server_number(error), b"", rm.encode(), database_text(error).encode())
 
 
+def _encoded(value: Optional[str]) -> Optional[bytes]:
+    return None if value is None else value.encode(errors="replace")
+
+
+def _failure_of_service(error: BaseException) -> ErrorInfo:
+    """The SQLSTATE tells the caller that another try can help."""
+    said = database_text(error) or f"{type(error).__name__}: {error}"
+    return ErrorInfo(Code.ERM, 0, b"40001" if is_retryable(error) else b"", b"", _encoded(said.replace("\0", "")))
+
+
 def _is_of_framework(error: BaseException) -> bool:
     """True for the errors with which Django and SQLAlchemy refuse to go on after a failure."""
     return type(error).__name__ in ("TransactionManagementError", "PendingRollbackError")
@@ -108,7 +119,8 @@ class Transaction:
         self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
         self.unapplied: list[str] = []  # after a commit: the resource managers that may not show the change yet
         self.is_in_work = False  # txcoord.run has called its function, which must not commit
-        self.failed_calls: dict[object, list[str]] = {}  # the tickets of failed calls, by what was requested
+        self.savepoints = Savepoints(self._refuse_rollback)
+        self.refuse_call: Optional[Callable[[], object]] = None  # is set if the transaction must not commit any work
         self._forbids_retry = False  # the rollback has found a failure of a call that another try would meet again
         self._at_commit: Optional[tuple[int, Results]] = None  # of execute_at_commit: how many, and their results
         self._lock_blocks: list[LockBlock] = []  # whose locks guard the transaction
@@ -514,7 +526,7 @@ class Transaction:
                 enlisted.is_misled = bool(lib.txc_tx_must_discard(self._handle, name))
                 self._release([enlisted])
                 raise self._error()
-            enlisted.hand_over()
+            enlisted.hand_over(self.savepoints)
 
     def _refuse_forked(self) -> None:
         """In a forked child, a statement on the program's connection would disturb the parent's session."""
@@ -605,6 +617,7 @@ class Transaction:
             for one in self.enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
+            self._pass_savepoints()
             code = self._run_commit(milliseconds(wait, "wait") or DEFAULT_WAIT)
             if code >= 0:
                 self.outcome = Code(code)
@@ -666,28 +679,66 @@ class Transaction:
     def export(self) -> str:
         """Returns the ticket for one call.  The transaction now commits only if reattach gets this call's receipt,
         or if the call is dropped.  txcoord.propagation.Call does both for a request of HTTP."""
+        return self._new_ticket(lib.txc_tx_export)
+
+    @uninterrupted
+    def begin_request(self, method: str, url: str, body: Optional[bytes], *headers: Optional[str]) -> str:
+        """As export, for txcoord.propagation.Call.  headers: as txc_tx_begin_request takes them."""
+        return self._new_ticket(lib.txc_tx_begin_request, method.encode(), url.encode(), body, len(body or b""),
+                                *map(_encoded, headers))
+
+    def _new_ticket(self, function: Callable[..., int], *arguments: object) -> str:
+        if self.refuse_call is not None:
+            self.refuse_call()
         ticket = c_void_p()
-        with self._lock:
-            self._call(lib.txc_tx_export, byref(ticket))
+        self.savepoints.has_called = True
+        self._call_after_savepoints(function, *arguments, byref(ticket))
         return take_string(ticket)
+
+    @uninterrupted
+    def take_response(self, ticket: str, status: int, receipt: Optional[str]) -> None:
+        """Ends a call of begin_request.  status: 0 without a response, which the program's own error then tells."""
+        with contextlib.nullcontext() if status else contextlib.suppress(Error):
+            self._call_after_savepoints(lib.txc_tx_take_response, ticket.encode(), status, _encoded(receipt))
+
+    def _call_after_savepoints(self, function: Callable[..., int], *arguments: object) -> None:
+        with self._lock:
+            self._pass_savepoints()
+            self._call(function, *arguments)
+
+    def _pass_savepoints(self) -> bool:
+        """False if the library has refused a rollback, and so the commit.  The caller holds the lock."""
+        while self.savepoints.queue:
+            if self._ask(lib.txc_tx_check_savepoints, *map(_encoded, self.savepoints.queue.popleft())) != Code.OK:
+                return False
+        return True
+
+    @brief
+    def _refuse_rollback(self) -> None:
+        """The holder of the lock may be waiting for the caller.  The commit then raises the refusal."""
+        if self._lock.acquire(blocking=False):
+            try:
+                if not self._pass_savepoints():
+                    raise self._error()
+            finally:
+                self._lock.release()
 
     @uninterrupted  # A cancelled transaction would refuse the receipt, and its rollback would miss these branches.
     def reattach(self, receipt: Optional[str]) -> None:
         """Adds the work of a call.  Raises Error if the service has failed; the transaction then commits only after
         drop.  receipt: None if the service has reported success without one, after which only rollback is left."""
-        with self._lock:
-            self._call(lib.txc_tx_reattach, None if receipt is None else receipt.encode(errors="replace"))
+        self._call_after_savepoints(lib.txc_tx_reattach, _encoded(receipt))
 
     @uninterrupted
     def drop(self, ticket: str) -> None:
         """Gives up a call that has failed or has brought no response, so that the transaction can commit without it."""
-        with self._lock:
-            self._call(lib.txc_tx_drop, ticket.encode(errors="replace"))
+        self._call_after_savepoints(lib.txc_tx_drop, _encoded(ticket))
 
     @uninterrupted
     def is_rollback_only(self) -> bool:
         """True if the transaction can no longer commit."""
         with self._lock:
+            self._pass_savepoints()
             return bool(self._ask(lib.txc_tx_is_rollback_only))
 
 
@@ -723,15 +774,20 @@ class Part(Transaction):
     @uninterrupted
     def fail_with(self, error: BaseException) -> None:
         """Leaves only a rollback.  The caller hears of the error, and whether another try can help."""
-        said = database_text(error) or f"{type(error).__name__}: {error}"
-        reason = said.replace("\0", "").encode(errors="replace")
-        held = [one.rm for one in self.enlisted if one.is_held]
+        cause, held = _failure_of_service(error), [one.rm for one in self.enlisted if one.is_held]
         with self._lock, contextlib.suppress(Error):  # The part may have ended.
-            if held and is_retryable(error):
-                cause = ErrorInfo(Code.ERM, 0, b"40001", b"", reason)
+            if held and cause.sqlstate:
                 self._call(lib.txc_tx_enlist_failed, held[-1].encode(), byref(cause))
             else:
-                self._call(lib.txc_tx_set_rollback_only, reason)
+                self._call(lib.txc_tx_set_rollback_only, cause.text)
+
+    @uninterrupted
+    def respond(self, method: str, status: int, failure: Optional[BaseException] = None) -> None:
+        """Tells how a request of HTTP will be answered, so that the commit fails if the call has.  failure: an
+        exception that has ended one of the service's own transactions."""
+        with self._lock:
+            cause = None if failure is None else byref(_failure_of_service(failure))
+            self._ask(lib.txc_tx_respond, method.encode(), status, cause)
 
     def detach(self) -> str:
         """Prepares the work as commit does, and returns the receipt."""

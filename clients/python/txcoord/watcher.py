@@ -4,6 +4,7 @@
 In PostgreSQL, it refuses a statement that would end the branch, before the driver sends it.  The server can refuse only
 a COMMIT, and would commit each later statement by itself.
 """
+import contextlib
 import functools
 import sys
 from collections.abc import Callable
@@ -11,6 +12,7 @@ from typing import Any, Optional
 
 from .codes import Code
 from .errors import Error, RolledBack, server_number, sqlstate_of
+from .savepoints import Savepoints
 from .sql_ends import ending_command
 
 # Errors of MariaDB and MySQL
@@ -54,6 +56,7 @@ class Watcher:
         # This is set only while the connection runs the program's statements, and not the library's.  It notes a
         # reason why the transaction must not commit, and returns the error for it.
         self.refused: Optional[Callable[[str], Error]] = None
+        self.branch: Optional[tuple[str, Savepoints]] = None  # the resource manager, and those of its transaction
         self.has_left_branch = False  # by a statement that the adapter could not see
         self.is_rolled_back = False  # by a reset that it has seen, so nothing has committed
         self.abort: Optional[BaseException] = None  # with which MariaDB or MySQL has rolled the whole branch back
@@ -75,6 +78,13 @@ class Watcher:
             error = refused(_ENDS_BRANCH.format(command))
             raise _for_driver(RolledBack(Code.ROLLED_BACK, error.text, retryable=error.retryable, cause=error.code),
                               driver_error)
+
+    def running(self, sql: Any) -> contextlib.AbstractContextManager[None]:
+        """Returns the block in which the driver must run this text, because it may concern a savepoint."""
+        if self.refused is None or self.branch is None or not self.branch[1].has_called:
+            return contextlib.nullcontext()
+        rm, savepoints = self.branch
+        return savepoints.running(rm, sql.decode("latin-1") if isinstance(sql, (bytes, bytearray)) else str(sql or ""))
 
     def note_reset(self) -> None:
         """The driver rolls the branch back."""

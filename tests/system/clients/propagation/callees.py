@@ -5,16 +5,19 @@ import contextlib
 import json
 import os
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import django
 import httpx
 import uvicorn
 from django.conf import settings
+from django.core.asgi import get_asgi_application
 from django.core.wsgi import get_wsgi_application
-from django.db import connection, transaction
-from django.http import Http404, HttpResponse, JsonResponse
+from django.db import connection, connections, transaction
+from django.http import HttpResponse, JsonResponse
 from django.urls import path
-from fastapi import Depends, FastAPI, HTTPException, Request, Response
+from fastapi import Depends, FastAPI, Request, Response
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import Session
@@ -41,7 +44,8 @@ async_engine = create_async_engine(URL % DRIVERS[1], pool_size=1, max_overflow=0
 settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="none", TXCOORD_DATABASES={"default": RM},
                    TXCOORD_ENDPOINT=os.environ["TXCOORD"],
                    DATABASES={"default": {"ENGINE": f"django.db.backends.{URL.split('+')[0]}", "NAME": "bank",
-                                          "USER": "app", "HOST": SOCKET, "CONN_MAX_AGE": None}})
+                                          "USER": "app", "HOST": SOCKET, "CONN_MAX_AGE": None},
+                              "cache": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
 django.setup()
 api = FastAPI()
 api.add_middleware(JoinMiddleware, paths=["/sync", "/async"])
@@ -50,7 +54,7 @@ tasks = []
 
 
 def work(account, then):
-    if then in ("read", "missing"):
+    if then == "read":
         return "SELECT count(*) FROM acct"
     return f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"
 
@@ -58,7 +62,7 @@ def work(account, then):
 def status(then):
     if then == "raise":
         raise ArithmeticError()
-    return {"refuse": 402, "missing": 404, "wrote-missing": 404}.get(then, 200)
+    return 402 if then == "refuse" else 200
 
 
 @api.api_route("/sync", methods=["GET", "POST"])
@@ -141,20 +145,51 @@ async def has_a_dependency(account: int, then: str, session=Depends(committed_af
     if then.startswith("call-"):
         async with httpx.AsyncClient(transport=AsyncTransport(OTHER), timeout=60) as other:
             await other.post(f"{OTHER}/django/", params={"account": account, "then": then.removeprefix("call-")})
-    if then.endswith("missing"):
-        raise HTTPException(404)
     if then == "redirect":
         return Response(status_code=307, headers={"Location": f"{OTHER}/plain/ticket"})
     return Response(status_code=status(then))
 
 
+def in_new_thread(function):
+    thread = threading.Thread(target=function)
+    thread.start()
+    thread.join()
+
+
+def run_jobs(account):
+    """Tells which of several threads were refused."""
+    def job(name, block=contextlib.nullcontext):
+        results[name] = ""
+        try:
+            with block(), connection.cursor() as cursor:
+                cursor.execute(work(account, name))
+        except txcoord.Error:
+            results[name] = "refused"
+
+    def jobs():
+        for arguments in ["thread"], ["atomic", transaction.atomic], ["read"], ["alone", txcoord.alone]:
+            job(*arguments)
+
+    results = {}
+    with ThreadPoolExecutor(1) as threads:
+        threads.submit(job, "pool").result()
+    in_new_thread(jobs)
+    return JsonResponse(results)
+
+
 def view(request):
     with connection.cursor() as cursor:
         cursor.execute(work(request.GET["account"], request.GET["then"]))
+    if request.GET["then"] == "jobs":
+        return run_jobs(int(request.GET["account"]) + 150)
+    if request.GET["then"] == "thread":
+        in_new_thread(lambda: connection.cursor().execute(work(int(request.GET["account"]) + 150, "")))
+    if request.GET["then"] == "alias":
+        with connections["cache"].cursor() as cursor:
+            cursor.execute("SELECT 1")
+            cursor.execute("CREATE TABLE cache (n)")
     if request.GET["then"] == "hook":
         transaction.on_commit(print)
-    if request.GET["then"].endswith("missing"):
-        raise Http404()
     if request.GET["then"] == "swallow":
         with contextlib.suppress(ArithmeticError), transaction.atomic():
             raise ArithmeticError()
@@ -259,6 +294,7 @@ def shows_its_ticket(request: Request):
 
 
 app.mount("/django", WSGIMiddleware(get_wsgi_application()))
+app.mount("/django-asgi", get_asgi_application())
 app.mount("/program", programs)
 app.mount("", api)
 uvicorn.run(app, port=int(PORT))

@@ -526,8 +526,9 @@ def test_a_service_keeps_neither_the_connection_nor_the_transaction(call, ask, p
 
 
 @pytest.mark.parametrize("path, then, status, reason", [
-    *((path, *case) for path in ("sync", "async", "django/") for case in [
-        ("raise", 500, "ArithmeticError"), ("refuse", 402, "status 402"), ("wrote-missing", 404, "404|HTTPException")]),
+    ("sync", "raise", 500, "ArithmeticError"), ("django/", "thread", 409, "ThreadPoolExecutor"),
+    ("django/", "alias", 500, "txcoord.alone"), ("django/unfiltered", "", 500, "no receipt"),
+    ("django-asgi/unfiltered", "", 500, "no receipt"),
     ("sync", "swallow", 409, "ArithmeticError"), ("django/", "swallow", 409, "ArithmeticError"),
     ("sync", "overlap", 500, "two sessions"), ("sync", "plain", 500, "txcoord.alone"),
     ("sync", "comment", 500, "txcoord.alone"), ("sync", "begin", 500, "txcoord.alone"),
@@ -544,18 +545,6 @@ def test_a_get_can_write(call, ask, path):
     call.commits()
 
 
-@each_framework
-def test_a_look_up_can_answer_404(call, ask, path):
-    assert (ask(path, "missing", "GET").status_code, ask(path).status_code) == (404, 200)
-    call.commits()
-
-
-@each_framework
-def test_a_get_that_writes_and_answers_404_fails(call, ask, path):
-    assert ask(path, "wrote-missing", "GET").status_code == 409
-    call.rolls_back("has written")
-
-
 @pytest.mark.parametrize("then, change", [("twice", 2), ("forget", 0)])
 def test_a_session_commits_as_often_as_without_a_ticket(call, ask, then, change):
     assert ask("sync", then).status_code == 200
@@ -568,12 +557,6 @@ def test_an_audit_row_survives_the_rollback(call, ask, path):
     assert ask(path, "audit").status_code == 200
     call.tx.rollback()
     assert call.is_undone() and call.changes(call.account + 150) == [0, 1]
-
-
-def test_an_optional_call_may_fail(call, ask):
-    assert ask("sync", "raise", headers={"Txcoord-Optional": "true"}).status_code == 500
-    assert ask("sync").status_code == 200
-    call.commits()
 
 
 @pytest.mark.parametrize("body, commits", [(b"the same", True), (b"a fallback", False)])
@@ -619,7 +602,8 @@ def test_a_random_callee_writes_the_same_rows_with_a_ticket(call, urls, path, rn
 
     first, url, n_equal = 990, urls[call.kind], 0
     rows = f"id BETWEEN {first} AND {first + 2}"
-    with httpx.Client(base_url=url, transport=Transport(url, verify=False), timeout=60) as http:
+    limits = httpx.Limits(max_keepalive_connections=0)  # After an exception, uvicorn closes a connection unannounced.
+    with httpx.Client(base_url=url, transport=Transport(url, verify=False, limits=limits), timeout=60) as http:
         for _ in range(rounds or 12):
             program = random_steps(rng)
             plain, expected = run(None), state()
@@ -671,13 +655,15 @@ def test_a_service_can_allow_requests_without_a_ticket(call, ask):
     assert call.changes() == [0, 1]
 
 
+@pytest.mark.parametrize("call", OTHER, indirect=True)
+@pytest.mark.parametrize("path", ["django/unfiltered", "django-asgi/unfiltered"])
+def test_in_django_only_requests_and_their_jobs_commit_by_themselves(call, ask, path):
+    assert ask(path, "jobs", tx=None).json() == {"pool": "", "thread": "refused", "atomic": "refused", "read": "",
+                                                 "alone": ""}
+    assert (call.changes(), call.changes(call.account + 150)) == ([0, 1], [0, 2])
+
+
 # --- the limits that doc/guide/propagation.md names
-
-
-def test_a_service_without_a_filter_commits_alone_and_the_caller_hears_of_it(call, ask):
-    pytest.raises(txcoord.Error, ask, "django/unfiltered").match("has not joined")
-    assert code_of(call.tx.commit) == "HAZARD"
-    assert call.changes() == [0, 1]
 
 
 def test_a_connection_that_is_not_enlisted_commits_alone(call):

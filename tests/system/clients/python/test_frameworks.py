@@ -29,9 +29,10 @@ from paths import PYTHONPATH, TOP
 from python_steps import before_step, commit_unseen
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
+from txcoord.context import serving
 from txcoord.django import atomic, atomic_request
-from txcoord.propagation import ServedCall, serving
 from txcoord.saga import Saga, Step
+from txcoord.served import ServedCall
 from txcoord.sqlalchemy import GlobalSession
 
 pytestmark = pytest.mark.damages
@@ -1449,6 +1450,19 @@ def test_a_lost_guard_fails_the_commit_of_an_unused_session(cluster, client):
         session.guard(lock)
         session.commit()
         pytest.fail("the session has committed")
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_lock_guards_a_session_that_has_read_before_its_block(cluster, client, is_lost):
+    with moves(cluster, 16, 0 if is_lost else 5), new_session(cluster, client) as session, \
+            txcoord.Client(cluster.endpoint) as holder:
+        move_objects(session, 16)
+        with contextlib.suppress(txcoord.Error) if is_lost else contextlib.nullcontext(), holder.lock(f"/{is_lost}"):
+            if is_lost:
+                holder.close()
+                pytest.raises(txcoord.LockLost, session.commit)
+            else:
+                session.commit()
 
 
 def test_an_engine_may_be_disposed_before_its_first_use(cluster, client):

@@ -86,6 +86,16 @@ def test_it_commits_and_rolls_back(cluster, client, autocommit):
             assert state() == before
 
 
+def test_a_prepared_rollback_cannot_keep_a_call(cluster, client):
+    with connect(cluster) as my, contextlib.closing(client.begin()) as tx:
+        tx.enlist("bank_my", my)
+        my.cursor().execute("SAVEPOINT a")
+        cursor, sql = my.cursor(prepared=True), "ROLLBACK TO a"
+        cursor.execute(sql)
+        tx.export()
+        pytest.raises(txcoord.Error, cursor.execute, sql).match("outside of the savepoint")
+
+
 def test_only_the_statement_that_has_failed_is_undone(cluster, client):
     def swallow():
         with pytest.raises(connector.Error, match="Duplicate entry"):

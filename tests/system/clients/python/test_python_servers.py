@@ -121,8 +121,8 @@ def serves_transfers(cluster, command, together=1, **variables):
 
 
 GUNICORN = sys.executable, "-m", "gunicorn", "--bind", "unix:{}", "wsgi_app:application"
-UWSGI = "uwsgi-core", "--plugin", "python3", "--http-socket", "{}", "--module", "wsgi_app", "--need-app", \
-    "--processes", "2"
+UWSGI = os.path.join(os.path.dirname(sys.executable), "uwsgi"), "--http-socket", "{}", "--module", "wsgi_app", \
+    "--need-app", "--processes", "2"
 
 
 def test_gunicorn_serves_with_sync_workers(cluster):

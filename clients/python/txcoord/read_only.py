@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lets the database refuse the writes of a connection that must not commit by itself."""
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple, NoReturn
+
+from .block import Link
+from .codes import Code
+from .context import Refusal
+from .enlist import is_enlisted
+from .errors import Error, server_number, sqlstate_of, with_causes
+from .watcher import MYSQL_IN_TRANSACTION
+
+
+class _Setting(NamedTuple):
+    """A setting that makes a session read-only."""
+
+    is_on: str  # gives a row if the program has chosen the setting itself
+    turn_on: tuple[str, ...]
+    turn_off: str
+
+
+# MariaDB's setting would leave an open transaction as it is.  The first statement fails in that case.
+_MYSQL = _Setting("SHOW VARIABLES WHERE Variable_name IN ('tx_read_only', 'transaction_read_only') AND Value = 'ON'",
+                  ("SET TRANSACTION READ ONLY", "SET SESSION TRANSACTION READ ONLY"),
+                  "SET SESSION TRANSACTION READ WRITE")
+_SQLITE = _Setting("SELECT 1 FROM pragma_query_only WHERE query_only", ("PRAGMA query_only = 1",),
+                   "PRAGMA query_only = 0")
+# PostgreSQL gets read-only transactions, because a pooler would pass a session's setting on to other clients.
+_SETTINGS = {"mysql": _MYSQL, "mariadb": _MYSQL, "sqlite": _SQLITE}
+
+_RESTRICTED = "txcoord.restricted"  # in a link's notes: the statement that undoes this, or "" if none is needed
+_MYSQL_READ_ONLY_TRANSACTION, _SQLITE_READONLY = 1792, 8
+
+
+def _is_refused_write(error: BaseException) -> bool:
+    return any(sqlstate_of(one) == "25006" or server_number(one) == _MYSQL_READ_ONLY_TRANSACTION
+               or getattr(one, "sqlite_errorcode", 0) == _SQLITE_READONLY for one in with_causes(error))
+
+
+def _refuse_in_old_transaction() -> NoReturn:
+    raise Error(Code.EPROTO, "this transaction began where it could only read: end it first, or open a new session "
+                "inside of txcoord.alone()")
+
+
+def is_restricted(notes: dict[Any, Any]) -> bool:
+    return _RESTRICTED in notes
+
+
+def lift(link: Link) -> None:
+    """Lets the connection's next transaction write again.  Raises the driver's errors."""
+    if turn_off := link.notes.get(_RESTRICTED):
+        link.run(turn_off)
+    if turn_off or not link.is_in_transaction():
+        link.notes.pop(_RESTRICTED, None)
+
+
+def _restrict_session(link: Link, setting: _Setting) -> None:
+    if is_restricted(link.notes) or link.run(setting.is_on):
+        return
+    for sql in setting.turn_on:
+        link.run(sql)
+    link.notes[_RESTRICTED] = setting.turn_off
+
+
+@contextlib.contextmanager
+def _restricted_transaction(link: Link) -> Iterator[None]:
+    """A transaction that is older is restricted again each time, because a rollback to a savepoint can undo that."""
+    was_open = link.is_in_transaction()
+    if link.has_failed() or (was_open and is_restricted(link.notes)):
+        yield
+        return
+
+    if was_open or not link.connection.autocommit:
+        link.run("SET TRANSACTION READ ONLY")
+        if link.is_in_transaction():  # After a COMMIT as SQL, psycopg2 begins no further transaction.
+            if not was_open:
+                link.notes[_RESTRICTED] = ""
+            yield
+            return
+
+    link.run("BEGIN READ ONLY")
+    try:
+        yield
+    finally:
+        with contextlib.suppress(Exception):  # The statement's own error tells more.
+            link.run("COMMIT")
+
+
+class ReadingCursor:
+    """Stands for a cursor of the DB-API whose statements must only read."""
+
+    _cursor: Any
+    _link: Link
+    _kind: str
+    _refuse: Refusal | None
+
+    def __init__(self, cursor: Any, link: Link, kind: str, refuse: Refusal | None) -> None:
+        """kind: the framework's name of the database.  refuse: None lifts an earlier restriction of the connection."""
+        vars(self).update(_cursor=cursor, _link=link, _kind=kind, _refuse=refuse)
+
+    def __getattr__(self, name: str) -> Any:
+        attribute = getattr(self._cursor, name)
+        if name in ("execute", "executemany", "executescript", "callproc", "copy_expert", "copy_from"):
+            return self._reading()(attribute)
+        if name in ("copy", "stream"):  # These two methods of psycopg return before their statement runs.
+            return functools.partial(self._copy if name == "copy" else self._stream, attribute)
+        return attribute
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(self._cursor, name, value)
+
+    def __iter__(self) -> Iterator[Any]:
+        yield from self._cursor
+
+    def __enter__(self) -> ReadingCursor:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._cursor.close()
+
+    @contextlib.contextmanager
+    def _copy(self, copy: Callable[..., Any], /, *arguments: Any, **more: Any) -> Iterator[Any]:
+        with self._reading(), copy(*arguments, **more) as data:
+            yield data
+
+    def _stream(self, stream: Callable[..., Any], /, *arguments: Any, **more: Any) -> Iterator[Any]:
+        with self._reading():
+            yield from stream(*arguments, **more)
+
+    @contextlib.contextmanager
+    def _reading(self) -> Iterator[None]:
+        try:
+            with self._restriction():
+                yield
+        except Exception as error:
+            if _is_refused_write(error):
+                (self._refuse or _refuse_in_old_transaction)()
+            raise
+
+    def _restriction(self) -> contextlib.AbstractContextManager[None]:
+        if is_enlisted(self._link.connection):  # Its global transaction is read-only.
+            pass
+        elif self._refuse is None:
+            lift(self._link)
+        elif self._kind == "postgresql":
+            return _restricted_transaction(self._link)
+        elif self._kind not in _SETTINGS:  # Nothing tells a read from a write here.
+            self._refuse()
+        else:
+            try:
+                _restrict_session(self._link, _SETTINGS[self._kind])
+            except Exception as error:
+                if server_number(error) == MYSQL_IN_TRANSACTION:  # It may have written, or may yet write.
+                    self._refuse()
+                raise
+        return contextlib.nullcontext()

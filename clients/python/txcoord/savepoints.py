@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Collects a transaction's savepoints for the library, which refuses a rollback that would keep a service's work."""
+import collections
+import contextlib
+import re
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+
+OF_SESSION = "SAVEPOINT txcoord_session"  # A session in a called service reports this one by itself.
+
+# This only spares the library most texts.  It reads the others itself.
+_MAY_MATTER = re.compile("savepoint|release|rollback", re.IGNORECASE)
+
+
+class Savepoints:
+    """The statements wait in a queue, because an event loop or a driver must not wait for the transaction's lock.
+
+    The transaction passes them on before each step of a call, and before its commit.
+    """
+
+    def __init__(self, check: Callable[[], None]) -> None:
+        """check: a method of the transaction that passes the queue on, and raises the refusal."""
+        self._check = weakref.WeakMethod(check)  # An enlisted connection must not keep its transaction alive.
+        self.queue: collections.deque[tuple[str, str]] = collections.deque()
+        self.has_called = False
+        self.has_session = False  # A refusal in the driver would break off SQLAlchemy's cleanup.
+
+    def note(self, scope: str, sql: str) -> None:
+        if self.has_called:
+            self.queue.append((scope, sql))
+
+    def raise_refusal(self) -> None:
+        """An exception on its way must stay as it is.  If the program swallows it, the commit raises the refusal."""
+        if self.queue and sys.exception() is None and (check := self._check()):
+            check()
+
+    @contextlib.contextmanager
+    def running(self, rm: str, sql: str) -> Iterator[None]:
+        """A rollback counts before it runs, and a savepoint only after it was set."""
+        words = set() if sql.endswith(OF_SESSION) else {word.lower() for word in _MAY_MATTER.findall(sql)}
+        if "rollback" in words:
+            self.note(rm, sql)
+            if not self.has_session:
+                self.raise_refusal()
+        yield
+        if words and "rollback" not in words:
+            self.note(rm, sql)
