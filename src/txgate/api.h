@@ -359,7 +359,7 @@ typedef struct response {
 
 /* Reads the member "response" of a commit or a rollback, which can be NULL.  *self then points into it.
  * Status 0: it is valid. */
-answer_t response_read (const operation_t *operation, json_t *json, response_t *self);
+answer_t response_read (json_t *json, bool is_part, response_t *self);
 
 /* Lets the library decide whether the part is prepared or rolled back. */
 void response_announce (const response_t *self, txc_tx_t *tx);

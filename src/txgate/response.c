@@ -8,7 +8,7 @@
 
 #include "txgate/api.h"
 
-answer_t response_read (const operation_t *operation, json_t *json, response_t *self)
+answer_t response_read (json_t *json, bool is_part, response_t *self)
 {
     json_t *failure = nullptr, *last_error = nullptr;
     json_error_t error;
@@ -16,7 +16,7 @@ answer_t response_read (const operation_t *operation, json_t *json, response_t *
     if (!json)
         return (answer_t){};
 
-    if (!transaction_id_is_part (operation->gtrid))
+    if (!is_part)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "response is for the part of a called service");
     if (json_unpack_ex (json, &error, JSON_STRICT, "{ss si s?o s?o}", "method", &self->method, "status",
                         &self->status, "failure", &failure, "last_error", &last_error))

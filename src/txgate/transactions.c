@@ -1278,7 +1278,7 @@ answer_t transaction_commit (const operation_t *operation)
     if (commit.unless_written && !transaction_id_is_part (operation->gtrid))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "unless_written is for the part of a called service");
 
-    answer_t problem = response_read (operation, response, &commit.response);
+    answer_t problem = response_read (response, transaction_id_is_part (operation->gtrid), &commit.response);
     return problem.status ? problem
                           : response_add_status (&commit.response, s_serve_commit (operation, &commit));
 }
@@ -1417,7 +1417,7 @@ answer_t transaction_roll_back_in_steps (const operation_t *operation)
 
     txc_sql_reply_t cause = {0};
     response_t response;
-    answer_t problem = response_read (operation, response_json, &response);
+    answer_t problem = response_read (response_json, transaction_id_is_part (operation->gtrid), &response);
     if (!problem.status && cause_json)
         problem = binding_read_reply (cause_json, &cause);
     return problem.status ? problem : response_add_status (&response, s_serve_rollback (operation, &cause));
