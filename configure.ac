@@ -8,7 +8,7 @@ AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip tar-ustar -Wa
 AM_SILENT_RULES([yes])
 
 # The packages for Debian 12 are built with its own programs, and its GCC does not know C23.
-AS_IF([test -z "$CC" && ! gcc -std=c23 -E -xc /dev/null >/dev/null 2>&1], [AC_CHECK_PROG([CC], [clang-22], [clang-22])])
+AS_IF([test -z "$CC" && ! gcc -std=c23 -E -xc /dev/null >/dev/null 2>&1], [AC_CHECK_PROG([CC], [clang-19], [clang-19])])
 AC_USE_SYSTEM_EXTENSIONS
 AC_PROG_CC
 AC_PROG_INSTALL
