@@ -162,12 +162,20 @@ def run_jobs(account):
         results[name] = ""
         try:
             with block(), connection.cursor() as cursor:
-                cursor.execute(work(account, name))
+                if name == "copy" and KIND == "pg":
+                    with cursor.copy("COPY acct (id, bal) FROM STDIN") as rows:
+                        rows.write_row((-account, 0))
+                else:
+                    cursor.execute(work(account, name))
+            if name == "read":
+                with connection.chunked_cursor() as cursor:
+                    cursor.execute(work(account, name))
+                    results[name] = "" if list(cursor) else "no row"
         except txcoord.Error:
             results[name] = "refused"
 
     def jobs():
-        for arguments in ["thread"], ["atomic", transaction.atomic], ["read"], ["alone", txcoord.alone]:
+        for arguments in ["thread"], ["atomic", transaction.atomic], ["copy"], ["read"], ["alone", txcoord.alone]:
             job(*arguments)
 
     results = {}

@@ -659,7 +659,7 @@ def test_a_service_can_allow_requests_without_a_ticket(call, ask):
 @pytest.mark.parametrize("path", ["django/unfiltered", "django-asgi/unfiltered"])
 def test_in_django_only_requests_and_their_jobs_commit_by_themselves(call, ask, path):
     assert ask(path, "jobs", tx=None).json() == {"pool": "", "thread": "refused", "atomic": "refused", "read": "",
-                                                 "alone": ""}
+                                                 "copy": "refused", "alone": ""}
     assert (call.changes(), call.changes(call.account + 150)) == ([0, 1], [0, 2])
 
 

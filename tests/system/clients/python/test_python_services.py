@@ -209,7 +209,8 @@ def test_a_block_that_has_ended_in_another_task_is_forgotten(service):
 def test_a_thread_without_a_context_only_reads(service):
     def read():
         with Session(service.engine) as plain, service.session() as session:
-            return plain.scalar(READ) == session.scalar(READ)
+            streamed = list(plain.scalars(READ.execution_options(stream_results=True)))
+            return [plain.scalar(READ)] == [session.scalar(READ)] == streamed
 
     def oneshot():
         service.client.oneshot([(service.rm, str(ADD))])
@@ -241,6 +242,8 @@ def test_a_task_without_a_context_only_reads(service):
                 await run(ADD, **options)
         with pytest.raises(txcoord.Error, match="txcoord.alone"):
             await service.write_async()
+        async with service.engine.connect() as connection:
+            assert len([row async for row in await connection.stream(READ)]) == 1
 
     service.start()
     service.run(job())
