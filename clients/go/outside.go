@@ -21,7 +21,10 @@ type outside struct {
 }
 
 func (o *outside) connect(ctx context.Context) (err error) {
-	if o.conn == nil {
+	if o.conn != nil {
+		return nil
+	}
+	if err = o.pool.quota.AwaitSpare(ctx); err == nil {
 		o.conn, err = o.pool.real.Conn(ctx)
 	}
 	return err

@@ -56,12 +56,21 @@ type pool struct {
 	real, db *sql.DB
 	tx       *Tx // takes all statements; nil if their contexts decide
 
+	quota    Quota
 	readOnly atomic.Pointer[readOnlySQL]
 }
 
 func openPool(p *pool) *pool {
 	p.db = sql.OpenDB(p)
+	p.quota.Size = func() int { return p.real.Stats().MaxOpenConnections }
 	return p
+}
+
+func (p *pool) share(ctx context.Context, tx *Tx) (*Share, error) {
+	if err := p.quota.Admit(ctx, tx, p.rm); err != nil {
+		return nil, err
+	}
+	return tx.Share(ctx, p.rm, p.real)
 }
 
 func (p *pool) routeOf(ctx context.Context) Route {

@@ -30,7 +30,7 @@ func (c *poolConn) placeOf(ctx context.Context) (place, error) {
 	if route.Tx == nil {
 		return onConn{&c.outside, route}, nil
 	}
-	share, err := route.Tx.Share(ctx, p.rm, p.real)
+	share, err := p.share(ctx, route.Tx)
 	return inBranch{share, nil}, err
 }
 
@@ -102,7 +102,7 @@ func (t *poolTx) placeOf(ctx context.Context) (place, error) {
 		return t.place, err
 	}
 
-	share, err := route.Tx.Share(ctx, p.rm, p.real)
+	share, err := p.share(ctx, route.Tx)
 	if err != nil {
 		return nil, err
 	}

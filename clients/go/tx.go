@@ -33,6 +33,8 @@ type Tx struct {
 	done       *round             // the replies to the latest steps
 	mayCommit  bool               // A step or a called service has prepared or committed.
 	ended      bool
+	workEnded  chan struct{} // is closed when ended becomes true
+	quotas     []*Quota      // that it has asked for a connection
 	calls      int
 	savepoints savepointLog
 	pause      *int   // in milliseconds before another try, if txgate has told it
@@ -100,7 +102,7 @@ func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*
 		c.Isolation = got.Isolation
 	}
 	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline, trace: trace}
-	tx.branches, tx.ending = map[string]*branch{}, got
+	tx.branches, tx.ending, tx.workEnded = map[string]*branch{}, got, make(chan struct{})
 	return tx, err
 }
 
@@ -189,6 +191,7 @@ func (tx *Tx) hasEnded() bool {
 func (tx *Tx) endWork() (err error) {
 	tx.mu.Lock()
 	tx.ended = true
+	close(tx.workEnded)
 	tx.mu.Unlock() // A running statement may need the lock, and no branch is added any more.
 	for _, b := range tx.branches {
 		if b.loan == nil {
@@ -197,6 +200,9 @@ func (tx *Tx) endWork() (err error) {
 		if failure := b.loan.end(); failure != nil {
 			err = failure
 		}
+	}
+	for _, quota := range tx.quotas { // The commit needs nothing of the program, so its connection will come back.
+		quota.leave(tx)
 	}
 	return err
 }

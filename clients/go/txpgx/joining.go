@@ -29,7 +29,7 @@ func (p *Pool) placeOf(ctx context.Context) (at place, leave func(), err error) 
 		reader, err := p.beginReading(ctx, route, pgx.TxOptions{})
 		return reader, func() { reader.Commit(ctx) }, err
 	}
-	return p.pool, func() {}, nil
+	return p.pool, func() {}, p.quota.AwaitSpare(ctx)
 }
 
 // Exec is like that of a pgxpool.Pool, but follows ctx.
@@ -89,6 +89,9 @@ func (p *Pool) Ping(ctx context.Context) error {
 		_, err := p.shared(ctx, tx)
 		return err
 	}
+	if err := p.quota.AwaitSpare(ctx); err != nil {
+		return err
+	}
 	return p.pool.Ping(ctx)
 }
 
@@ -100,7 +103,7 @@ func (p *Pool) Begin(ctx context.Context) (pgx.Tx, error) { return p.BeginTx(ctx
 func (p *Pool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
 	route := txcoord.RouteOf(ctx)
 	if route == (txcoord.Route{}) {
-		return p.pool.BeginTx(ctx, options)
+		return p.beginLocal(ctx, options)
 	}
 	if options.BeginQuery != "" || options.CommitQuery != "" {
 		return nil, errors.Join(txcoord.ErrRefused, errors.New("BeginQuery and CommitQuery need txcoord.Alone(ctx)"))
@@ -113,4 +116,11 @@ func (p *Pool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, erro
 		return nil, err
 	}
 	return s.begin(ctx, options)
+}
+
+func (p *Pool) beginLocal(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
+	if err := p.quota.AwaitSpare(ctx); err != nil {
+		return nil, err
+	}
+	return p.pool.BeginTx(ctx, options)
 }

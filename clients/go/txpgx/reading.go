@@ -18,7 +18,7 @@ type reading struct {
 
 func (p *Pool) beginReading(ctx context.Context, route txcoord.Route, options pgx.TxOptions) (pgx.Tx, error) {
 	options.AccessMode = pgx.ReadOnly
-	inner, err := p.pool.BeginTx(ctx, options)
+	inner, err := p.beginLocal(ctx, options)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,9 @@ var isolationLevels = map[pgx.TxIsoLevel]sql.IsolationLevel{
 }
 
 func (p *Pool) shared(ctx context.Context, tx *txcoord.Tx) (*shared, error) {
+	if err := p.quota.Admit(ctx, tx, p.rm); err != nil {
+		return nil, err
+	}
 	branch, err := p.Tx(ctx, tx)
 	if err != nil {
 		return nil, err

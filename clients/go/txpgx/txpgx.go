@@ -23,13 +23,17 @@ const closeTimeout = 5 * time.Second
 // A Pool stands in for a pgxpool.Pool, and follows the context of each statement as the result of txcoord.Joining does.
 // Several goroutines may use it.
 type Pool struct {
-	rm   string
-	pool *pgxpool.Pool
-	db   *sql.DB
+	rm    string
+	pool  *pgxpool.Pool
+	db    *sql.DB
+	quota *txcoord.Quota
 }
 
 // New returns the Pool for the resource manager rm. Call it once for each pool.
-func New(rm string, pool *pgxpool.Pool) *Pool { return &Pool{rm, pool, stdlib.OpenDBFromPool(pool)} }
+func New(rm string, pool *pgxpool.Pool) *Pool {
+	size := int(pool.Config().MaxConns)
+	return &Pool{rm, pool, stdlib.OpenDBFromPool(pool), &txcoord.Quota{Size: func() int { return size }}}
+}
 
 // Close leaves the pgxpool.Pool open.
 func (p *Pool) Close() error { return p.db.Close() }

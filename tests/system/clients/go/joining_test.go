@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lib/pq"
 
@@ -365,4 +366,53 @@ func TestAJoiningPoolSurvivesTheLossOfItsIdleConnections(t *testing.T) {
 	j.exec(pgAdmin, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity "+
 		"WHERE application_name = 'idle_joined'")
 	j.read(background)
+}
+
+// sharesThePool runs more transactions than the pool has connections. Each also needs a connection outside of itself.
+func (j *joined) sharesThePool(connections int, write, read func(context.Context) error) {
+	j.Helper()
+	outside := func(ctx context.Context, work func(context.Context) error) error {
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // only for a failing test
+		defer cancel()
+		return work(ctx)
+	}
+	work := func(ctx context.Context) error {
+		if err := errors.Join(write(ctx), outside(background, read)); err != nil {
+			return err
+		}
+		return outside(txcoord.Alone(ctx), write)
+	}
+	if connections == 1 {
+		j.Timeout = time.Second
+		err := j.Atomic(background, work)
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "a second connection") {
+			j.Fatal(err)
+		}
+		return
+	}
+
+	failures := make([]error, 4*connections)
+	var group sync.WaitGroup
+	for i := range failures {
+		group.Go(func() { failures[i] = j.Atomic(background, work) })
+	}
+	group.Wait()
+	j.must(errors.Join(failures...))
+	j.must(j.Atomic(background, func(ctx context.Context) error {
+		return errors.Join(write(ctx), j.Atomic(txcoord.Alone(ctx), write))
+	}))
+	if n := j.number(j.admin, j.count()); n != 2*len(failures)+2 {
+		j.Fatalf("%d rows are left", n)
+	}
+}
+
+func TestTransactionsLeaveAConnectionForOtherStatements(t *testing.T) {
+	eachJoined(t, func(j *joined) {
+		for _, connections := range []int{2, 1} {
+			j.real.SetMaxOpenConns(connections)
+			j.sharesThePool(connections, j.write, func(ctx context.Context) error {
+				return j.db.QueryRowContext(ctx, "SELECT 1").Scan(new(int))
+			})
+		}
+	})
 }

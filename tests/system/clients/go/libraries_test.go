@@ -6,6 +6,7 @@ package tests
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -21,8 +22,8 @@ import (
 	"txcoord/txpgx"
 )
 
-func (j *joined) pgxPool() *txpgx.Pool {
-	real, err := pgxpool.New(background, os.Getenv("PG_DSN")+" pool_max_conns=1")
+func (j *joined) pgxPool(connections int) *txpgx.Pool {
+	real, err := pgxpool.New(background, fmt.Sprint(os.Getenv("PG_DSN"), " pool_max_conns=", connections))
 	j.must(err)
 	j.Cleanup(real.Close)
 	return txpgx.New("bank_pg", real)
@@ -68,7 +69,7 @@ func TestGormFollowsTheContext(t *testing.T) {
 
 func TestAPoolOfPgxFollowsTheContext(t *testing.T) {
 	j := newJoined(t, "pgx")
-	pool := j.pgxPool()
+	pool := j.pgxPool(1)
 	var ended context.Context
 	j.must(j.Atomic(background, func(ctx context.Context) error { ended = ctx; return pool.Ping(ctx) }))
 	for name, write := range map[string]func(context.Context) error{
@@ -112,7 +113,7 @@ func TestAPoolOfPgxFollowsTheContext(t *testing.T) {
 
 func TestGoroutinesAndOpenRowsShareABranchOfPgx(t *testing.T) {
 	j := newJoined(t, "pgx")
-	pool := j.pgxPool()
+	pool := j.pgxPool(1)
 	type account struct {
 		ID   int
 		List []string
@@ -145,4 +146,14 @@ func TestGoroutinesAndOpenRowsShareABranchOfPgx(t *testing.T) {
 		group.Wait()
 		return errors.Join(failures...)
 	})
+}
+
+func TestTransactionsLeaveAConnectionOfPgxForOtherStatements(t *testing.T) {
+	j := newJoined(t, "pgx")
+	for _, connections := range []int{2, 1} {
+		pool := j.pgxPool(connections)
+		j.sharesThePool(connections,
+			func(ctx context.Context) error { _, err := pool.Exec(ctx, j.insert()); return err },
+			func(ctx context.Context) error { return pool.QueryRow(ctx, "SELECT 1").Scan(new(int)) })
+	}
 }

@@ -78,7 +78,7 @@ func (j *joined) nestings() map[string]nesting {
 		return ways
 	}
 
-	pool := j.pgxPool()
+	pool := j.pgxPool(1)
 	ways["pgx"] = func(ctx context.Context, _ *txcoord.Tx, inside func() error) {
 		pgx.BeginFunc(ctx, pool, func(outer pgx.Tx) error {
 			pgx.BeginFunc(ctx, outer, func(pgx.Tx) error { return inside() })
