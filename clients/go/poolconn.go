@@ -89,6 +89,9 @@ type poolTx struct {
 }
 
 func (t *poolTx) placeOf(ctx context.Context) (place, error) {
+	if local, isLocal := t.place.(*localTx); isLocal {
+		return local, local.route.Takes(ctx)
+	}
 	if t.place != nil {
 		return t.place, nil
 	}

@@ -57,6 +57,8 @@ type Route struct {
 
 	// If this is not nil, the statement must run in a read-only transaction of the database, between Before and After.
 	NoWrites error
+
+	leftTx *Tx // the transaction from whose context Alone has made this one, or nil
 }
 
 // RouteOf returns the route of a statement with this context.
@@ -67,9 +69,20 @@ func RouteOf(ctx context.Context) Route {
 	case s.tx != nil:
 		return Route{Tx: s.tx}
 	case s.isAlone, s.ownRuns != nil && s.ownRuns.Load() == 0:
-		return Route{}
+		return Route{leftTx: s.parent}
 	}
 	return Route{NoWrites: fmt.Errorf("%w: %s", ErrRefused, noContextText)}
+}
+
+// Takes returns an error if a local transaction that has begun on this route must not run a statement with ctx, because
+// that would commit without the global transaction of ctx. The global transaction can then only roll back.
+func (r Route) Takes(ctx context.Context) error {
+	tx := RouteOf(ctx).Tx
+	if tx == nil || tx == r.leftTx || r.NoWrites != nil {
+		return nil
+	}
+	return tx.fail(fmt.Errorf("%w: the statement's own transaction has begun outside of the global one, and would "+
+		"commit by itself: begin it inside, or give the statement txcoord.Alone(ctx)", ErrRefused))
 }
 
 // Before refuses a text for PostgreSQL that would end the read-only transaction, and so could write after it.

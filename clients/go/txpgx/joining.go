@@ -26,7 +26,7 @@ func (p *Pool) placeOf(ctx context.Context) (at place, leave func(), err error) 
 		at, err = p.shared(ctx, route.Tx)
 		return at, func() {}, err
 	case route.NoWrites != nil:
-		reader, err := p.beginReading(ctx, route, pgx.TxOptions{})
+		reader, err := p.beginLocal(ctx, route, pgx.TxOptions{})
 		return reader, func() { reader.Commit(ctx) }, err
 	}
 	return p.pool, func() {}, p.quota.AwaitSpare(ctx)
@@ -51,7 +51,7 @@ func (p *Pool) Query(ctx context.Context, text string, args ...any) (pgx.Rows, e
 	rows, err := at.Query(ctx, text, args...)
 	if err != nil {
 		leave()
-	} else if open, ok := rows.(*readingRows); ok {
+	} else if open, ok := rows.(*localRows); ok {
 		open.leave = leave
 	}
 	return rows, err
@@ -102,25 +102,16 @@ func (p *Pool) Begin(ctx context.Context) (pgx.Tx, error) { return p.BeginTx(ctx
 // stronger isolation level than Client.Isolation. The statements of the result run where it has begun.
 func (p *Pool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
 	route := txcoord.RouteOf(ctx)
-	if route == (txcoord.Route{}) {
-		return p.beginLocal(ctx, options)
-	}
-	if options.BeginQuery != "" || options.CommitQuery != "" {
+	isAlone := route.Tx == nil && route.NoWrites == nil
+	if !isAlone && (options.BeginQuery != "" || options.CommitQuery != "") {
 		return nil, errors.Join(txcoord.ErrRefused, errors.New("BeginQuery and CommitQuery need txcoord.Alone(ctx)"))
 	}
 	if route.Tx == nil {
-		return p.beginReading(ctx, route, options)
+		return p.beginLocal(ctx, route, options)
 	}
 	s, err := p.shared(ctx, route.Tx)
 	if err != nil {
 		return nil, err
 	}
 	return s.begin(ctx, options)
-}
-
-func (p *Pool) beginLocal(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
-	if err := p.quota.AwaitSpare(ctx); err != nil {
-		return nil, err
-	}
-	return p.pool.BeginTx(ctx, options)
 }

@@ -416,3 +416,33 @@ func TestTransactionsLeaveAConnectionForOtherStatements(t *testing.T) {
 		}
 	})
 }
+
+// keepsLocalApart takes a function that begins a transaction, and returns its functions to write and to commit.
+func (j *joined) keepsLocalApart(begin func(context.Context) (write, commit func(context.Context) error)) {
+	j.Helper()
+	write, commit := begin(alone)
+	j.isRefused(j.Atomic(background, func(ctx context.Context) error { write(ctx); return nil }), "begin it inside")
+	j.must(commit(alone))
+	j.leaves(0)
+
+	err := j.Atomic(background, func(ctx context.Context) error {
+		write, commit := begin(txcoord.Alone(ctx))
+		j.must(errors.Join(write(ctx), commit(ctx)))
+		return errProgram
+	})
+	if err != errProgram {
+		j.Fatal(err)
+	}
+	j.leaves(1)
+}
+
+func TestAnOlderLocalTransactionTakesNoStatementOfAGlobalOne(t *testing.T) {
+	eachJoined(t, func(j *joined) {
+		j.keepsLocalApart(func(ctx context.Context) (write, commit func(context.Context) error) {
+			tx, err := j.db.BeginTx(ctx, nil)
+			j.must(err)
+			return func(ctx context.Context) error { _, err := tx.ExecContext(ctx, j.insert()); return err },
+				func(context.Context) error { return tx.Commit() }
+		})
+	})
+}

@@ -157,3 +157,32 @@ func TestTransactionsLeaveAConnectionOfPgxForOtherStatements(t *testing.T) {
 			func(ctx context.Context) error { return pool.QueryRow(ctx, "SELECT 1").Scan(new(int)) })
 	}
 }
+
+func TestAnOlderLocalTransactionOfPgxTakesNoStatementOfAGlobalOne(t *testing.T) {
+	j := newJoined(t, "pgx")
+	pool := j.pgxPool(2)
+	for _, write := range []func(context.Context, pgx.Tx) error{
+		func(ctx context.Context, tx pgx.Tx) error { _, err := tx.Exec(ctx, j.insert()); return err },
+		func(ctx context.Context, tx pgx.Tx) error {
+			return tx.QueryRow(ctx, j.insert()+" RETURNING n").Scan(new(int))
+		},
+		func(ctx context.Context, tx pgx.Tx) error {
+			batch := new(pgx.Batch)
+			batch.Queue(j.insert())
+			return tx.SendBatch(ctx, batch).Close()
+		},
+		func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.CopyFrom(ctx, pgx.Identifier{"booked"}, []string{"n"}, pgx.CopyFromRows([][]any{{j.order}}))
+			return err
+		},
+	} {
+		j.keepsLocalApart(func(ctx context.Context) (_, _ func(context.Context) error) {
+			tx, err := pool.Begin(ctx)
+			j.must(err)
+			j.Cleanup(func() { tx.Rollback(background) })
+			return func(ctx context.Context) error {
+				return pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return write(ctx, tx) })
+			}, tx.Commit
+		})
+	}
+}
