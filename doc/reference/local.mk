@@ -26,7 +26,7 @@ TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_r
 TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_within.3
 TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 doc/man/links/txc_client_pause_results.3 \
 	doc/man/links/txc_tx_set_data.3 doc/man/links/txc_tx_data.3
-TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
+TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_wrote.3 doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
 	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3 \
 	doc/man/links/txc_tx_enlist_refuse.3
 TXC_TX_REPORT_LINKS = doc/man/links/txc_run_report.3 doc/man/links/txc_tx_timings.3

@@ -74,6 +74,7 @@ static uint64_t s_target_digest (const my_target_t *target)
 
 bool my_needs_vetting (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_target_t *target)
 {
+    target->empty_write[0] = '\0';
     if (!s_can_write (conn) || !my_find_target (statement->sql, statement->size, target) ||
         s_is_vetted (conn, s_target_digest (target)))
         return false;

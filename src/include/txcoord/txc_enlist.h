@@ -122,6 +122,12 @@ int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text);
  * rm; the transaction can only be rolled back then, too. */
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause);
 
+/* Says that a statement of the enlisted branch has changed rows.  This is optional: it saves a called service
+ * the queries by which the library would ask MariaDB or MySQL.  The branch is then prepared in any case.
+ * Sends nothing.  Returns TXC_OK, also if no connection is enlisted for rm; or TXC_EPROTO if the transaction
+ * is not open. */
+int txc_tx_enlist_wrote (txc_tx_t *tx, const char *rm);
+
 /* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
 
 /* Implements txc_tx_enlist_cb.  size: of the caller's *driver, in bytes. */

@@ -432,6 +432,15 @@ int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text)
     return tx_set_rollback_only (tx);
 }
 
+int txc_tx_enlist_wrote (txc_tx_t *tx, const char *rm)
+{
+    int rc = tx_enter (tx);
+    enlisted_t *one = rc == TXC_OK ? s_find (tx, rm) : NULL;
+    if (s_is_held (one) && !one->script.connection.read_only) /* There the count finds a forbidden write. */
+        one->script.my.changes = 0;
+    return rc;
+}
+
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause)
 {
     int rc = tx_enter (tx);
