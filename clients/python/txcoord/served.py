@@ -26,6 +26,7 @@ class ServedCall:
         self.part, self.method, self.options = part, method, {**options, "isolation": part.isolation}
         self.has_ended = False
         self.kept: dict[Any, Any] = {}  # the connections of SQLAlchemy, by their pools
+        self.openers: dict[Any, Any] = {}  # for each pool, the block that is taking its connection just now
         self.lock = threading.Condition()  # never held during a statement
         self.n_statements = 0  # that are running
         self._workers: set[Any] = set()  # the tasks and jobs that have run statements
@@ -38,6 +39,10 @@ class ServedCall:
         error = Error(Code.EPROTO, reason, gtrid=self.part.gtrid)
         self.doom(error)
         raise error
+
+    def refuse_second_session(self, rm: str) -> NoReturn:
+        self.refuse(f"two sessions use '{rm}' at the same time, but a called service has one connection there: end the "
+                    "first session's transaction, or use that session")
 
     def doom(self, error: BaseException) -> None:
         """Fails the call, whatever its response.  This takes no lock, so that an event loop can call it."""

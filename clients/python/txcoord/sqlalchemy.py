@@ -622,8 +622,7 @@ class _Kept:
     def begin(self, block: _CallBlock) -> None:
         with self._call.lock:
             if self.block is not None:
-                self._call.refuse(f"two sessions use '{self.branch.rm}' at the same time, but a called service has one "
-                                  "connection there: end the first session's transaction, or use that session")
+                self._call.refuse_second_session(self.branch.rm)
             if self.connection.invalidated:
                 self._call.refuse(f"the connection to '{self.branch.rm}' was lost, with the request's earlier work")
             self.block, self.has_open_change = block, False
@@ -694,8 +693,13 @@ class _CallBlock(SessionBlock):
 
         pool = named.bind.pool
         with self._call.statement(present_worker()):
-            if pool not in self._call.kept:
-                self._call.kept[pool] = self._keep(named)
+            if self._call.openers.setdefault(pool, self) is not self:
+                self._call.refuse_second_session(named.rm)
+            try:
+                if pool not in self._call.kept:
+                    self._call.kept[pool] = self._keep(named)
+            finally:
+                del self._call.openers[pool]
             kept = self._call.kept[pool]
             kept.begin(self)
 
