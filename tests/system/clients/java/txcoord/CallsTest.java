@@ -160,6 +160,18 @@ class CallsTest extends JdbcFixture {
         assertEquals(1, db.balance());
     }
 
+    /** The row matches but stays as it is, so the server's own counters would show a reader. */
+    @ParameterizedTest
+    @CsvSource({"1, true", "-1, false"})
+    void anUpdateCountMakesAWriterWithoutAQuestion(int id, boolean isPrepared) throws Exception {
+        await(() -> Db.MY.asAdmin("XA RECOVER") == 0);
+        tm.begin();
+        assertEquals(200, call(() -> Db.MY.source.getConnection().createStatement()
+                .executeUpdate("UPDATE acct SET bal = bal WHERE id = " + id)));
+        assertEquals(isPrepared, Db.MY.asAdmin("XA RECOVER") != 0);
+        tm.commit();
+    }
+
     @Test
     void theGuardLeavesNothingInAPoolersSessions() throws Exception {
         Db.PG.open(pool -> pool.setJdbcUrl(POOLED));

@@ -234,6 +234,9 @@ final class ConnectionHandle {
 
             Object result = forward(self, method, args);
             if (counts && !(result instanceof Number count && count.longValue() <= 0)) writes().noteWrite();
+            if (counts && result instanceof Number count && count.longValue() > 0) {
+                ((JdbcBranch) held).hasCountedRows = true;
+            }
             call.checkInner(writes());
             return result;
         }

@@ -20,6 +20,8 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
     volatile SQLException unknownFailure;
     /** The server has answered the latest step. */
     volatile boolean hasAnswered;
+    /** In a called service, an update count has shown a write, so the library need not ask the server. */
+    volatile boolean hasCountedRows;
     /** Only a called service uses it. The lock guards it. */
     final WriteWatch writes = new WriteWatch(this);
 

@@ -91,6 +91,7 @@ final class Libtxcoord {
         NativeError txc_tx_error(MemorySegment tx);
         int txc_tx_set_rollback_only(MemorySegment tx, String reason);
         int txc_tx_enlist_start_sized(MemorySegment tx, String rm, byte[] connection, long size);
+        int txc_tx_enlist_wrote(MemorySegment tx, String rm);
         int txc_tx_commit_start(MemorySegment tx, int waitMs);
         int txc_tx_rollback_start(MemorySegment tx);
         int txc_tx_step(MemorySegment tx, MemorySegment steps);
@@ -261,6 +262,9 @@ final class Libtxcoord {
         }
 
         Outcome commit() {
+            branches.forEach((rm, branch) -> {
+                if (branch instanceof JdbcBranch jdbc && jdbc.hasCountedRows) C.txc_tx_enlist_wrote(tx, rm);
+            });
             return end(joined == null ? C.txc_tx_commit_start(tx, DEFAULT_WAIT) : C.txc_tx_detach_start(tx));
         }
 
