@@ -40,13 +40,13 @@ TRIPS = {
     "libpq_libmariadb": PIPELINED, "jdbc": PIPELINED, "psycopg_mysqlclient": LEAST, "psycopg_aiomysql": LEAST,
     "go_pq": BY_AGENT, "go_pgx": BY_AGENT,
     "sqlalchemy": {"both": (8, 6, 14), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
-    "django": {"both": (8, 4, 12), "only_pg": (5, 0, 5), "only_my": (4, 3, 7)},
+    "django": {"both": (5, 4, 9), "only_pg": (3, 0, 3), "only_my": (3, 3, 6)},
 }
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
 STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
-              "go_pq": (11, 7), "go_pgx": (11, 7), "sqlalchemy": (16, 9), "django": (16, 7)}
+              "go_pq": (11, 7), "go_pgx": (11, 7), "sqlalchemy": (16, 9), "django": (13, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")

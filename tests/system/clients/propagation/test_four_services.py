@@ -30,7 +30,7 @@ LATE = 2.5  # seconds; the caller gives up after 2
 # These patterns and their replacements take txcoord out of the services.
 WITHOUT_TXCOORD = {
     "stock.py": {r"app.add_middleware.*|, class_=.*}": ""},
-    "shipping.go": {r"client.Join\((.*)\)\)": r"\1); _ = client"},
+    "shipping.go": {r"client.Join\((.*)\)\)": r"\1); _ = client", r"txcoord.Joining\(.*?, (\w+)\)": r"\1"},
     "billing.c": {r"txc_tx_join \(.*\)": "(txc_tx_t *) request", r"txc_tx_\w+ \(&?tx[^)]*\)": "TXC_OK"},
     "orders/src/main/resources/application.properties": {r"txcoord.endpoint.*": "txcoord.enabled=false"},
 }

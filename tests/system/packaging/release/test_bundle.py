@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -78,10 +79,11 @@ def test_a_method_of_authentication_comes_from_the_release(release, loaded, clus
 
 
 def test_the_wheel_commits_in_a_clean_environment(release, run, loaded, cluster, tmp_path):
-    run("python3", "-m", "venv", "--without-pip", tmp_path)
+    run(sys.executable, "-m", "venv", "--without-pip", tmp_path)
     python = tmp_path / "bin/python"
-    run("python3", "-m", "pip", "--python", python, "install", "--no-index", *release.glob("python/*.whl"))
-    files = loaded(python, "-c", "import txcoord") - loaded(python, "-c", "import asyncio, ctypes.util, uuid")
+    run(sys.executable, "-m", "pip", "--python", python, "install", "--no-index", *release.glob("python/*.whl"))
+    of_python = loaded(python, "-c", "import asyncio, ctypes.util, decimal, uuid")
+    files = loaded(python, "-c", "import txcoord") - of_python
     files = {file for file in files if "/lib-dynload/" not in file}  # modules of Python itself
     assert any("libzmq" in file for file in files)
     assert not outside(tmp_path, files)
