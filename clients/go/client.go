@@ -30,6 +30,8 @@ const (
 )
 
 // A Client runs transactions through a txgate. Several goroutines may use it.
+//
+// The client sends its key over http:// only to a loopback address, unless $TXCOORD_PLAIN_TEXT is 1.
 type Client struct {
 	URL       string        // of txgate, such as "http://127.0.0.1:7480"
 	Key       string        // the last line of the client's key file
@@ -38,7 +40,7 @@ type Client struct {
 	Name      string        // says what the transactions are for, in logs and traces; at most 32 characters of ASCII
 	ReadOnly  bool          // The transactions only read. They then write no marker, and cost no fsync.
 	Recorded  bool          // Resolve can always tell the outcome. A single database then commits in two phases, too.
-	HTTP      *http.Client  // nil means a shared client
+	HTTP      *http.Client  // nil means a shared client, which trusts the authority in $TXCOORD_CA, or the system's
 	Parent    *Tx           // an open transaction whose work runs this client's transactions, and waits for them
 
 	// IndependentCalls promises that no called service needs to see the work of another one, or of the caller. They can
@@ -47,9 +49,6 @@ type Client struct {
 
 	try int // of Run, from 1
 }
-
-// http.DefaultClient keeps only two idle connections, so concurrent transactions would reconnect all the time.
-var sharedHTTP = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 20 * time.Second}}
 
 // Run calls work in a global transaction, and commits it if work returns nil. After a temporary failure, such as a
 // deadlock or a lost connection, Run rolls back and calls work again, at most ten times in all.
@@ -164,7 +163,8 @@ func (c Client) request(ctx context.Context, method, url string, body any) (answ
 			// txgate has lost the transaction. Only this program knows that it has not asked for the commit.
 			refusal(err).State, refusal(err).Retry = "rolled_back", "transaction"
 		}
-		if err == nil || refusal(err).Retry == "transaction" || refusal(err).Retry == "no" {
+		_, isLinkRefused := errors.AsType[linkError](err)
+		if err == nil || isLinkRefused || refusal(err).Retry == "transaction" || refusal(err).Retry == "no" {
 			return got, err
 		}
 		if !pause(ctx, n) {
@@ -204,12 +204,13 @@ func (c Client) send(ctx context.Context, method, url string, body any, got *ans
 	if c.try > 0 {
 		request.Header.Set("Txcoord-Try", strconv.Itoa(c.try))
 	}
-	if c.HTTP == nil {
-		c.HTTP = sharedHTTP
-	}
-	response, err := c.HTTP.Do(request)
+	client, err := c.httpFor(request.URL)
 	if err != nil {
 		return err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return explainLink(err)
 	}
 	defer response.Body.Close()
 	text, err = io.ReadAll(response.Body)

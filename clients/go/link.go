@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package txcoord
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+// A linkError says why the key must not be sent to a URL. No part of the request has left the program, and a
+// repetition would fail in the same way.
+type linkError struct{ error }
+
+func (e linkError) Unwrap() error { return e.error }
+
+// sharedHTTP has an *http.Client for each value of $TXCOORD_CA.
+var sharedHTTP sync.Map
+
+// httpFor returns the HTTP client that may take the key to this URL.
+func (c Client) httpFor(target *url.URL) (*http.Client, error) {
+	if target.Scheme == "http" && !isLoopback(target.Hostname()) && os.Getenv("TXCOORD_PLAIN_TEXT") != "1" {
+		return nil, linkError{fmt.Errorf("txcoord: the key would cross the network to %q in plain text: "+
+			"use https://, or set TXCOORD_PLAIN_TEXT=1", target.Host)}
+	}
+
+	client := c.HTTP
+	if client == nil {
+		var err error
+		if client, err = sharedClient(os.Getenv("TXCOORD_CA")); err != nil {
+			return nil, linkError{fmt.Errorf("txcoord: TXCOORD_CA: %w", err)}
+		}
+	}
+
+	// txgate never redirects, and net/http would take the key along from https:// to http://.
+	direct := *client
+	direct.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &direct, nil
+}
+
+func isLoopback(host string) bool {
+	address, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || (err == nil && address.IsLoopback())
+}
+
+// sharedClient returns a client that trusts only the authorities in this file. "" means those of the system.
+func sharedClient(authorities string) (*http.Client, error) {
+	if client, ok := sharedHTTP.Load(authorities); ok {
+		return client.(*http.Client), nil
+	}
+
+	// http.DefaultClient keeps only two idle connections, so concurrent transactions would reconnect all the time.
+	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 20 * time.Second}
+	if authorities != "" {
+		text, err := os.ReadFile(authorities)
+		if err != nil {
+			return nil, err
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("%q has no certificate in the format PEM", authorities)
+		}
+	}
+	client, _ := sharedHTTP.LoadOrStore(authorities, &http.Client{Transport: transport})
+	return client.(*http.Client), nil
+}
+
+// explainLink returns a linkError for a gateway whose certificate is refused, and any other error as it is.
+func explainLink(err error) error {
+	if _, isRefused := errors.AsType[*tls.CertificateVerificationError](err); isRefused {
+		return linkError{fmt.Errorf("txcoord: %w (TXCOORD_CA must name the cluster's ca.pem, and the URL the "+
+			"gateway's address in cluster.cfg)", err)}
+	}
+	return err
+}
