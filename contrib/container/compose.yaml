@@ -134,7 +134,7 @@ services:
   gate:
     <<: *txcoord
     user: txagent
-    command: [txgate, --listen, "0.0.0.0:7480", --remote-console]
+    command: [txgate, --listen, "0.0.0.0:7480", --plain-text, --remote-console]
     restart: on-failure
     environment: *environment
     ports: ["127.0.0.1:7480:7480"]

@@ -5,6 +5,7 @@
  */
 #include "config.h"
 
+#include <arpa/inet.h>
 #include <getopt.h>
 #include <netdb.h>
 #include <pthread.h>
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -53,6 +55,7 @@ static const char s_usage[] =
     "      --remote-console           the console needs no key from any machine\n"
     "      --tls-cert FILE            serve HTTPS with this certificate\n"
     "      --tls-key FILE             and this key\n"
+    "      --plain-text               let keys cross a network without TLS [$TXCOORD_PLAIN_TEXT=1]\n"
     "      --log-format FORMAT        text, or json for one object in each line [text]\n"
     "      --reload PID               for systemd: send SIGHUP, and wait for the result\n"
     "  -h, --help                     print this text\n"
@@ -64,6 +67,7 @@ typedef struct options {
     const char *listen, *coordinator;
     const char *tls_cert, *tls_key; /* files; NULL: no TLS */
     errinfo_t tls_refusal;          /* why the last reload has not taken these files, or empty */
+    bool allows_plain_text;
     size_t n_hosts;
     server_config_t server;
     api_config_t api;
@@ -170,6 +174,9 @@ static bool s_take_option (options_t *self, int option, const char *value)
     case 'K':
         self->tls_key = value;
         return true;
+    case 'P':
+        self->allows_plain_text = true;
+        return true;
     case 'R':
         exit (reload_request ("txgate", value));
     case 'h':
@@ -181,23 +188,67 @@ static bool s_take_option (options_t *self, int option, const char *value)
     }
 }
 
+static bool s_is_loopback (const struct sockaddr_storage *address)
+{
+    if (address->ss_family == AF_INET)
+        return ntohl (((const struct sockaddr_in *) address)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+
+    const struct in6_addr *v6 = &((const struct sockaddr_in6 *) address)->sin6_addr;
+    return IN6_IS_ADDR_LOOPBACK (v6) || (IN6_IS_ADDR_V4MAPPED (v6) && v6->s6_addr[12] == IN_LOOPBACKNET);
+}
+
+/* True if programs that follow this URL send their keys over a network without TLS. */
+static bool s_is_exposed_url (const char *url)
+{
+    static const char scheme[] = "http://", localhost[] = "localhost";
+    if (strncmp (url, scheme, strlen (scheme)) != 0)
+        return false;
+
+    const char *host = url + strlen (scheme), *after_name = host + strcspn (host, ":");
+    bool ends_with_port = !*after_name || after_name[1 + strspn (after_name + 1, "0123456789")] == '\0';
+    if (ends_with_port && after_name == host + strlen (localhost) &&
+        strncasecmp (host, localhost, strlen (localhost)) == 0)
+        return false;
+
+    char with_port[URL_MAX + sizeof ":80"];
+    struct sockaddr_storage address;
+    snprintf (with_port, sizeof with_port, "%s:80", host);
+    bool is_address = s_parse_address (host, &address) || s_parse_address (with_port, &address);
+    return !is_address || !s_is_loopback (&address);
+}
+
+/* Each request carries a secret key.  A proxy with TLS does not protect its own link to txgate, so an
+ * https:// in --url is no excuse. */
+static bool s_check_plain_text (const options_t *self)
+{
+    const char *variable = getenv ("TXCOORD_PLAIN_TEXT");
+    if (self->allows_plain_text || (variable && strcmp (variable, "1") == 0))
+        return true;
+
+    if (!self->tls_cert && !s_is_loopback (&self->server.address))
+        return s_refuse (
+            "--listen names more than this machine's loopback interface, so keys would cross a "
+            "network in plain text.\n"
+            "Give --tls-cert and --tls-key, or listen on 127.0.0.1. If nobody else can read this "
+            "network, give --plain-text, or set TXCOORD_PLAIN_TEXT=1.");
+    if (self->server.url && s_is_exposed_url (self->server.url))
+        return s_refuse ("--url begins with http://, so programs would send their keys in plain text.\n"
+                         "Give a URL with https://. If nobody else can read this network, give --plain-text, "
+                         "or set TXCOORD_PLAIN_TEXT=1.");
+    return true;
+}
+
 static bool s_read_options (options_t *self, int argc, char **argv)
 {
-    static const struct option options[] = {{"listen", required_argument, NULL, 'l'},
-                                            {"coordinator", required_argument, NULL, 'C'},
-                                            {"keyring", required_argument, NULL, 'k'},
-                                            {"log-format", required_argument, NULL, 'F'},
-                                            {"url", required_argument, NULL, 'u'},
-                                            {"host", required_argument, NULL, 'H'},
-                                            {"console-key", no_argument, NULL, 'y'},
-                                            {"local-console", no_argument, NULL, 'L'},
-                                            {"remote-console", no_argument, NULL, 'r'},
-                                            {"tls-cert", required_argument, NULL, 'c'},
-                                            {"tls-key", required_argument, NULL, 'K'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {"version", no_argument, NULL, 'V'},
-                                            {"reload", required_argument, NULL, 'R'},
-                                            {0}};
+    static const struct option options[] = {
+        {"listen", required_argument, NULL, 'l'},   {"coordinator", required_argument, NULL, 'C'},
+        {"keyring", required_argument, NULL, 'k'},  {"log-format", required_argument, NULL, 'F'},
+        {"url", required_argument, NULL, 'u'},      {"host", required_argument, NULL, 'H'},
+        {"console-key", no_argument, NULL, 'y'},    {"local-console", no_argument, NULL, 'L'},
+        {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
+        {"tls-key", required_argument, NULL, 'K'},  {"plain-text", no_argument, NULL, 'P'},
+        {"help", no_argument, NULL, 'h'},           {"version", no_argument, NULL, 'V'},
+        {"reload", required_argument, NULL, 'R'},   {0}};
     for (int option; (option = usage_next_option ("txgate", argc, argv, "l:C:hV", options)) >= 0;)
         if (!s_take_option (self, option, optarg))
             return false;
@@ -208,7 +259,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
         return s_refuse ("--tls-cert and --tls-key must be given together");
     if (!s_parse_address (self->listen, &self->server.address))
         return s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
-    return true;
+    return s_check_plain_text (self);
 }
 
 /* --- start, reload and stop --- */
@@ -342,10 +393,9 @@ static int s_run (options_t *self)
 
     report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
                  self->server.tls ? "s" : "", self->listen, self->api.endpoints);
-    bool is_loopback = strncmp (self->listen, "127.", 4) == 0 || strncmp (self->listen, "[::1]", 5) == 0;
-    if (!self->server.tls && !self->server.url && !is_loopback)
-        report_line (REPORT_WARNING, NULL,
-                     "without --tls-cert, the network can read the keys in requests for transactions");
+    if (!self->server.tls && !s_is_loopback (&self->server.address))
+        report_line (REPORT_NOTICE, NULL,
+                     "plain text was asked for: the network can read the keys in requests");
 
     s_serve_until_stopped (self, &signals);
     notify ("STOPPING=1");
