@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 int error_set (errinfo_t *self, int code, const char *format, ...)
 {
     if (!self)
@@ -16,6 +18,7 @@ int error_set (errinfo_t *self, int code, const char *format, ...)
     va_start (args, format);
     vsnprintf (self->text, sizeof self->text, format, args);
     va_end (args);
+    self->text[utf8_whole_size (self->text, strlen (self->text))] = '\0';
     return code;
 }
 

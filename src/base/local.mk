@@ -15,7 +15,9 @@ src_base_libbase_la_SOURCES = \
 	src/base/mem.c src/base/mem.h \
 	src/base/parts.c src/base/parts.h \
 	src/base/proof.c src/base/proof.h \
+	src/base/quote.c src/base/quote.h \
 	src/base/unit.c src/base/unit.h \
+	src/base/utf8.c src/base/utf8.h \
 	src/base/txc_types.h src/base/version.h
 src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SODIUM_CFLAGS)
 src_base_libbase_la_LIBADD = $(SODIUM_LIBS)

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 [[noreturn]] static void s_out_of_memory (size_t size)
 {
     fprintf (stderr, "txcoord: out of memory (%zu bytes) in a step that cannot be undone\n", size);
@@ -48,6 +50,8 @@ void copy_text (char *target, size_t size, const char *text)
     if (text)
         while (length + 1 < size && text[length])
             length++;
+    if (text && ((unsigned char) text[length] & 0xc0) == 0x80)
+        length = utf8_whole_size (text, length);
     if (length)
         memcpy (target, text, length);
     target[length] = '\0';

@@ -14,7 +14,8 @@ void *mem_calloc (size_t count, size_t size); /* zeroed */
 void *mem_realloc (void *memory, size_t size);
 char *mem_strdup (const char *text);
 
-/* Copies at most size - 1 bytes of text and ends them with NUL; NULL is "". */
+/* Copies at most size - 1 bytes of text and ends them with NUL; NULL is "".  A cut falls between characters.
+ */
 void copy_text (char *target, size_t size, const char *text);
 
 /* True if the list has this word between any of the separators.  The list may be NULL. */
