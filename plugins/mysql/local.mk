@@ -20,6 +20,8 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/shared/position.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
 	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
+	plugins/shared/party.c plugins/shared/party.h src/dialect/sql_mask.c src/dialect/sql_mask.h \
+	src/dialect/sql_tokens.c src/dialect/sql_tokens.h \
 	src/dialect/my_url.c src/dialect/my_url.h \
 	plugins/mysql/admin/logins.c plugins/mysql/admin/grants.c plugins/mysql/admin/rights.c plugins/mysql/admin/schema.c \
 	plugins/shared/accounts.c plugins/shared/accounts.h plugins/shared/schema.h

@@ -19,6 +19,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
 	plugins/shared/position.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
+	plugins/shared/party.c plugins/shared/party.h src/dialect/sql_mask.c src/dialect/sql_mask.h \
 	src/dialect/sql_tokens.c src/dialect/sql_tokens.h \
 	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h \
 	plugins/pgsql/admin/logins.c plugins/pgsql/admin/grants.c plugins/pgsql/admin/rights.c \

@@ -13,6 +13,7 @@
 #include "net/replica_links.h"
 #include "base/heap.h"
 #include "os/system.h"
+#include "status/values.h"
 
 enum {
     LOOK_MS = 20,     /* how often to check the handshakes of connections with keys */
@@ -97,9 +98,17 @@ static void s_take_answer (asking_t *self, target_t *target, const blob_t *body)
 
 /* --- asking ------------------------------------------------------------------------- */
 
+static const admin_viewer_t s_this_process;
+
 /* Takes ownership of the request.  s_end must follow, also after a failure. */
-static int s_begin (asking_t *self, json_t *request, uint32_t timeout_ms, errinfo_t *error)
+static int s_begin (asking_t *self, const admin_viewer_t *viewer, json_t *request, uint32_t timeout_ms,
+                    errinfo_t *error)
 {
+    if (!viewer)
+        viewer = &s_this_process;
+    if (viewer->rms)
+        json_object_set_new (request, READABLE_KEY, json_string (viewer->rms));
+
     self->until_ms = clock_ms() + timeout_ms;
     self->is_repeatable = json_object_get (request, "request_id") != NULL;
 
@@ -113,7 +122,7 @@ static int s_begin (asking_t *self, json_t *request, uint32_t timeout_ms, errinf
     self->net = net_new (NULL);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
-    return net_use_client_key (self->net, NULL, NULL, error);
+    return net_use_client_key (self->net, viewer->key, viewer->keyring, error);
 }
 
 static void s_end (asking_t *self)
@@ -349,8 +358,8 @@ static int s_explain_refusal (const target_t *target, errinfo_t *error)
                       "\"txctl status\" shows which ones answer");
 }
 
-json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout_ms, region_t *region,
-                        errinfo_t *error)
+static json_t *s_ask_leader (const admin_viewer_t *viewer, const char *endpoints, json_t *request,
+                             uint32_t timeout_ms, region_t *region, errinfo_t *error)
 {
     char list[REPLICAS_MAX][ENDPOINT_MAX + 1];
     uint32_t n;
@@ -366,7 +375,7 @@ json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout
         s_target (asking, list[i]);
 
     const target_t *target = NULL;
-    if (s_begin (asking, request, timeout_ms, error) == TXC_OK)
+    if (s_begin (asking, viewer, request, timeout_ms, error) == TXC_OK)
         target = s_follow (asking, timeout_ms, error);
 
     json_t *answer = NULL;
@@ -378,11 +387,23 @@ json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout
     return answer;
 }
 
+json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout_ms, region_t *region,
+                        errinfo_t *error)
+{
+    return s_ask_leader (NULL, endpoints, request, timeout_ms, region, error);
+}
+
+void *admin_ask_for (const admin_viewer_t *viewer, const char *endpoints, json_t *request, fields_t fields,
+                     uint32_t timeout_ms, region_t *region, errinfo_t *error)
+{
+    const json_t *answer = s_ask_leader (viewer, endpoints, request, timeout_ms, region, error);
+    return answer ? admin_read (answer, fields, region, error) : NULL;
+}
+
 void *admin_ask (const char *endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
                  region_t *region, errinfo_t *error)
 {
-    const json_t *answer = admin_ask_json (endpoints, request, timeout_ms, region, error);
-    return answer ? admin_read (answer, fields, region, error) : NULL;
+    return admin_ask_for (NULL, endpoints, request, fields, timeout_ms, region, error);
 }
 
 /* --- asking several daemons ----------------------------------------------------------- */
@@ -428,12 +449,18 @@ static bool s_ask_once (asking_t *self, const char *endpoint)
 admin_reply_t *admin_ask_all (field_texts_t endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
                               region_t *region)
 {
+    return admin_ask_all_for (NULL, endpoints, request, fields, timeout_ms, region);
+}
+
+admin_reply_t *admin_ask_all_for (const admin_viewer_t *viewer, field_texts_t endpoints, json_t *request,
+                                  fields_t fields, uint32_t timeout_ms, region_t *region)
+{
     admin_reply_t *replies = region_alloc (region, endpoints.n, sizeof *replies);
     asking_t *asking = mem_calloc (1, sizeof *asking);
     asking->region = region;
 
     errinfo_t error;
-    if (s_begin (asking, request, timeout_ms, &error) != TXC_OK) {
+    if (s_begin (asking, viewer, request, timeout_ms, &error) != TXC_OK) {
         s_end (asking);
         return replies;
     }

@@ -9,6 +9,12 @@
 /* Makes a request that has only the name of a command. */
 json_t *admin_request (const char *command);
 
+/* The user of a console, for whom txgate asks. */
+typedef struct admin_viewer {
+    const char *key, *keyring; /* the files with which to ask; NULL: those of this process */
+    const char *rms; /* the databases whose values the user may see, with commas between them; NULL: all */
+} admin_viewer_t;
+
 /* Asks the daemons at `endpoints` (separated by commas) until one answers, and follows a redirection to the
  * leader, all within timeout_ms.  A request without an answer is sent again only if it has a "request_id",
  * because otherwise the command could run twice.  The function takes ownership of the request.
@@ -25,8 +31,12 @@ json_t *admin_request (const char *command);
 void *admin_ask (const char *endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
                  region_t *region, errinfo_t *error);
 
-/* Does the same, but returns a successful answer as it came.  This is for a caller that passes the answer on,
- * or that does not know its table in advance. */
+/* Does the same for a viewer.  NULL stands for this process, here and below. */
+void *admin_ask_for (const admin_viewer_t *viewer, const char *endpoints, json_t *request, fields_t fields,
+                     uint32_t timeout_ms, region_t *region, errinfo_t *error);
+
+/* Asks as admin_ask does, but returns a successful answer as it came.  This is for a caller that passes the
+ * answer on, or that does not know its table in advance. */
 json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout_ms, region_t *region,
                         errinfo_t *error);
 
@@ -51,6 +61,8 @@ typedef struct admin_reply {
  * timeout_ms.  Takes ownership of the request.  Returns one reply for each endpoint, in the region. */
 admin_reply_t *admin_ask_all (field_texts_t endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
                               region_t *region);
+admin_reply_t *admin_ask_all_for (const admin_viewer_t *viewer, field_texts_t endpoints, json_t *request,
+                                  fields_t fields, uint32_t timeout_ms, region_t *region);
 
 /* Sets *error for an answer that lacks this field, and returns TXC_EPROTO. */
 int admin_refuse_field (const char *wrong_field, errinfo_t *error);

@@ -21,7 +21,8 @@ void *cluster_ask (const cluster_t *self, const char *command, const char *gtrid
                    errinfo_t *error)
 {
     json_t *request = json_pack ("{s:s, s:s*}", "command", command, "gtrid", gtrid);
-    return admin_ask (self->endpoints, request, fields, self->timeout_ms, self->region, error);
+    return admin_ask_for (self->viewer, self->endpoints, request, fields, self->timeout_ms, self->region,
+                          error);
 }
 
 const status_directory_t *cluster_ask_directory (const cluster_t *self, errinfo_t *error)
@@ -37,7 +38,7 @@ const admin_reply_t *cluster_ask_agents (const cluster_t *self, const status_dir
         field_texts_add (&endpoints, directory->agents.items[i].endpoint, self->region);
 
     const admin_reply_t *replies =
-        admin_ask_all (endpoints, request, fields, cluster_others_ms (self), self->region);
+        admin_ask_all_for (self->viewer, endpoints, request, fields, cluster_others_ms (self), self->region);
     for (size_t i = 0; i < endpoints.n; i++)
         if (replies[i].kind == REPLY_MALFORMED) {
             admin_refuse_field (replies[i].wrong_field, error);

@@ -19,6 +19,7 @@ typedef struct cluster {
     uint32_t timeout_ms;   /* for the coordinator's answer */
     uint32_t look_ms;      /* how long the agents may search their databases first; 0: no new search */
     region_t *region;
+    const admin_viewer_t *viewer; /* whose rights decide about the values in reports; NULL: this process */
 } cluster_t;
 
 /* Returns how long one round of requests to agents or replicas may take: half of the time-out, unless that is

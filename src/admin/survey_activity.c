@@ -193,8 +193,8 @@ survey_activity_t survey_ask_activity (const survey_t *self, const cluster_t *cl
     size_t n_replicas;
     field_texts_t endpoints = s_endpoints (self, &n_replicas);
     const admin_reply_t *replies =
-        admin_ask_all (endpoints, admin_request ("activity"), answer_activity_fields(),
-                       cluster_others_ms (cluster), self->region);
+        admin_ask_all_for (cluster->viewer, endpoints, admin_request ("activity"), answer_activity_fields(),
+                           cluster_others_ms (cluster), self->region);
 
     /* A single replica need not advertise an endpoint. */
     errinfo_t error;

@@ -148,19 +148,22 @@ static answer_step_t s_answer_step (const step_t *step)
                            .latencies = {step->latency.counts, LATENCIES + 1}};
 }
 
-static answer_rollback_t s_answer_rollback (const rollback_t *rollback, region_t *region)
+static answer_rollback_t s_answer_rollback (const rollback_t *rollback, readable_t readable, region_t *region)
 {
     const errinfo_t *reason = &rollback->reason;
+    char described[TEXT_MAX + 1];
+    const char *text =
+        readable_has (readable, reason->rm) ? reason->text : error_without_values (reason, described);
     return (answer_rollback_t){.gtrid = region_gtrid (region, &rollback->gtrid),
                                .time_ms = rollback->time_ms,
                                .label = rollback->label,
-                               .reason = reason->text,
+                               .reason = region_text (region, text),
                                .rm = reason->rm,
                                .sqlstate = reason->sqlstate,
                                .weight = s_weight (reason)};
 }
 
-json_t *activity_answer (const activity_t *self, uint64_t now_ms)
+json_t *activity_answer (const activity_t *self, uint64_t now_ms, readable_t readable)
 {
     region_t region = {0};
     answer_activity_t answer = {.ok = true, .since_ms = self->since_ms, .dropped_ms = self->dropped_ms};
@@ -171,8 +174,8 @@ json_t *activity_answer (const activity_t *self, uint64_t now_ms)
 
     for (uint32_t i = 0; i < ACTIVITY_ROLLBACKS; i++)
         if (s_is_recent (self->rollbacks[i].time_ms, now_ms))
-            answer_rollback_list_add (&answer.rollbacks, s_answer_rollback (&self->rollbacks[i], &region),
-                                      &region);
+            answer_rollback_list_add (&answer.rollbacks,
+                                      s_answer_rollback (&self->rollbacks[i], readable, &region), &region);
 
     json_t *json = fields_write (answer_activity_fields(), &answer);
     region_clear (&region);

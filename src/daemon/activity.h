@@ -16,6 +16,7 @@
 
 #include "core/coordinator/replica.h"
 #include "base/activity_limits.h"
+#include "status/values.h"
 
 typedef struct activity activity_t;
 
@@ -46,6 +47,6 @@ typedef struct activity_totals {
 activity_totals_t activity_totals (const activity_t *self);
 
 /* Returns the answer to the command "activity" (answer_activity_t), which the caller owns. */
-json_t *activity_answer (const activity_t *self, uint64_t now_ms);
+json_t *activity_answer (const activity_t *self, uint64_t now_ms, readable_t readable);
 
 #endif

@@ -7,10 +7,13 @@
 
 #include <jansson.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
+#include "base/utf8.h"
 
-/* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character. */
+/* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character.  Such a
+ * last character is dropped, and each other invalid byte becomes "?". */
 static inline json_t *any_text (const char *text)
 {
     json_t *string = json_string (text);
@@ -18,10 +21,11 @@ static inline json_t *any_text (const char *text)
         return string;
 
     char *copy = mem_strdup (text ? text : "");
-    for (char *c = copy; *c; c++)
-        if ((unsigned char) *c >= 0x80)
-            *c = '?';
-    string = json_string (copy);
+    size_t size = utf8_whole_size (copy, strlen (copy));
+    for (size_t at = 0, n; at < size; at += n ? n : 1)
+        if ((n = utf8_read (copy + at, size - at, &(uint32_t){})) == 0)
+            copy[at] = '?';
+    string = json_stringn (copy, size);
     free (copy);
     return string;
 }

@@ -70,6 +70,7 @@ static void s_reply (agentd_t *self, uint64_t route, json_t *answer)
 typedef struct request {
     const json_t *json;
     uint64_t route;
+    readable_t readable;
 } request_t;
 
 /* --- findings ---------------------------------------------------------------------- */
@@ -425,8 +426,7 @@ static json_t *s_status (agentd_t *self, const request_t *request)
 
 static json_t *s_activity (agentd_t *self, const request_t *request)
 {
-    (void) request;
-    return activity_answer (self->activity, clock_wall_ms());
+    return activity_answer (self->activity, clock_wall_ms(), request->readable);
 }
 
 /* --- branches ----------------------------------------------------------------------- */
@@ -555,9 +555,15 @@ static json_t *s_branches (agentd_t *self, const request_t *request)
 
 /* --- waits for locks ------------------------------------------------------------------------ */
 
-static void s_add_waits (answer_lock_wait_list_t *list, const served_t *rm, const described_t *seen,
-                         region_t *region)
+static const char *s_party (const party_text_t *party, bool shows_values)
 {
+    return shows_values ? party->text : party->without_values;
+}
+
+static void s_add_waits (answer_lock_wait_list_t *list, const served_t *rm, const described_t *seen,
+                         readable_t readable, region_t *region)
+{
+    bool shows_values = readable_has (readable, rm->target.name);
     const seen_wait_t *waits = ARRAY_OF (seen_wait_t, seen->waits);
     const wait_text_t *texts = ARRAY_OF (wait_text_t, seen->texts);
 
@@ -566,9 +572,9 @@ static void s_add_waits (answer_lock_wait_list_t *list, const served_t *rm, cons
                                    .plugin = rm->target.plugin->name,
                                    .waits_ms = texts[i].waits_ms,
                                    .waiter = region_gtrid (region, &waits[i].waiter.id.gtrid),
-                                   .waiter_is = texts[i].waiter_is,
+                                   .waiter_is = s_party (&texts[i].waiter_is, shows_values),
                                    .blocker = region_gtrid (region, &waits[i].blocker.id.gtrid),
-                                   .blocker_is = texts[i].blocker_is};
+                                   .blocker_is = s_party (&texts[i].blocker_is, shows_values)};
         answer_lock_wait_list_add (list, wait, region);
     }
 }
@@ -614,7 +620,7 @@ static json_t *s_lock_waits (agentd_t *self, const request_t *request)
             answer_rm_error_list_add (&answer.unable, (answer_rm_error_t){rm->target.name, seen->error},
                                       &region);
 
-        s_add_waits (&answer.waits, rm, seen, &region);
+        s_add_waits (&answer.waits, rm, seen, request->readable, &region);
     }
     return s_finish (answer_waits_fields(), &answer, &region);
 }
@@ -945,7 +951,7 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
         const char *what;
         if (s_resolve_one (self, &wanted, i, &what))
             done = true;
-        size += (size_t) snprintf (text + size, sizeof text - size, "%s%s %016" PRIx64 " %s", i ? "\n" : "",
+        size += (size_t) snprintf (text + size, sizeof text - size, "%s%s %016" PRIx64 " %s", i ? "; " : "",
                                    self->served.items[id->rm].target.name, id->token, what);
     }
 
@@ -1030,7 +1036,9 @@ void agentd_admin (agentd_t *self, const msg_t *message)
     self->now_ms = clock_ms();
     agentd_step (self, &(agent_event_t){.type = AGENT_CLOCK});
     json_t *json = json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
-    json_t *answer = s_answer (self, &(request_t){json, message->route});
+    const principal_t *sender = net_sender (self->net);
+    json_t *answer =
+        s_answer (self, &(request_t){json, message->route, readable_of (sender ? sender->rms : NULL, json)});
     json_decref (json);
     if (answer)
         s_reply (self, message->route, answer);

@@ -57,9 +57,13 @@ typedef struct seen_wait {
 } seen_wait_t;
 
 /* The description of a wait for operators. */
+typedef struct party_text {
+    char text[TEXT_MAX + 1], without_values[TEXT_MAX + 1]; /* as in txc_rm_party_t */
+} party_text_t;
+
 typedef struct wait_text {
     uint64_t waits_ms;
-    char waiter_is[TEXT_MAX + 1], blocker_is[TEXT_MAX + 1];
+    party_text_t waiter_is, blocker_is;
 } wait_text_t;
 
 /* A copy of a txc_rm_finding_t.  A text that is missing is "". */

@@ -528,6 +528,12 @@ static void s_name_prepared (const job_t *job, const txc_rm_found_t *branch, par
         party->id = (branch_id_t){listed.found.gtrid, listed.found.token, job->item->work.id.rm};
 }
 
+static void s_copy_party (party_text_t *to, txc_rm_party_t party)
+{
+    copy_text (to->text, sizeof to->text, party.text);
+    copy_text (to->without_values, sizeof to->without_values, party.without_values);
+}
+
 static void s_add_wait (void *arg, const txc_rm_wait_t *wait)
 {
     const job_t *job = arg;
@@ -544,8 +550,8 @@ static void s_add_wait (void *arg, const txc_rm_wait_t *wait)
         return;
 
     wait_text_t text = {.waits_ms = wait->waits_ms};
-    copy_text (text.waiter_is, sizeof text.waiter_is, wait->waiter_is);
-    copy_text (text.blocker_is, sizeof text.blocker_is, wait->blocker_is);
+    s_copy_party (&text.waiter_is, wait->waiter_is);
+    s_copy_party (&text.blocker_is, wait->blocker_is);
     buffer_add (&item->texts, &text, sizeof text);
 }
 

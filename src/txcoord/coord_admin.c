@@ -497,10 +497,23 @@ static json_t *s_request (const msg_t *message)
     return json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
 }
 
+static bool s_covers_cluster (const coord_t *self, readable_t readable)
+{
+    static rm_entry_t entries[DIRECTORY_MAX];
+    uint32_t n = replica_directory (self->replica, entries, DIRECTORY_MAX);
+    for (uint32_t i = 0; i < n; i++)
+        if (!readable_has (readable, entries[i].rm))
+            return false;
+    return n > 0;
+}
+
+/* A program's own reason for a rollback names no database, and can quote any of them. */
 static json_t *s_activity (const coord_t *self, const json_t *request)
 {
-    (void) request;
-    return activity_answer (self->activity.recent, clock_wall_ms());
+    const principal_t *sender = net_sender (self->net);
+    readable_t readable = readable_of (sender ? sender->rms : NULL, request);
+    return activity_answer (self->activity.recent, clock_wall_ms(),
+                            s_covers_cluster (self, readable) ? (readable_t){} : readable);
 }
 
 static json_t *s_list_members (const coord_t *self, const json_t *request)

@@ -4,6 +4,7 @@ EXTRA_DIST += tests/unit/tsan.supp tests/unit/test_documentation tests/unit/test
 include tests/unit/base/local.mk
 include tests/unit/core/local.mk
 include tests/unit/daemon/local.mk
+include tests/unit/dialect/local.mk
 include tests/unit/lib/local.mk
 include tests/unit/libtxcoord/local.mk
 include tests/unit/libtxcoord-tx/local.mk

@@ -23,6 +23,7 @@
 #include "base/id.h"
 
 #include "mysql/recovery/recovery.h"
+#include "shared/party.h"
 
 /* --- uncommitted markers ------------------------------------------------------------------ */
 
@@ -318,9 +319,19 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 #define S_WHO(one, other)                                                                                    \
     " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = " one                                             \
     " LEFT JOIN information_schema.PROCESSLIST q ON q.ID = " other
-#define S_TEXTS                                                                                              \
-    ", CONCAT('session ', p.ID, ', ', p.USER, ': ', COALESCE(p.INFO, p.COMMAND))"                            \
-    ", CONCAT('session ', q.ID, ', ', q.USER, ': ', COALESCE(q.INFO, q.COMMAND))"
+/* The columns that describe the session in this line of the list. */
+#define S_PARTY(line, remark)                                                                                \
+    ", CONCAT('session ', " line ".ID, ', ', " line ".USER, '" remark "'), COALESCE(" line ".INFO, " line    \
+    ".COMMAND), " line ".DB <=> CAST(DATABASE() AS BINARY)"
+#define S_TEXTS S_PARTY ("p", "") S_PARTY ("q", "")
+
+enum { S_WHO_COLUMN, S_STATEMENT_COLUMN, S_IS_HERE_COLUMN, S_PARTY_COLUMNS };
+enum {
+    S_WAITER_IS = 3,
+    S_BLOCKER_IS = S_WAITER_IS + S_PARTY_COLUMNS,
+    S_DESCRIBED_COLUMNS = S_BLOCKER_IS + S_PARTY_COLUMNS
+};
+#define S_DESCRIBED_SHAPE "*IINTTiTTi"
 
 /* The first index says whether the query describes the sessions, and the second whether it is for MariaDB.
  * The last column is the number of the blocking transaction. */
@@ -349,8 +360,7 @@ static const char *const s_metadata_queries[2] = {
     S_WHO ("r.PROCESSLIST_ID", "b.PROCESSLIST_ID")
     " WHERE OBJECT_TYPE = 'TABLE' AND w.LOCK_STATUS = 'PENDING' AND g.LOCK_STATUS = 'GRANTED' AND p.ID <> q.ID",
 
-    "SELECT p.ID, q.ID, 1000 * p.TIME, CONCAT('session ', p.ID, ', ', p.USER, ': ', p.INFO),"
-    " CONCAT('session ', q.ID, ', ', q.USER, ', which may hold the metadata lock: ', COALESCE(q.INFO, q.COMMAND))"
+    "SELECT p.ID, q.ID, 1000 * p.TIME" S_PARTY ("p", "") S_PARTY ("q", ", which may hold the metadata lock")
     " FROM information_schema.PROCESSLIST p JOIN information_schema.INNODB_TRX b"
     " ON b.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL p.TIME SECOND"
     " JOIN information_schema.PROCESSLIST q ON q.ID = b.trx_mysql_thread_id"
@@ -373,9 +383,19 @@ typedef struct s_listing {
     void *arg;
 } s_listing_t;
 
+static txc_rm_party_t s_party (char **values, party_texts_t *texts)
+{
+    return party_describe ((listed_session_t){.who = values[S_WHO_COLUMN],
+                                              .statement = values[S_STATEMENT_COLUMN],
+                                              .is_mysql = true,
+                                              .is_in_own_database = values[S_IS_HERE_COLUMN][0] == '1'},
+                           texts);
+}
+
 static void s_row (void *arg, char **values, const unsigned long *sizes)
 {
     const s_listing_t *listing = arg;
+    party_texts_t waiter, blocker;
     (void) sizes;
     if (!values[0] || !values[1])
         return;
@@ -384,8 +404,8 @@ static void s_row (void *arg, char **values, const unsigned long *sizes)
                           .blocker = strtoull (values[1], NULL, 10)};
     if (listing->describe) {
         wait.waits_ms = values[2] ? strtoull (values[2], NULL, 10) : 0;
-        wait.waiter_is = values[3];
-        wait.blocker_is = values[4];
+        wait.waiter_is = s_party (values + S_WAITER_IS, &waiter);
+        wait.blocker_is = s_party (values + S_BLOCKER_IS, &blocker);
     }
 
     const char *transaction = listing->transaction_column ? values[listing->transaction_column] : NULL;
@@ -407,9 +427,9 @@ txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
                                txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    s_listing_t listing = {conn, describe ? 5 : 2, describe, found, arg};
-    int rc = my_query (conn, s_wait_queries[describe][conn->mariadb], describe ? "*IINTTI" : "*III", s_row,
-                       &listing, error);
+    s_listing_t listing = {conn, describe ? S_DESCRIBED_COLUMNS : 2, describe, found, arg};
+    int rc = my_query (conn, s_wait_queries[describe][conn->mariadb],
+                       describe ? S_DESCRIBED_SHAPE "I" : "*III", s_row, &listing, error);
     listing.transaction_column = 0;
 
     bool awaits_metadata = false;
@@ -417,8 +437,8 @@ txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_metadata_waiter_row, &awaits_metadata,
                        error);
     if (rc == 0 && awaits_metadata)
-        rc = my_query (conn, s_metadata_queries[conn->mariadb], describe ? "*IINTT" : "*II", s_row, &listing,
-                       error);
+        rc = my_query (conn, s_metadata_queries[conn->mariadb], describe ? S_DESCRIBED_SHAPE : "*II", s_row,
+                       &listing, error);
 
     /* The next listing has the names. */
     if (rc == 0)

@@ -584,12 +584,18 @@ typedef struct txc_rm_session {
 } txc_rm_session_t;
 typedef void (txc_rm_session_fn) (void *arg, const txc_rm_session_t *session);
 
+/* Describes a session to operators: its user, its program and its statement.  NULL: unknown. */
+typedef struct txc_rm_party {
+    const char *text;           /* only for keys that may read this database */
+    const char *without_values; /* for all others */
+} txc_rm_party_t;
+
 /* A session that waits for a lock, and one that has this lock. */
 typedef struct txc_rm_wait {
     uint64_t waiter, blocker;       /* the server's numbers; blocker 0: a prepared branch without a session */
     const txc_rm_found_t *prepared; /* with blocker 0: this branch; NULL: unknown */
     uint64_t waits_ms;
-    const char *waiter_is, *blocker_is; /* for operators: user, program, statement; NULL: unknown */
+    txc_rm_party_t waiter_is, blocker_is;
 } txc_rm_wait_t;
 typedef void (txc_rm_wait_fn) (void *arg, const txc_rm_wait_t *wait);
 

@@ -42,8 +42,8 @@ static void s_tell_wait (const txc_rm_conn_t *waiter, bool describe, txc_rm_wait
                           .blocker = holder->session,
                           .prepared = holder->session ? NULL : &prepared,
                           .waits_ms = mem_now_ms() - waiter->waits_since_ms,
-                          .waiter_is = describe ? waiter->awaited->key : NULL,
-                          .blocker_is = describe ? holder->gtrid : NULL};
+                          .waiter_is.text = describe ? waiter->awaited->key : NULL,
+                          .blocker_is.text = describe ? holder->gtrid : NULL};
     found (arg, &wait);
 }
 

@@ -387,7 +387,8 @@ static void s_found_wait (void *arg, const txc_rm_wait_t *wait)
     assert_int_equal (wait->blocker, 0);
     assert_non_null (wait->prepared);
     strcpy (waits->gtrid, wait->prepared->gtrid);
-    snprintf (waits->waiter_is, sizeof waits->waiter_is, "%s", wait->waiter_is ? wait->waiter_is : "");
+    snprintf (waits->waiter_is, sizeof waits->waiter_is, "%s",
+              wait->waiter_is.text ? wait->waiter_is.text : "");
 }
 
 static void s_assert_waits_for (const branch_t *waiter, const branch_t *holder, bool describe)
