@@ -1,7 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* output.h - quotes words for a shell, and checks that a tool's output was written completely. */
+/* output.h - prints texts of users, databases and daemons so that they cannot control a terminal. */
 #ifndef CLI_OUTPUT_H
 #define CLI_OUTPUT_H
+
+#include <jansson.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* Prints as fprintf does, but only the format can end a line.  The arguments are escaped (QUOTE_TERMINAL),
+ * also in a pipe or a file, where a forged line would mislead as well. */
+void tool_print (FILE *out, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+void tool_vprint (FILE *out, const char *format, va_list args) __attribute__ ((format (printf, 2, 0)));
+
+/* Prints data for another program, unchanged.  A terminal gets it escaped, except for its line ends and tabs.
+ */
+void tool_print_data (FILE *out, const char *data, size_t size);
+
+/* Prints as json_dumpf does.  A terminal gets only ASCII, because JSON lets other control characters pass. */
+void tool_print_json (FILE *out, const json_t *json, size_t flags);
 
 /* Returns the text as one word of a shell, with quotes if it needs them.  The caller frees the word. */
 char *tool_shell_word (const char *text);

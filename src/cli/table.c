@@ -4,7 +4,6 @@
 #include "cli/table.h"
 
 #include <jansson.h>
-#include <limits.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
+#include "base/utf8.h"
+#include "cli/output.h"
 #include "cli/terminal.h"
 
 enum { WRAPPED_MIN = 20 }; /* a narrower column of wrapped text is hard to read */
@@ -71,52 +73,29 @@ void tool_table_set_boolean (tool_table_t *self, int column)
 
 /* --- aligned ------------------------------------------------------------------- */
 
-/* Writes the first character of text to `shown`, escaped if it would break the line or disturb the terminal.
- * Returns the number of bytes consumed, and sets *width to the columns on a terminal. */
-static size_t s_character (const char *text, mbstate_t *state, char shown[MB_LEN_MAX + 1], size_t *width)
+static size_t s_max (size_t a, size_t b)
 {
-    wchar_t wide;
-    size_t size = mbrtowc (&wide, text, strnlen (text, MB_LEN_MAX), state);
-    bool broken = size == (size_t) -1 || size == (size_t) -2;
-    int columns = broken ? -1 : wcwidth (wide);
-    if (columns >= 0) {
-        memcpy (shown, text, size);
-        shown[size] = '\0';
-        *width = (size_t) columns;
-        return size;
-    }
-
-    if (broken) {
-        memset (state, 0, sizeof *state);
-        size = 1;
-    }
-
-    if (*text == '\n')
-        strcpy (shown, "\\n");
-    else if (*text == '\t')
-        strcpy (shown, "\\t");
-    else if (*text == '\r')
-        strcpy (shown, "\\r");
-    else
-        snprintf (shown, MB_LEN_MAX, "\\x%02x", (unsigned char) *text);
-    *width = strlen (shown);
-    return size;
+    return a > b ? a : b;
 }
 
-/* Prints so many bytes of text, or only measures them if out is NULL.  Returns their width. */
+/* Prints so many bytes of text, or only measures them if out is NULL.  Returns their width on a terminal. */
 static size_t s_put (const char *text, size_t size, FILE *out)
 {
-    mbstate_t state = {0};
-    size_t total = 0;
-    for (const char *end = text + size; text < end;) {
-        char shown[MB_LEN_MAX + 1];
-        size_t width;
-        text += s_character (text, &state, shown, &width);
-        total += width;
+    size_t width = 0;
+    for (size_t at = 0, n; at < size; at += n) {
+        uint32_t code;
+        char character[sizeof code + 1] = "", shown[QUOTED_SIZE (sizeof code)];
+        n = s_max (1, utf8_read (text + at, size - at, &code));
+        quote_write (QUOTE_TERMINAL, memcpy (character, text + at, n), shown, sizeof shown);
+
+        if (strlen (shown) == n && n > 1) /* Outside a locale with UTF-8, the width is not known. */
+            width += (size_t) abs (wcwidth ((wchar_t) code));
+        else
+            width += strlen (shown);
         if (out)
             fputs (shown, out);
     }
-    return total;
+    return width;
 }
 
 static void s_pad (size_t width, char with, FILE *out)
@@ -146,11 +125,6 @@ typedef struct s_column {
     bool right;
     const char *rest; /* the part of the present cell that is not printed yet */
 } s_column_t;
-
-static size_t s_max (size_t a, size_t b)
-{
-    return a > b ? a : b;
-}
 
 static size_t s_longest_word (const char *text)
 {
@@ -334,6 +308,19 @@ static void s_print_plain (const tool_table_t *self, tool_format_t format, FILE 
     }
 }
 
+/* The formats for programs leave most control characters as they are, which a terminal must not get. */
+static void s_print_plain_at_terminal (const tool_table_t *self, tool_format_t format, FILE *out)
+{
+    char *text;
+    size_t size;
+    FILE *memory = open_memstream (&text, &size);
+    ASSERT (memory != NULL);
+    s_print_plain (self, format, memory);
+    fclose (memory);
+    tool_print_data (out, text, size);
+    free (text);
+}
+
 /* Returns a key for each column.  Columns with the same name get a number, so that no value is lost. */
 static json_t *s_json_keys (const tool_table_t *self)
 {
@@ -374,7 +361,7 @@ static void s_print_json (const tool_table_t *self, FILE *out)
         json_object_set_new (row, json_string_value (json_array_get (keys, i % n)), value);
     }
 
-    json_dumpf (rows, out, JSON_COMPACT);
+    tool_print_json (out, rows, JSON_COMPACT);
     putc ('\n', out);
     json_decref (rows);
     json_decref (keys);
@@ -387,6 +374,8 @@ void tool_table_print (const tool_table_t *self, tool_format_t format, const cha
         s_print_aligned (self, null, out);
     else if (format == TOOL_JSON)
         s_print_json (self, out);
+    else if (tool_is_terminal (out))
+        s_print_plain_at_terminal (self, format, out);
     else
         s_print_plain (self, format, out);
 }

@@ -49,6 +49,11 @@ const char *tool_colour (const FILE *stream, tool_colour_t colour)
     return (refusal && *refusal) || !s_is_capable (s_descriptor (stream)) ? "" : sequences[colour];
 }
 
+bool tool_is_terminal (const FILE *stream)
+{
+    return isatty (s_descriptor (stream));
+}
+
 size_t tool_width (const FILE *stream)
 {
     struct winsize size;

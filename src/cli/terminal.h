@@ -16,6 +16,8 @@ typedef enum tool_colour { TOOL_PLAIN, TOOL_BOLD, TOOL_RED, TOOL_YELLOW, TOOL_GR
  * terminal, if NO_COLOR is set, or if TERM is "dumb". */
 const char *tool_colour (const FILE *stream, tool_colour_t colour);
 
+bool tool_is_terminal (const FILE *stream);
+
 /* Returns the number of columns of the stream's terminal, or 0 if the stream is not a terminal. */
 size_t tool_width (const FILE *stream);
 

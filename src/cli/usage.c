@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
+
 enum { WORD_MAX = 40, PREFIX_MIN = 3 };
 
 static size_t s_min (size_t a, size_t b)
@@ -55,9 +57,9 @@ static void s_explain_unknown (const char *program, const char *argument, const 
         usage_consider (&guess, options->name);
 
     if (guess.best)
-        fprintf (stderr, "%s: unknown option --%s; did you mean --%s?\n", program, word, guess.best);
+        tool_print (stderr, "%s: unknown option --%s; did you mean --%s?\n", program, word, guess.best);
     else
-        fprintf (stderr, "%s: unknown option --%s; see --help\n", program, word);
+        tool_print (stderr, "%s: unknown option --%s; see --help\n", program, word);
 }
 
 int usage_next_option (const char *program, int argc, char **argv, const char *letters,
@@ -77,11 +79,11 @@ int usage_next_option (const char *program, int argc, char **argv, const char *l
     const char *argument = argv[optind - 1];
     bool is_long = optind > before && strncmp (argument, "--", 2) == 0;
     if (option == ':')
-        fprintf (stderr, "%s: %s needs a value; see --help\n", program, argument);
+        tool_print (stderr, "%s: %s needs a value; see --help\n", program, argument);
     else if (!is_long)
-        fprintf (stderr, "%s: unknown option -%c; see --help\n", program, optopt);
+        tool_print (stderr, "%s: unknown option -%c; see --help\n", program, optopt);
     else if (optopt)
-        fprintf (stderr, "%s: %.*s takes no value\n", program, (int) strcspn (argument, "="), argument);
+        tool_print (stderr, "%s: %.*s takes no value\n", program, (int) strcspn (argument, "="), argument);
     else
         s_explain_unknown (program, argument, options);
     return '?';

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/quote.h"
 #include "base/txc_codes.h"
 #include "os/system.h"
 #include "status/any_text.h"
@@ -138,13 +139,12 @@ static void s_write (report_level_t level, const gtrid_t *gtrid, const char *for
 {
     int saved = errno; /* the caller may still need errno */
     entry_t entry = {.level = level, .label = ""};
-    vsnprintf (entry.message, sizeof entry.message, format, args);
     s_format_time (&entry);
 
     /* A text can come from a peer, who must not forge further lines with control characters. */
-    for (char *at = entry.message; *at; at++)
-        if ((unsigned char) *at < ' ' || *at == 0x7f)
-            *at = ' ';
+    char message[MESSAGE_SIZE];
+    vsnprintf (message, sizeof message, format, args);
+    quote_write (QUOTE_TERMINAL, message, entry.message, sizeof entry.message);
 
     if (gtrid && !gtrid_is_none (gtrid)) {
         gtrid_format (gtrid, entry.gtrid);

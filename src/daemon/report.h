@@ -40,7 +40,7 @@ bool report_is_on (report_level_t level);
 /* "error", "warning", "notice", "info", "debug".  False if text is none of them. */
 bool report_level_parse (const char *text, report_level_t *level);
 
-/* One line; gtrid may be NULL or none.  Line breaks and control characters in it are replaced. */
+/* One line; gtrid may be NULL or none.  Line breaks and control characters in it are escaped. */
 void report_line (report_level_t level, const gtrid_t *gtrid, const char *format, ...)
     __attribute__ ((format (printf, 3, 4)));
 

@@ -175,18 +175,3 @@ bool my_sql_lacks_setup (int error)
         return false;
     }
 }
-
-void my_sql_quote_schema (const char *name, char quoted[MY_QUOTED_SIZE])
-{
-    size_t size = 0;
-    quoted[size++] = '`';
-    for (; *name; name++) {
-        size_t copies = *name == '`' ? 2 : 1;
-        if (size + copies + sizeof "`" > MY_QUOTED_SIZE)
-            break;
-        while (copies-- > 0)
-            quoted[size++] = *name;
-    }
-    quoted[size++] = '`';
-    quoted[size] = '\0';
-}

@@ -137,7 +137,4 @@ void my_sql_join (const my_steps_t *steps, char sql[MY_JOINED_SIZE]);
 /* True if the server's error means that a table, a procedure or a privilege of txctl setup is missing. */
 bool my_sql_lacks_setup (int error);
 
-/* Quotes the name of a database.  A name that is too long for a server is cut short. */
-void my_sql_quote_schema (const char *name, char quoted[MY_QUOTED_SIZE]);
-
 #endif

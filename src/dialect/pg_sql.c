@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/quote.h"
 
 /* A number of 64 bits, as PostgreSQL's int8 with the same bits.  Without quotes, the smallest is a
  * numeric. */
@@ -18,7 +19,7 @@
 #define S_READ_ONLY  "default_transaction_read_only"
 #define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
 
-enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
+enum { S_PIECE_SIZE = 256 };
 
 /* --- statements ---------------------------------------------------------------------------------- */
 
@@ -115,28 +116,13 @@ void pg_sql_find_prepared (pg_sql_t *self, uint64_t age_ms)
                 s_setting_ms (age_ms));
 }
 
-/* Writes a role's name as a constant.  An escape string means the same with each value of
- * standard_conforming_strings. */
-static void s_quote_role (const char *role, char text[S_PIECE_SIZE])
-{
-    ASSERT (strlen (role) < S_ROLE_SIZE);
-    *text++ = 'E';
-    *text++ = '\'';
-    for (; *role; role++) {
-        if (*role == '\'' || *role == '\\')
-            *text++ = *role;
-        *text++ = *role;
-    }
-    strcpy (text, "'");
-}
-
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
 {
     const txc_rm_key_t *key = &branch->key;
     char owner[S_PIECE_SIZE], restorable[S_PIECE_SIZE] = "NULL";
-    s_quote_role (branch->owner, owner);
+    quote_write (QUOTE_PG_STRING, branch->owner, owner, sizeof owner);
     if (branch->restorable)
-        s_quote_role (branch->restorable, restorable);
+        quote_write (QUOTE_PG_STRING, branch->restorable, restorable, sizeof restorable);
 
     char call[PG_SQL_STATEMENT_SIZE / 2];
     snprintf (call, sizeof call,
@@ -162,7 +148,7 @@ void pg_sql_prepare (pg_sql_t *self, const char *gid)
 void pg_sql_take_role (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     char owner[S_PIECE_SIZE];
-    s_quote_role (branch->owner, owner);
+    quote_write (QUOTE_PG_STRING, branch->owner, owner, sizeof owner);
     pg_sql_add (self,
                 "SELECT former, pg_catalog.set_config('role', %s, false)"
                 " FROM pg_catalog.current_setting('role') former",
@@ -172,8 +158,8 @@ void pg_sql_take_role (pg_sql_t *self, const pg_sql_branch_t *branch)
 void pg_sql_restore_role (pg_sql_t *self, const pg_sql_branch_t *branch, const char *role)
 {
     char owner[S_PIECE_SIZE], restorable[S_PIECE_SIZE];
-    s_quote_role (branch->owner, owner);
-    s_quote_role (role, restorable);
+    quote_write (QUOTE_PG_STRING, branch->owner, owner, sizeof owner);
+    quote_write (QUOTE_PG_STRING, role, restorable, sizeof restorable);
     pg_sql_add (self,
                 "SELECT CASE WHEN current_user OPERATOR(pg_catalog.=) %s THEN pg_catalog.set_config('role', "
                 "%s, false) END",

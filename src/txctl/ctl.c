@@ -5,12 +5,13 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "cli/output.h"
 #include "txctl/ctl.h"
 
 __attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)
 {
     fputs ("txctl: ", stderr);
-    vfprintf (stderr, format, args);
+    tool_vprint (stderr, format, args);
     fputs ("\n", stderr);
 }
 
@@ -36,7 +37,7 @@ ctl_status_t ctl_told (int rc, const errinfo_t *error)
 {
     if (rc == TXC_OK)
         return CTL_OK;
-    fprintf (stderr, "txctl: %s [%s]\n", error->text, txc_code_name (rc));
+    tool_print (stderr, "txctl: %s [%s]\n", error->text, txc_code_name (rc));
     return rc == TXC_ECONN || rc == TXC_ECONFIG ? CTL_USAGE : CTL_REFUSED;
 }
 
@@ -65,7 +66,7 @@ ctl_status_t ctl_library_told (int rc)
 {
     if (rc == TXC_OK)
         return CTL_OK;
-    fprintf (stderr, "txctl: %s [%s]\n", txc_last_error().text, txc_code_name (rc));
+    tool_print (stderr, "txctl: %s [%s]\n", txc_last_error().text, txc_code_name (rc));
     bool silent = rc == TXC_ECONN || rc == TXC_ETIMEDOUT || rc == TXC_UNKNOWN;
     return silent || rc == TXC_ECONFIG || rc == TXC_EINVAL ? CTL_USAGE : CTL_REFUSED;
 }
@@ -80,7 +81,7 @@ cluster_t ctl_cluster (const ctl_options_t *options)
 
 void ctl_print_json (const json_t *json)
 {
-    json_dumpf (json, stdout, JSON_INDENT (2));
+    tool_print_json (stdout, json, JSON_INDENT (2));
     putchar ('\n');
 }
 

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/quote.h"
+#include "cli/output.h"
 #include "txctl/ctl.h"
 
 /* --- commands that can be pasted ------------------------------------------------- */
@@ -16,22 +18,22 @@ static bool (*s_needs_coordinator) (const char *text);
 void ctl_advice_init (const char *coordinator, bool (*needs_coordinator) (const char *text))
 {
     s_needs_coordinator = needs_coordinator;
-    s_coordinator = coordinator && !strchr (coordinator, '\'') ? coordinator : NULL;
+    s_coordinator = coordinator;
 }
 
-/* A database's error can have several lines. */
 void ctl_print_advice (FILE *out, const char *text)
 {
     static const char program[] = "txctl ";
-    const size_t size = sizeof program - 1;
-    while (*text) {
-        if (s_coordinator && strncmp (text, program, size) == 0 && s_needs_coordinator (text + size)) {
-            fprintf (out, "%s-C '%s' ", program, s_coordinator);
-            text += size;
-        }
-        fputc ((unsigned char) *text < ' ' ? ' ' : *text, out);
-        text++;
+    for (const char *at = text; s_coordinator && (at = strstr (at, program)) != NULL;) {
+        at += strlen (program);
+        if (!s_needs_coordinator (at))
+            continue;
+
+        const char *word = QUOTE (SHELL, s_coordinator);
+        tool_print (out, *word == '\'' ? "%.*s-C %s " : "%.*s-C '%s' ", (int) (at - text), text, word);
+        text = at;
     }
+    tool_print (out, "%s", text);
 }
 
 void ctl_print_command (FILE *out, const char *format, ...)
@@ -118,10 +120,10 @@ void ctl_print_branches (const cluster_branches_t *found)
 static void s_print_silent (const status_known_agent_t *agent)
 {
     if (*agent->endpoint)
-        printf ("%s does not answer at %s%s", agent->agent, agent->endpoint,
-                cluster_key_hint (agent->endpoint));
+        tool_print (stdout, "%s does not answer at %s%s", agent->agent, agent->endpoint,
+                    cluster_key_hint (agent->endpoint));
     else
-        printf ("%s has been silent since the coordinator started", agent->agent);
+        tool_print (stdout, "%s has been silent since the coordinator started", agent->agent);
 
     puts (": its databases may have branches in doubt. Start it, or another agent for these "
           "databases. If the agent and its databases are gone for good:");
@@ -131,8 +133,8 @@ static void s_print_silent (const status_known_agent_t *agent)
 static void s_print_rejected (const status_rm_t *rm)
 {
     const char *verb = rm->rm_state == RM_STATE_REJECTED ? "rejects" : "questions";
-    printf ("%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n", rm->rm,
-            verb, rm->objection);
+    tool_print (stdout, "%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n",
+                rm->rm, verb, rm->objection);
 
     if (*rm->unexplained)
         ctl_print_command (stdout, "txctl resolve %s", rm->unexplained);
@@ -145,8 +147,8 @@ static void s_print_unserved (const cluster_unserved_t *unserved)
     const char *agent = *unserved->agent ? unserved->agent : "this agent";
     const char *error =
         *unserved->database.error ? unserved->database.error : "the agent has not searched it yet";
-    printf ("%s is not served by %s, and may have more branches in doubt: %s\n", unserved->database.rm, agent,
-            error);
+    tool_print (stdout, "%s is not served by %s, and may have more branches in doubt: %s\n",
+                unserved->database.rm, agent, error);
 }
 
 void ctl_print_agents (const cluster_branches_t *found)

@@ -19,6 +19,7 @@
 
 #include <txcoord/txc_snapshot.h>
 
+#include "cli/output.h"
 #include "os/system.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
@@ -133,7 +134,7 @@ static json_t *s_not_included (const status_directory_t *leader, const json_t *d
         if (json_object_get (databases, name))
             continue;
         json_array_append_new (names, json_string (name));
-        fprintf (stderr, "txctl: %s is not included, so a restore will not agree with it\n", name);
+        tool_print (stderr, "txctl: %s is not included, so a restore will not agree with it\n", name);
     }
     return names;
 }
@@ -194,10 +195,10 @@ static void s_await_sweeps (s_backup_t *self)
     json_object_foreach (self->databases, rm, database)
     {
         if (!s_await_sweep (self, rm, until_ms))
-            fprintf (stderr,
-                     "txctl: the point is valid, but %s has not been swept since. Until then, txagent "
-                     "--restored-to cannot tell whether it was restored: see txctl status\n",
-                     rm);
+            tool_print (stderr,
+                        "txctl: the point is valid, but %s has not been swept since. Until then, txagent "
+                        "--restored-to cannot tell whether it was restored: see txctl status\n",
+                        rm);
     }
 }
 
@@ -232,10 +233,11 @@ static void s_warn_of_keyless_tables (const s_backup_t *self)
             txc_tx_exec (self->tx, rm, sql, 0, NULL, &tables) != TXC_OK)
             continue; /* the point is valid also without this advice */
         for (int i = 0; i < txc_result_rows (tables); i++)
-            fprintf (stderr,
-                     "txctl: %s: the table %s has no primary key, so the replay of the binary log can fail: "
-                     "add one, and take new base backups\n",
-                     rm, txc_result_value (tables, i, 0, NULL));
+            tool_print (
+                stderr,
+                "txctl: %s: the table %s has no primary key, so the replay of the binary log can fail: "
+                "add one, and take new base backups\n",
+                rm, txc_result_value (tables, i, 0, NULL));
         txc_result_destroy (&tables);
     }
 }
@@ -511,9 +513,10 @@ static void s_print_files (const s_backup_t *self, const char *directory)
 {
     for (size_t i = 0; i < self->n_dumpers; i++) {
         dumper_view_t view = dumper_view (self->dumpers[i]);
-        printf ("%s: %.1f MB in %s\n", view.rm, s_megabytes (view.bytes), view.path);
+        tool_print (stdout, "%s: %.1f MB in %s\n", view.rm, s_megabytes (view.bytes), view.path);
     }
-    printf ("the dump in %s is complete: it shows these databases at %s\n", directory, self->time);
+    tool_print (stdout, "the dump in %s is complete: it shows these databases at %s\n", directory,
+                self->time);
 }
 
 ctl_status_t ctl_dump (const ctl_options_t *options)

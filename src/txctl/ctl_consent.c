@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/output.h"
 #include "cli/terminal.h"
 #include "os/system.h"
 #include "txctl/ctl.h"
@@ -34,14 +35,14 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
     if (options->yes)
         return true;
     if (!isatty (STDIN_FILENO)) {
-        fprintf (stderr, "txctl: %s\ntxctl: standard input is not a terminal: use --yes to confirm\n",
-                 question);
+        tool_print (stderr, "txctl: %s\ntxctl: standard input is not a terminal: use --yes to confirm\n",
+                    question);
         return false;
     }
 
     char answer[16];
     const char *progress = tool_progress_stop();
-    fprintf (stderr, "%s\nType \"yes\" to continue: ", question);
+    tool_print (stderr, "%s\nType \"yes\" to continue: ", question);
     bool agrees = fgets (answer, sizeof answer, stdin) && strcmp (answer, "yes\n") == 0;
     if (!agrees)
         fputs ("txctl: not confirmed, so nothing was changed\n", stderr);
@@ -59,7 +60,7 @@ int ctl_change (const ctl_options_t *options, json_t *request, errinfo_t *error)
     if (options->json)
         ctl_print_struct (answer_change_fields(), change);
     else
-        puts (change->text);
+        tool_print (stdout, "%s\n", change->text);
     return TXC_OK;
 }
 
@@ -140,7 +141,7 @@ static void s_print_damage (status_damage_list_t list)
 
     uint64_t highest = 0;
     for (size_t i = 0; i < list.n; i++) {
-        printf ("%8" PRIu64 "  %s\n", list.items[i].number, list.items[i].text);
+        tool_print (stdout, "%8" PRIu64 "  %s\n", list.items[i].number, list.items[i].text);
         if (list.items[i].number > highest)
             highest = list.items[i].number;
     }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "admin/doctor.h"
+#include "cli/output.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
 
@@ -27,16 +28,16 @@ static void s_print_detail (const char *heading, const char *text)
     if (!*text)
         return;
 
-    printf ("%14s%s: ", "", heading);
+    tool_print (stdout, "%14s%s: ", "", heading);
     ctl_print_advice (stdout, text);
     putchar ('\n');
 }
 
 static void s_print_check (const health_finding_t *check)
 {
-    printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, s_colour (check->result)),
-            status_result_names[check->result], tool_colour (stdout, TOOL_PLAIN), check->subject,
-            check->check, check->text);
+    printf ("%s%-8s%s", tool_colour (stdout, s_colour (check->result)), status_result_names[check->result],
+            tool_colour (stdout, TOOL_PLAIN));
+    tool_print (stdout, "  %s: %s: %s\n", check->subject, check->check, check->text);
     s_print_detail ("consequence", check->consequence);
     s_print_detail ("remedy", check->remedy);
 }
@@ -61,7 +62,7 @@ static void s_print_failovers (const doctor_report_t *report, region_t *region)
     health_finding_list_t merged =
         ctl_merge_findings ((health_finding_list_t){items, report->failover.n}, region);
     for (size_t i = 0; i < merged.n; i++)
-        printf ("%s: %s\n", merged.items[i].subject, merged.items[i].text);
+        tool_print (stdout, "%s: %s\n", merged.items[i].subject, merged.items[i].text);
 }
 
 static void s_print (const doctor_report_t *report, bool verbose, region_t *region)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "log/log_dump.h"
 #include "txctl/ctl.h"
 #include "txctl/log_json.h"
@@ -20,7 +21,7 @@ static void s_print_json (const log_dump_entry_t *entry, json_t *line)
     json_object_set_new (line, "lsn", json_integer ((json_int_t) entry->lsn));
     json_object_set_new (line, "file", json_string (entry->file));
     json_object_set_new (line, "offset", json_integer ((json_int_t) entry->offset));
-    json_dumpf (line, stdout, JSON_COMPACT);
+    tool_print_json (stdout, line, JSON_COMPACT);
     putchar ('\n');
 }
 
@@ -33,11 +34,11 @@ static void s_print_text (const log_dump_entry_t *entry, const json_t *line)
     json_object_foreach ((json_t *) (uintptr_t) line, key, value)
     {
         bool named = strcmp (key, "type") != 0;
-        printf ("  %s%s", named ? key : "", named ? " " : "");
+        tool_print (stdout, "  %s%s", named ? key : "", named ? " " : "");
         if (json_is_string (value))
-            fputs (json_string_value (value), stdout);
+            tool_print (stdout, "%s", json_string_value (value));
         else
-            json_dumpf (value, stdout, JSON_COMPACT | JSON_ENCODE_ANY);
+            tool_print_json (stdout, value, JSON_COMPACT | JSON_ENCODE_ANY);
     }
     putchar ('\n');
 }
@@ -68,7 +69,7 @@ static int s_entry (void *arg, const log_dump_entry_t *entry)
 static void s_note (void *arg, const char *text)
 {
     (void) arg;
-    fprintf (stderr, "txctl: %s\n", text);
+    tool_print (stderr, "txctl: %s\n", text);
 }
 
 ctl_status_t ctl_log (const ctl_options_t *options)
@@ -78,7 +79,7 @@ ctl_status_t ctl_log (const ctl_options_t *options)
     errinfo_t error;
     int rc = log_dump (options->words[1], &visitor, &dump, &error);
     if (rc != TXC_OK) {
-        fprintf (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));
+        tool_print (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));
         return rc == TXC_ECORRUPT ? CTL_REFUSED : CTL_USAGE;
     }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
 
@@ -49,7 +50,7 @@ static ctl_status_t s_get (const ctl_options_t *options, txc_client_t *client, c
     if (rc == TXC_OK && options->json)
         s_print_answer (s_json (entry));
     else if (rc == TXC_OK)
-        fwrite (entry->data, 1, entry->size, stdout);
+        tool_print_data (stdout, entry->data, entry->size);
     txc_entry_destroy (&entry);
     return ctl_library_told (rc);
 }
@@ -152,9 +153,9 @@ static void s_print_event (const ctl_options_t *options, const char *event, cons
     json_t *line = entry ? s_json (entry) : json_object();
     json_object_set_new (line, "event", json_string (event));
     if (options->json)
-        json_dumpf (line, stdout, JSON_COMPACT);
+        tool_print_json (stdout, line, JSON_COMPACT);
     else if (entry)
-        printf ("%s %s %" PRIu64, event, entry->name, entry->version);
+        tool_print (stdout, "%s %s %" PRIu64, event, entry->name, entry->version);
     else
         fputs (event, stdout);
     putchar ('\n');

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "os/system.h"
 #include "txctl/ctl.h"
 
@@ -22,8 +23,8 @@ static int s_number (const char *word)
     if (has_only_digits && number >= 1 && number <= REPLICA_MAX)
         return (int) number;
 
-    fprintf (stderr, "txctl: a replica is a number from 1 to %d, not \"%s\"; see \"txctl member list\"\n",
-             REPLICA_MAX, word);
+    tool_print (stderr, "txctl: a replica is a number from 1 to %d, not \"%s\"; see \"txctl member list\"\n",
+                REPLICA_MAX, word);
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "cli/output.h"
 #include "cli/terminal.h"
 #include "status/any_text.h"
 #include "txctl/ctl.h"
@@ -117,7 +118,8 @@ static void s_print_agent (const status_agent_t *status)
 {
     const status_agent_counters_t *counters = &status->counters;
     s_print_label ("agent", TOOL_BOLD);
-    printf ("%s, version %s; coordinator %s\n", status->name, status->version, status->coordinator);
+    tool_print (stdout, "%s, version %s; coordinator %s\n", status->name, status->version,
+                status->coordinator);
     s_print_label ("branches", TOOL_BOLD);
     printf ("%" PRIu64 " active, %" PRIu64 " prepared; %" PRIu64 " committed, %" PRIu64 " rolled back\n",
             counters->active, counters->prepared, counters->commits, counters->rollbacks);
@@ -131,11 +133,12 @@ static void s_print_snapshots (const status_snapshots_t *snapshots)
         return;
 
     s_print_label ("snapshots", TOOL_BOLD);
-    printf ("%" PRIu64 " taken, %" PRIu64 " tried again, %" PRIu64
-            " waiting; commits paused for %s, at most %s at a time\n",
-            snapshots->whole, snapshots->voided, snapshots->requests,
-            duration_format (snapshots->paused_ms, total),
-            duration_format (snapshots->longest_pause_ms, longest));
+    tool_print (stdout,
+                "%" PRIu64 " taken, %" PRIu64 " tried again, %" PRIu64
+                " waiting; commits paused for %s, at most %s at a time\n",
+                snapshots->whole, snapshots->voided, snapshots->requests,
+                duration_format (snapshots->paused_ms, total),
+                duration_format (snapshots->longest_pause_ms, longest));
 }
 
 static void s_print_coordinator (const survey_t *survey)
@@ -151,7 +154,7 @@ static void s_print_coordinator (const survey_t *survey)
 
     if (status->members.n == 2) /* as between txctl replace and txctl member add */
         fputs ("a group of 2 survives no failure; ", stdout);
-    printf ("version %s\n", status->version);
+    tool_print (stdout, "version %s\n", status->version);
     s_print_label ("transactions", TOOL_BOLD);
     printf ("%" PRIu64 " running; decided: %" PRIu64 " commits, %" PRIu64 " rollbacks\n",
             status->transactions, status->counters.commits, status->counters.aborts);
@@ -160,7 +163,7 @@ static void s_print_coordinator (const survey_t *survey)
 static void s_print_names (field_texts_t names)
 {
     for (size_t i = 0; i < names.n && i < NAMES_SHOWN; i++)
-        printf ("%s%s", i == 0 ? "" : ", ", names.items[i]);
+        tool_print (stdout, "%s%s", i == 0 ? "" : ", ", names.items[i]);
     puts (names.n > NAMES_SHOWN ? ", ..." : "");
 }
 
@@ -226,7 +229,7 @@ static void s_print_databases (const survey_t *survey)
             continue;
         shown++;
         if (shown <= NAMES_SHOWN)
-            printf ("%s%s", shown == 1 ? ": " : ", ", rms[i].entry.rm);
+            tool_print (stdout, "%s%s", shown == 1 ? ": " : ", ", rms[i].entry.rm);
     }
 
     puts (shown > NAMES_SHOWN ? ", ..." : "");
@@ -248,7 +251,7 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
     fputs (health_names[health_of (findings->list).health], stdout);
     if (n > 0)
-        printf (": %zu problem%s", n, n == 1 ? "" : "s");
+        tool_print (stdout, ": %zu problem%s", n, n == 1 ? "" : "s");
     puts (tool_colour (stdout, TOOL_PLAIN));
 
     if (first->agent)
@@ -270,5 +273,5 @@ void ctl_health_print (const survey_t *survey, const health_findings_t *findings
     }
 
     if (shown < n)
-        printf ("%-14s%zu more problems: see txctl status --verbose\n", "", n - shown);
+        tool_print (stdout, "%-14s%zu more problems: see txctl status --verbose\n", "", n - shown);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "cli/usage.h"
 #include "cli/terminal.h"
 #include "txctl/ctl_commands.h"
@@ -147,8 +148,8 @@ static void s_explain_verb (int n, char *const *words)
             usage_consider (&guess, s_verb (command));
 
     if (guess.best) {
-        fprintf (stderr, "txctl: unknown command \"%s %s\"; did you mean \"%s %s\"?\n", words[0], words[1],
-                 words[0], guess.best);
+        tool_print (stderr, "txctl: unknown command \"%s %s\"; did you mean \"%s %s\"?\n", words[0], words[1],
+                    words[0], guess.best);
         return;
     }
     fputs ("txctl: usage:\n", stderr);
@@ -196,9 +197,9 @@ ctl_status_t ctl_unknown_command (int n, char *const *words)
     else if (s_is_subject (words[0]))
         s_explain_verb (n, words);
     else if (nearest)
-        fprintf (stderr, "txctl: unknown command \"%s\"; did you mean \"%s\"?\n", words[0], nearest->name);
+        tool_print (stderr, "txctl: unknown command \"%s\"; did you mean \"%s\"?\n", words[0], nearest->name);
     else
-        fprintf (stderr, "txctl: unknown command \"%s\"; \"txctl help\" lists the commands\n", words[0]);
+        tool_print (stderr, "txctl: unknown command \"%s\"; \"txctl help\" lists the commands\n", words[0]);
     return CTL_USAGE;
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "cli/output.h"
 #include "txctl/ctl.h"
 #include "txctl/log_history.h"
 
@@ -24,14 +25,14 @@ static void s_print_parties (const json_t *line)
 {
     const json_t *branches = json_object_get (line, "branches");
     for (size_t i = 0; i < json_array_size (branches); i++)
-        printf (" %s", s_text (json_array_get (branches, i), "rm"));
+        tool_print (stdout, " %s", s_text (json_array_get (branches, i), "rm"));
 
     const json_t *members = json_object_get (line, "members");
     for (size_t i = 0; i < json_array_size (members); i++)
         printf (" %lld", s_number (json_array_get (members, i), "replica"));
 
     if (*s_text (line, "rm"))
-        printf (" %s %s", s_text (line, "rm"), s_text (line, "heur"));
+        tool_print (stdout, " %s %s", s_text (line, "rm"), s_text (line, "heur"));
 }
 
 static void s_print_kv_items (const json_t *line)
@@ -43,22 +44,23 @@ static void s_print_kv_items (const json_t *line)
         printf ("session %llx", (unsigned long long) json_integer_value (session));
     json_array_foreach (items, i, item)
     {
-        printf (" [%s%s%s]", s_text (item, "kind"), *s_text (item, "name") ? " " : "", s_text (item, "name"));
+        tool_print (stdout, " [%s%s%s]", s_text (item, "kind"), *s_text (item, "name") ? " " : "",
+                    s_text (item, "name"));
     }
     if (*s_text (line, "refused"))
-        printf (" refused: %s", s_text (line, "refused"));
+        tool_print (stdout, " refused: %s", s_text (line, "refused"));
 }
 
 static void s_print (const ctl_options_t *options, const json_t *line)
 {
     if (options->json) {
-        json_dumpf (line, stdout, JSON_COMPACT);
+        tool_print_json (stdout, line, JSON_COMPACT);
         putchar ('\n');
         return;
     }
 
-    printf ("%-30s %10lld  %-8s  %-9s  %s", s_text (line, "stamp"), s_number (line, "slot"),
-            s_text (line, "origin"), s_text (line, "type"), s_text (line, "gtrid"));
+    tool_print (stdout, "%-30s %10lld  %-8s  %-9s  %s", s_text (line, "stamp"), s_number (line, "slot"),
+                s_text (line, "origin"), s_text (line, "type"), s_text (line, "gtrid"));
     s_print_parties (line);
     s_print_kv_items (line);
     putchar ('\n');

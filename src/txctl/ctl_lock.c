@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/quote.h"
+#include "cli/output.h"
 #include "txctl/ctl.h"
 
 /* Counts the requests that wait behind the acquisition with this index, in the queue of the same lock. */
@@ -23,13 +25,13 @@ static size_t s_count_waiters (answer_acquisition_list_t acquisitions, size_t in
 static void s_print_transaction (const answer_transaction_t *transaction)
 {
     char age[DURATION_SIZE];
-    printf ("    %-14s%s, %s, %s old\n", "the oldest:", transaction->gtrid, transaction->state,
-            duration_format (transaction->age_ms, age));
+    tool_print (stdout, "    %-14s%s, %s, %s old\n", "the oldest:", transaction->gtrid, transaction->state,
+                duration_format (transaction->age_ms, age));
 
     for (size_t i = 0; i < transaction->branches.n; i++) {
         const answer_tx_branch_t *branch = &transaction->branches.items[i];
         if (*branch->waits)
-            printf ("    %-14s%s: %s\n", "it waits for:", branch->rm, branch->waits);
+            tool_print (stdout, "    %-14s%s: %s\n", "it waits for:", branch->rm, branch->waits);
     }
 }
 
@@ -40,13 +42,15 @@ void ctl_print_obstructed (answer_acquisition_list_t acquisitions)
         if (acquisition->state != ACQUISITION_RELEASED)
             continue;
 
-        printf ("\nlock %s is released, but waits for the end of %" PRIu64
-                " guarded transactions; %zu requests wait for it\n",
-                acquisition->lock, acquisition->transactions, s_count_waiters (acquisitions, i));
+        tool_print (stdout,
+                    "\nlock %s is released, but waits for the end of %" PRIu64
+                    " guarded transactions; %zu requests wait for it\n",
+                    acquisition->lock, acquisition->transactions, s_count_waiters (acquisitions, i));
         if (acquisition->oldest)
             s_print_transaction (acquisition->oldest);
-        printf ("    %-14slet them end (txctl in-doubt); the last resort is txctl lock break %s\n",
-                "remedy:", acquisition->lock);
+        tool_print (stdout,
+                    "    %-14slet them end (txctl in-doubt); the last resort is txctl lock break %s\n",
+                    "remedy:", QUOTE (SHELL, acquisition->lock));
     }
 }
 
@@ -81,8 +85,8 @@ static ctl_status_t s_list (const ctl_options_t *options)
     }
 
     s_print_table (answer->acquisitions);
-    printf ("%zu acquisitions%s\n", answer->acquisitions.n,
-            answer->truncated ? "; there are more, which are not listed" : "");
+    tool_print (stdout, "%zu acquisitions%s\n", answer->acquisitions.n,
+                answer->truncated ? "; there are more, which are not listed" : "");
     ctl_print_obstructed (answer->acquisitions);
     return CTL_OK;
 }

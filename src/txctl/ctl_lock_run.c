@@ -28,6 +28,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/output.h"
 #include "os/system.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
@@ -143,7 +144,7 @@ static int s_await_order (s_origin_t *origin)
         setenv ("TXCOORD_LOCK", name, 1) == 0 && setenv ("TXCOORD_SEQUENCER", text, 1) == 0)
         execvp (command[0], command);
     int reason = errno;
-    fprintf (stderr, "txctl: %s: %s\n", command[0], strerror (reason));
+    tool_print (stderr, "txctl: %s: %s\n", command[0], strerror (reason));
     _exit (reason == ENOENT ? CTL_NO_COMMAND : CTL_CANNOT_RUN);
 }
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "os/system.h"
 #include "txctl/ctl.h"
 
@@ -122,7 +123,7 @@ static void s_print_other_parts (const report_t *self)
 
         size_t n = s_count_common (lost, s_certainly_lost (s_ask_other (self, other), region));
         if (n > 0)
-            printf ("%zu of them %s also lost in %s\n", n, n == 1 ? "is" : "are", other->rm);
+            tool_print (stdout, "%zu of them %s also lost in %s\n", n, n == 1 ? "is" : "are", other->rm);
         n_others++;
         if (n == self->losses->n_lost)
             n_equal++;
@@ -139,8 +140,8 @@ static void s_print_other_parts (const report_t *self)
 
 static void s_print_restore_of (const status_losses_t *losses)
 {
-    printf ("%s was restored to the point of %s, at %s\n", losses->rm, losses->restore->point,
-            losses->restore->time);
+    tool_print (stdout, "%s was restored to the point of %s, at %s\n", losses->rm, losses->restore->point,
+                losses->restore->time);
 }
 
 /* Prints the restore of another resource manager.  Returns true if it has the same point as ours. */
@@ -148,9 +149,10 @@ static bool s_compare_restore (const report_t *self, const status_rm_t *rm)
 {
     const status_losses_t *other = s_ask_other (self, rm);
     if (!other || !other->restore) {
-        printf ("%s shows no restore: it has its parts of the later commits, unless you have already "
-                "marked its restore as repaired\n",
-                rm->rm);
+        tool_print (stdout,
+                    "%s shows no restore: it has its parts of the later commits, unless you have already "
+                    "marked its restore as repaired\n",
+                    rm->rm);
         return false;
     }
 
@@ -171,9 +173,11 @@ static void s_print_restore (const report_t *self)
             is_everywhere = false;
     }
 
-    printf ("the commits after the point are lost %s; --json lists those that the log still knows (%" PRIu64
-            ")\n",
-            is_everywhere ? "everywhere" : "here", self->losses->n_lost + self->losses->n_unsure);
+    tool_print (
+        stdout,
+        "the commits after the point are lost %s; --json lists those that the log still knows (%" PRIu64
+        ")\n",
+        is_everywhere ? "everywhere" : "here", self->losses->n_lost + self->losses->n_unsure);
     if (is_everywhere)
         puts ("no transaction is mixed, unless applications ran between these restores, or a database has "
               "failed over since");
@@ -252,7 +256,8 @@ static bool s_advise_resolve (const report_t *self, FILE *out)
     cluster_t cluster = ctl_cluster (self->options);
     const cluster_branches_t *found = cluster_list_branches (&cluster, CLUSTER_IN_DOUBT, NULL, 0, &error);
     if (!found) {
-        fprintf (out, "it is not known whether these commits still have prepared branches: %s\n", error.text);
+        tool_print (out, "it is not known whether these commits still have prepared branches: %s\n",
+                    error.text);
         return true;
     }
 
@@ -271,10 +276,10 @@ static bool s_advise_resolve (const report_t *self, FILE *out)
 static void s_print_count (const status_losses_t *losses, bool is_incomplete)
 {
     if (losses->n_lost == 0 && (is_incomplete || losses->n_unsure > 0))
-        printf ("it is not known how many committed transactions are lost in %s", losses->rm);
+        tool_print (stdout, "it is not known how many committed transactions are lost in %s", losses->rm);
     else
-        printf ("%" PRIu64 " committed %s lost in %s", losses->n_lost,
-                losses->n_lost == 1 ? "transaction is" : "transactions are", losses->rm);
+        tool_print (stdout, "%" PRIu64 " committed %s lost in %s", losses->n_lost,
+                    losses->n_lost == 1 ? "transaction is" : "transactions are", losses->rm);
 
     if (losses->n_unsure > 0 && losses->n_lost > 0)
         printf (", and %" PRIu64 " more may be lost", losses->n_unsure);
@@ -302,9 +307,9 @@ static void s_print_lists (const report_t *self)
                 losses->n_unlogged);
 
     if (why_incomplete)
-        printf ("more transactions may be lost: %s\n", why_incomplete);
+        tool_print (stdout, "more transactions may be lost: %s\n", why_incomplete);
     if (why_incomplete && *losses->last_error)
-        printf ("the agent says: %s\n", losses->last_error);
+        tool_print (stdout, "the agent says: %s\n", losses->last_error);
 }
 
 static void s_print (const report_t *self)
@@ -397,8 +402,8 @@ static ctl_status_t s_repair (report_t *self)
     /* This line comes at once, because the next comparison with the log can fail. */
     uint64_t deleted = repaired->deleted;
     if (!options->json)
-        printf ("deleted %" PRIu64 " %s from the list of %s\n", deleted, deleted == 1 ? "entry" : "entries",
-                self->rm);
+        tool_print (stdout, "deleted %" PRIu64 " %s from the list of %s\n", deleted,
+                    deleted == 1 ? "entry" : "entries", self->rm);
 
     status = s_look (self);
     return status == CTL_OK ? s_tell (self, "deleted", json_integer ((json_int_t) deleted)) : status;

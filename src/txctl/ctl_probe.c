@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "txctl/ctl.h"
 
 /* Returns the daemon's status, and prints it with --json.  Returns NULL if *status is not CTL_OK.  The answer
@@ -40,7 +41,7 @@ ctl_status_t ctl_ready (const ctl_options_t *options)
         return ctl_told (error.code, &error);
 
     if (!options->json && daemon->not_ready)
-        printf ("not ready: %s\n", daemon->not_ready);
+        tool_print (stdout, "not ready: %s\n", daemon->not_ready);
     else if (!options->json)
         puts ("ready");
     return daemon->not_ready ? CTL_FOUND : CTL_OK;

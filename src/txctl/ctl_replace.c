@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "txctl/apply/plan.h"
 #include "txctl/apply/steps.h"
 #include "txctl/apply/store.h"
@@ -65,9 +66,10 @@ static ctl_status_t s_check_who_runs (const replacement_t *self)
     bool is_running = replies[n_others].kind == REPLY_VALID;
 
     if (is_running)
-        fprintf (stderr,
-                 "txctl: the replica on %s runs: check the host. If its log is lost or old, stop it first\n",
-                 self->host);
+        tool_print (
+            stderr,
+            "txctl: the replica on %s runs: check the host. If its log is lost or old, stop it first\n",
+            self->host);
     else if (2 * n_running <= n_others)
         fprintf (stderr,
                  "txctl: %zu of the %zu other replicas answer, which is no majority: start them. If they are "

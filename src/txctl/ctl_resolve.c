@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "txctl/ctl.h"
 #include "admin/endpoint.h"
 
@@ -103,18 +104,18 @@ static ctl_status_t s_refuse (const resolving_t *self)
         ctl_print_struct (cluster_ending_fields(), report);
 
     if (report->ending != DECIDED_NOTHING) {
-        fprintf (stderr, "txctl: only a %s keeps the branches together, because %s. To end it so:\n",
-                 gtx_decision_names[report->ending], report->why);
+        tool_print (stderr, "txctl: only a %s keeps the branches together, because %s. To end it so:\n",
+                    gtx_decision_names[report->ending], report->why);
         ctl_print_command (stderr, "txctl resolve %s", self->gtrid);
         return ctl_fail (CTL_REFUSED,
                          "with --force, a %s is done nevertheless, and the databases will differ",
                          gtx_decision_names[self->verdict]);
     }
 
-    fprintf (stderr,
-             "txctl: no ending is known to keep the branches together: %s\n"
-             "txctl: look for the transaction's rows in the databases, and then %s\n",
-             report->why, self->options->agent ? "repeat the command with --force" : "run one of these:");
+    tool_print (stderr,
+                "txctl: no ending is known to keep the branches together: %s\n"
+                "txctl: look for the transaction's rows in the databases, and then %s\n",
+                report->why, self->options->agent ? "repeat the command with --force" : "run one of these:");
     if (!self->options->agent) {
         ctl_print_command (stderr, "txctl resolve %s rollback --force", self->gtrid);
         ctl_print_command (stderr, "txctl resolve %s commit --force", self->gtrid);
@@ -370,9 +371,9 @@ static void s_print_result (const resolving_t *self, ctl_status_t status)
     }
 
     for (size_t i = 0; i < self->done.n; i++)
-        puts (self->done.items[i]);
+        tool_print (stdout, "%s\n", self->done.items[i]);
     if (self->done.n == 0)
-        printf ("no branch is left to end: %s\n", self->report->why);
+        tool_print (stdout, "no branch is left to end: %s\n", self->report->why);
 }
 
 /* The databases are asked again after the operator's answer, which can take minutes. */
@@ -406,10 +407,10 @@ static ctl_status_t s_explain_mixed (const resolving_t *self)
 {
     if (self->options->json)
         ctl_print_struct (cluster_ending_fields(), self->report);
-    fprintf (stderr,
-             "txctl: the transaction has ended with the outcome \"%s\", which resolve cannot repair. "
-             "Correct the data by hand. This command tells how each branch has ended:\n",
-             answer_outcome_names[self->report->leader.transaction->outcome]);
+    tool_print (stderr,
+                "txctl: the transaction has ended with the outcome \"%s\", which resolve cannot repair. "
+                "Correct the data by hand. This command tells how each branch has ended:\n",
+                answer_outcome_names[self->report->leader.transaction->outcome]);
     ctl_print_command (stderr, "txctl show %s", self->gtrid);
     return CTL_FOUND;
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/output.h"
 #include "net/net.h"
 #include "txctl/ctl.h"
 
@@ -23,13 +24,13 @@ static void s_print_members (const json_t *object, const char *prefix)
         char name[64];
         snprintf (name, sizeof name, "%s%s%s", prefix, *prefix ? "." : "", key);
         if (json_is_string (value))
-            printf ("%-28s %s\n", name, json_string_value (value));
+            tool_print (stdout, "%-28s %s\n", name, json_string_value (value));
         else if (json_is_integer (value))
-            printf ("%-28s %lld\n", name, json_integer_value (value));
+            tool_print (stdout, "%-28s %lld\n", name, json_integer_value (value));
         else if (json_is_null (value))
-            printf ("%-28s none\n", name);
+            tool_print (stdout, "%-28s none\n", name);
         else if (json_is_boolean (value) && (*prefix || strcmp (key, "ok") != 0))
-            printf ("%-28s %s\n", name, json_is_true (value) ? "yes" : "no");
+            tool_print (stdout, "%-28s %s\n", name, json_is_true (value) ? "yes" : "no");
         else if (json_is_object (value) && !*prefix)
             s_print_members (value, key);
     }
@@ -43,14 +44,15 @@ static void s_print_notes (const survey_rm_t *rm)
     status_finding_list_t warnings = rm->warnings;
     for (size_t i = 0; i < warnings.n; i++) {
         const status_finding_t *warning = &warnings.items[i];
-        printf ("%s: %s: %s: %s (see txctl doctor)\n", rm->entry.rm, status_result_names[warning->result],
-                warning->text, warning->consequence);
+        tool_print (stdout, "%s: %s: %s: %s (see txctl doctor)\n", rm->entry.rm,
+                    status_result_names[warning->result], warning->text, warning->consequence);
     }
 
     for (size_t i = 0; i < rm->entry.standby.n; i++) {
         const status_standby_t *standby = &rm->entry.standby.items[i];
         if (!standby->misconfigured)
-            printf ("%s has the standby agent %s at %s\n", rm->entry.rm, standby->agent, standby->endpoint);
+            tool_print (stdout, "%s has the standby agent %s at %s\n", rm->entry.rm, standby->agent,
+                        standby->endpoint);
     }
 }
 
@@ -89,7 +91,7 @@ static void s_note_daemons (json_t *keyrings, survey_daemons_t daemons)
         if (daemon->reply == REPLY_VALID)
             s_note (keyrings, daemon->subject, survey_keys (daemon).digest);
         else if (daemon->reply == REPLY_REFUSAL)
-            fprintf (stderr, "txctl: %s cannot be asked: %s\n", daemon->subject, daemon->error);
+            tool_print (stderr, "txctl: %s cannot be asked: %s\n", daemon->subject, daemon->error);
     }
 }
 
@@ -139,7 +141,7 @@ static void s_compare_keyrings (const survey_t *survey)
     json_object_foreach (keyrings, who, digest)
     {
         if (!json_equal (digest, usual))
-            fprintf (stderr, "txctl: %s has another keyring\n", who);
+            tool_print (stderr, "txctl: %s has another keyring\n", who);
     }
 
     if (s_count (keyrings, usual) < json_object_size (keyrings))
@@ -207,7 +209,7 @@ static void s_ask_others (survey_t *survey, const cluster_t *cluster)
         survey_ask_replicas (survey, cluster_others_ms (cluster));
     const char *refusal = s_refusal (survey);
     if (refusal)
-        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
+        tool_print (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
     survey_ask_agents (survey, cluster, SURVEY_HEARD, cluster_others_ms (cluster));
     s_compare_keyrings (survey);
 }

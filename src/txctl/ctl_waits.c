@@ -6,45 +6,49 @@
 #include <stdio.h>
 
 #include "base/duration.h"
+#include "cli/output.h"
 #include "txctl/ctl.h"
 
 /* Prints the waiter or the blocker of a wait.  The gtrid is empty for a session outside of txcoord. */
 static void s_print_party (const char *heading, const char *gtrid, const char *client,
                            const char *description)
 {
-    printf ("    %-14s%s", heading, gtrid);
+    tool_print (stdout, "    %-14s%s", heading, gtrid);
     if (*client)
-        printf (" of %s", client);
+        tool_print (stdout, " of %s", client);
     if (*gtrid)
         fputs ("; ", stdout);
-    puts (*description ? description : "a prepared branch");
+    tool_print (stdout, "%s\n", *description ? description : "a prepared branch");
 }
 
 static void s_print_wait (const cluster_lock_wait_t *entry)
 {
     const answer_lock_wait_t *wait = &entry->wait;
     char duration[DURATION_SIZE];
-    printf ("%s, for %s\n", wait->rm, duration_format (wait->waits_ms, duration));
+    tool_print (stdout, "%s, for %s\n", wait->rm, duration_format (wait->waits_ms, duration));
 
     s_print_party ("waits:", wait->waiter, entry->client, wait->waiter_is);
     s_print_party ("has the lock:", wait->blocker, entry->blocker_client, wait->blocker_is);
     if (entry->remedy)
-        printf ("    %-14s%s\n", "remedy:", entry->remedy);
+        tool_print (stdout, "    %-14s%s\n", "remedy:", entry->remedy);
 }
 
 static void s_print_queue (const cluster_queue_t *queue)
 {
-    printf ("%s: %" PRIu64 " transactions wait for one of the agent's %" PRIu64 " connections; the oldest:\n",
-            queue->rm, queue->waiting, queue->permits);
+    tool_print (stdout,
+                "%s: %" PRIu64 " transactions wait for one of the agent's %" PRIu64
+                " connections; the oldest:\n",
+                queue->rm, queue->waiting, queue->permits);
 
     for (size_t i = 0; i < queue->oldest.n; i++) {
         const cluster_queued_t *entry = &queue->oldest.items[i];
         char duration[DURATION_SIZE];
-        printf ("    for %-10s%s", duration_format (entry->queued.waits_ms, duration), entry->queued.gtrid);
+        tool_print (stdout, "    for %-10s%s", duration_format (entry->queued.waits_ms, duration),
+                    entry->queued.gtrid);
         if (*entry->client)
-            printf (" of %s", entry->client);
+            tool_print (stdout, " of %s", entry->client);
         if (*entry->queued.label)
-            printf ("; %s", entry->queued.label);
+            tool_print (stdout, "; %s", entry->queued.label);
         putchar ('\n');
     }
 }
@@ -59,22 +63,23 @@ static void s_print_databases (const cluster_waits_t *report)
         s_print_queue (&report->queues.items[i]);
 
     for (size_t i = 0; i < report->unable.n; i++)
-        printf ("%s is not listed: %s\n", report->unable.items[i].rm, report->unable.items[i].error);
+        tool_print (stdout, "%s is not listed: %s\n", report->unable.items[i].rm,
+                    report->unable.items[i].error);
     for (size_t i = 0; i < report->silent.n; i++) {
         const status_known_agent_t *agent = &report->silent.items[i];
-        printf ("%s does not answer%s: its databases are not listed\n", agent->agent,
-                cluster_key_hint (agent->endpoint));
+        tool_print (stdout, "%s does not answer%s: its databases are not listed\n", agent->agent,
+                    cluster_key_hint (agent->endpoint));
     }
 }
 
 static void s_print_cache_wait (const answer_cache_wait_t *wait)
 {
     char left[DURATION_SIZE];
-    printf ("\na change of the entry %s", wait->entry);
+    tool_print (stdout, "\na change of the entry %s", wait->entry);
     if (wait->gtrid)
-        printf (" by %s", wait->gtrid);
-    printf (" waits for a cache, for %s more at most\n", duration_format (wait->left_ms, left));
-    printf ("    %-14s%s, session %s\n", "the cache of:", wait->client, wait->session);
+        tool_print (stdout, " by %s", wait->gtrid);
+    tool_print (stdout, " waits for a cache, for %s more at most\n", duration_format (wait->left_ms, left));
+    tool_print (stdout, "    %-14s%s, session %s\n", "the cache of:", wait->client, wait->session);
 }
 
 ctl_status_t ctl_waits (const ctl_options_t *options)

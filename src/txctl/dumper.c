@@ -17,6 +17,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/output.h"
 #include "os/secret.h"
 #include "dialect/my_url.h"
 #include "plugin/url.h"
@@ -355,7 +356,7 @@ static void s_take_line (dumper_t *self)
         return;
 
     if (!s_is_chatter (self->line))
-        fprintf (stderr, "%s: %s\n", self->rm, self->line);
+        tool_print (stderr, "%s: %s\n", self->rm, self->line);
 }
 
 static bool s_finish (dumper_t *self)

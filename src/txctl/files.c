@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "cli/output.h"
 #include "os/file.h"
 #include "txctl/ctl.h"
 
@@ -55,7 +56,7 @@ bool files_begin (const char *directory, const char *command, const char *kept)
 void files_fail (files_t *self, const char *reason)
 {
     if (!self->failed)
-        fprintf (stderr, "txctl: %s: %s\n", self->path, reason);
+        tool_print (stderr, "txctl: %s: %s\n", self->path, reason);
     self->failed = true;
 }
 

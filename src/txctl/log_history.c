@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/output.h"
 #include "core/coordinator/replica.h"
 #include "log/log_dump.h"
 #include "txctl/log_json.h"
@@ -145,9 +146,9 @@ static int s_begin_at (s_read_t *read, size_t base)
 {
     const s_checkpoint_t *checkpoint = &read->checkpoints[base];
     if (read->from <= checkpoint->slot)
-        fprintf (stderr,
-                 "txctl: %s: the log has only a checkpoint for the slots %" PRIu64 " to %" PRIu64 "\n",
-                 read->directory, read->from, checkpoint->slot);
+        tool_print (stderr,
+                    "txctl: %s: the log has only a checkpoint for the slots %" PRIu64 " to %" PRIu64 "\n",
+                    read->directory, read->from, checkpoint->slot);
 
     replica_destroy (&read->replica);
     read->replica = s_replica_new (read);

@@ -92,7 +92,7 @@ static bool s_take_value (const ctl_option_t *option, const char *text, void *me
         *(uint64_t *) member = strtoull (text, &end, 10);
         if (*text >= '0' && *text <= '9' && !*end && *(uint64_t *) member <= INT64_MAX)
             return true;
-        fprintf (stderr, "txctl: --%s needs a whole number, not \"%s\"\n", option->name, text);
+        tool_print (stderr, "txctl: --%s needs a whole number, not \"%s\"\n", option->name, text);
     }
     return false;
 }

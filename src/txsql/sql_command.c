@@ -13,6 +13,7 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
+#include "cli/output.h"
 #include "cli/usage.h"
 #include "config/value.h"
 #include "admin/admin.h"
@@ -28,8 +29,9 @@ typedef struct s_words {
 
 static sql_status_t s_wrong (sql_shell_t *shell, const char *text)
 {
-    fprintf (shell->errors, "%serror:%s %s\n", tool_colour (shell->errors, TOOL_RED),
-             tool_colour (shell->errors, TOOL_PLAIN), text);
+    fprintf (shell->errors, "%serror:%s ", tool_colour (shell->errors, TOOL_RED),
+             tool_colour (shell->errors, TOOL_PLAIN));
+    tool_print (shell->errors, "%s\n", text);
     return SQL_FAILED;
 }
 
@@ -76,11 +78,11 @@ sql_status_t sql_command_commit (sql_shell_t *shell)
         return sql_shell_tell (shell, txc_tx_error (shell->tx));
 
     if (rc != TXC_OK || !shell->quiet || is_late)
-        fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
-                 s_outcome_text (rc));
+        tool_print (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
+                    s_outcome_text (rc));
     for (const char *const *rm = txc_tx_report (shell->tx)->unapplied; rc == TXC_OK && *rm; rm++)
-        fprintf (shell->errors, "%s has yet to apply the commit: txctl show %s says why\n", *rm,
-                 txc_tx_gtrid (shell->tx));
+        tool_print (shell->errors, "%s has yet to apply the commit: txctl show %s says why\n", *rm,
+                    txc_tx_gtrid (shell->tx));
     txc_error_info_t error = txc_tx_error (shell->tx);
 
     /* An outcome has a reason if its text is more than the name of the code. */
@@ -111,7 +113,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
     if (rc != TXC_OK)
         sql_shell_tell (shell, txc_tx_error (shell->tx));
     else if (!shell->quiet)
-        fprintf (shell->out, "%s rolled back\n", txc_tx_gtrid (shell->tx));
+        tool_print (shell->out, "%s rolled back\n", txc_tx_gtrid (shell->tx));
     sql_shell_drop (shell);
     return rc == TXC_OK ? SQL_OK : SQL_FAILED;
 }
@@ -158,7 +160,7 @@ static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
     if (s_open (shell, &options) != SQL_OK)
         return SQL_FAILED;
     if (!shell->quiet)
-        fprintf (shell->out, "%s\n", txc_tx_gtrid (shell->tx));
+        tool_print (shell->out, "%s\n", txc_tx_gtrid (shell->tx));
     return SQL_OK;
 }
 
@@ -204,9 +206,9 @@ static sql_status_t s_snapshot (sql_shell_t *shell, const s_words_t *words)
     if (shell->quiet)
         return SQL_OK;
 
-    fprintf (shell->out, "%s is a snapshot of", txc_tx_gtrid (shell->tx));
+    tool_print (shell->out, "%s is a snapshot of", txc_tx_gtrid (shell->tx));
     for (int i = 0; txc_tx_snapshot_rm (shell->tx, i); i++)
-        fprintf (shell->out, "%s %s", i ? "," : "", txc_tx_snapshot_rm (shell->tx, i));
+        tool_print (shell->out, "%s %s", i ? "," : "", txc_tx_snapshot_rm (shell->tx, i));
     fputc ('\n', shell->out);
     return SQL_OK;
 }
@@ -277,11 +279,11 @@ static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
     int rc = txc_client_outcome (shell->client, words->words[1], TXC_DEFAULT_WAIT);
     tool_progress_stop();
     if (rc < 0) {
-        fprintf (shell->errors, "error: %s: %s [%s]\n", words->words[1], txc_strerror (rc),
-                 txc_code_name (rc));
+        tool_print (shell->errors, "error: %s: %s [%s]\n", words->words[1], txc_strerror (rc),
+                    txc_code_name (rc));
         return SQL_FAILED;
     }
-    fprintf (shell->out, "%s %s\n", words->words[1], s_outcome_text (rc));
+    tool_print (shell->out, "%s %s\n", words->words[1], s_outcome_text (rc));
     return s_outcome_status (rc);
 }
 
@@ -313,7 +315,7 @@ static const void *s_ask (sql_shell_t *shell, const char *command, fields_t fiel
     tool_progress_stop();
 
     if (!answer)
-        fprintf (shell->errors, "error: %s [%s]\n", error.text, txc_code_name (error.code));
+        tool_print (shell->errors, "error: %s [%s]\n", error.text, txc_code_name (error.code));
     return answer;
 }
 
@@ -341,9 +343,10 @@ static const char *s_transaction_state (const sql_shell_t *shell)
 static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
-    fprintf (shell->out, "coordinator  %s\n", shell->endpoints);
+    tool_print (shell->out, "coordinator  %s\n", shell->endpoints);
     if (shell->tx)
-        fprintf (shell->out, "transaction  %s, %s\n", txc_tx_gtrid (shell->tx), s_transaction_state (shell));
+        tool_print (shell->out, "transaction  %s, %s\n", txc_tx_gtrid (shell->tx),
+                    s_transaction_state (shell));
     else
         fprintf (shell->out, "transaction  none\n");
 
@@ -352,7 +355,7 @@ static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
     sql_status_t result = status ? SQL_OK : SQL_FAILED;
     if (status) {
         fprintf (shell->out, "cluster      %016" PRIx64 "\n", status->cluster);
-        fprintf (shell->out, "leading      %s\n", status->leading ? "yes" : "no");
+        tool_print (shell->out, "leading      %s\n", status->leading ? "yes" : "no");
         fprintf (shell->out, "running      %" PRIu64 "\n", status->transactions);
     }
     region_clear (&region);
@@ -398,8 +401,8 @@ static sql_status_t s_help (sql_shell_t *shell, const s_words_t *words)
     fprintf (shell->out, "@RM SQL;                                       run a statement, in the open "
                          "transaction or in its own\n");
     for (size_t i = 0; i < COMMANDS; i++)
-        fprintf (shell->out, "%-14s%-33s%s\n", s_commands[i].name, s_commands[i].arguments,
-                 s_commands[i].help);
+        tool_print (shell->out, "%-14s%-33s%s\n", s_commands[i].name, s_commands[i].arguments,
+                    s_commands[i].help);
     return SQL_OK;
 }
 

@@ -6,7 +6,6 @@
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,19 +13,13 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
+#include "base/utf8.h"
+#include "cli/output.h"
 #include "cli/terminal.h"
 #include "txsql/sql_command.h"
 #include "txsql/sql_interrupt.h"
 
 /* --- results ----------------------------------------------------------------- */
-
-static bool s_is_utf8 (const char *value, size_t size)
-{
-    json_t *string = json_stringn (value, size);
-    bool is_valid = string != NULL;
-    json_decref (string);
-    return is_valid;
-}
 
 /* True if the value can be printed as it is.  Bytes may be text, too: MariaDB calls CONCAT (@@time_zone, 1)
  * binary.  But in CSV and JSON, a program could not tell such text from the hexadecimal form. */
@@ -34,7 +27,7 @@ static bool s_is_text (tool_format_t format, txc_type_t type, const char *value,
 {
     if ((format == TOOL_CSV || format == TOOL_JSON) && type == TXC_BYTES)
         return false;
-    if (format == TOOL_JSON && !s_is_utf8 (value, size))
+    if (format == TOOL_JSON && !utf8_is_valid (value, size))
         return false;
     for (size_t i = 0; i < size && type == TXC_BYTES; i++)
         if (!isprint ((unsigned char) value[i]) && !isspace ((unsigned char) value[i]))
@@ -76,7 +69,7 @@ static void s_print_rows (const sql_shell_t *self, const txc_result_t *result)
     tool_table_print (table, self->format, self->null, self->out);
     tool_table_destroy (&table);
     if (self->format == TOOL_ALIGNED)
-        fprintf (self->out, "(%d row%s)\n", n_rows, n_rows == 1 ? "" : "s");
+        tool_print (self->out, "(%d row%s)\n", n_rows, n_rows == 1 ? "" : "s");
 }
 
 static void s_print_result (const sql_shell_t *self, const txc_result_t *result)
@@ -91,9 +84,9 @@ static void s_print_result (const sql_shell_t *self, const txc_result_t *result)
     const char *tag = txc_result_tag (result);
     int64_t affected = txc_result_affected (result);
     if (*tag)
-        fprintf (self->out, "%s\n", tag);
+        tool_print (self->out, "%s\n", tag);
     else if (affected >= 0)
-        fprintf (self->out, "OK, %" PRId64 " row%s affected\n", affected, affected == 1 ? "" : "s");
+        tool_print (self->out, "OK, %" PRId64 " row%s affected\n", affected, affected == 1 ? "" : "s");
     else
         fprintf (self->out, "OK\n");
 }
@@ -120,9 +113,9 @@ static sql_status_t s_tell_canceled (sql_shell_t *self, bool is_alone)
     if (is_alone)
         fputs ("\ncanceled: the statement's transaction is rolled back\n", self->errors);
     else
-        fprintf (self->errors,
-                 "\ncanceled: nothing of the transaction %s will be committed; end it with \\rollback\n",
-                 txc_tx_gtrid (self->tx));
+        tool_print (self->errors,
+                    "\ncanceled: nothing of the transaction %s will be committed; end it with \\rollback\n",
+                    txc_tx_gtrid (self->tx));
     return SQL_FAILED;
 }
 

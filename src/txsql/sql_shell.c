@@ -3,6 +3,7 @@
 
 #include "txsql/sql_shell.h"
 
+#include "cli/output.h"
 #include "cli/terminal.h"
 
 sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
@@ -17,17 +18,17 @@ sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
     fprintf (self->errors, "%serror:%s ", tool_colour (self->errors, TOOL_RED),
              tool_colour (self->errors, TOOL_PLAIN));
     if (*error.rm)
-        fprintf (self->errors, "@%s: ", error.rm);
-    fputs (error.text, self->errors);
+        tool_print (self->errors, "@%s: ", error.rm);
+    tool_print (self->errors, "%s", error.text);
     if (*error.sqlstate || error.native)
         fprintf (self->errors, " (");
     if (*error.sqlstate)
-        fprintf (self->errors, "SQLSTATE %s%s", error.sqlstate, error.native ? ", " : "");
+        tool_print (self->errors, "SQLSTATE %s%s", error.sqlstate, error.native ? ", " : "");
     if (error.native)
         fprintf (self->errors, "error %d", error.native);
     if (*error.sqlstate || error.native)
         fprintf (self->errors, ")");
-    fprintf (self->errors, " [%s]\n", txc_code_name (error.code));
+    tool_print (self->errors, " [%s]\n", txc_code_name (error.code));
     return SQL_FAILED;
 }
 
@@ -44,8 +45,8 @@ void sql_shell_end (sql_shell_t *self)
     if (!self->tx)
         return;
 
-    fprintf (self->errors, "the transaction %s was still open, and is rolled back\n",
-             txc_tx_gtrid (self->tx));
+    tool_print (self->errors, "the transaction %s was still open, and is rolled back\n",
+                txc_tx_gtrid (self->tx));
     txc_tx_rollback (self->tx);
     txc_tx_destroy (&self->tx);
     sql_shell_note (self, SQL_ROLLED_BACK);

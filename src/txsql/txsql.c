@@ -85,7 +85,7 @@ static void s_run_commands (sql_shell_t *shell, const s_arguments_t *arguments)
 /* The caller drops the unfinished statement, because the WHERE clause may be in the unread part. */
 static void s_refuse_script (sql_shell_t *shell, const char *why)
 {
-    fprintf (shell->errors, "txsql: cannot read the script: %s\n", why);
+    tool_print (shell->errors, "txsql: cannot read the script: %s\n", why);
     if (shell->status < SQL_FAILED)
         shell->status = SQL_FAILED;
 }
@@ -133,8 +133,8 @@ static void s_run_terminal (sql_shell_t *shell)
 {
     sql_prompt_t *prompt = sql_prompt_new();
     sql_split_t *split = sql_split_new();
-    fprintf (shell->out, "txsql " PACKAGE_VERSION ", connected to %s; \\help lists the commands\n",
-             shell->endpoints);
+    tool_print (shell->out, "txsql " PACKAGE_VERSION ", connected to %s; \\help lists the commands\n",
+                shell->endpoints);
     sql_interrupt_open();
     while (!shell->quit) {
         bool interrupted;
@@ -165,7 +165,7 @@ static sql_status_t s_run (sql_shell_t *shell, const s_arguments_t *arguments)
     } else if (arguments->file && strcmp (arguments->file, "-") != 0) {
         FILE *file = fopen (arguments->file, "r");
         if (!file) {
-            fprintf (stderr, "txsql: %s: %s\n", arguments->file, strerror (errno));
+            tool_print (stderr, "txsql: %s: %s\n", arguments->file, strerror (errno));
             return SQL_USAGE;
         }
         s_run_file (shell, file, arguments->keep_going);
@@ -256,7 +256,7 @@ static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_
 
     *status = SQL_USAGE;
     if (optind < argc) {
-        fprintf (stderr, "txsql: unexpected argument %s; see --help\n", argv[optind]);
+        tool_print (stderr, "txsql: unexpected argument %s; see --help\n", argv[optind]);
         return false;
     }
     return true;
@@ -276,7 +276,7 @@ int main (int argc, char **argv)
     char *endpoints =
         tool_endpoint_keys (&error) ? NULL : tool_endpoint_choose (arguments.coordinator, &error);
     if (!endpoints) {
-        fprintf (stderr, "txsql: %s\n", error.text);
+        tool_print (stderr, "txsql: %s\n", error.text);
         return SQL_USAGE;
     }
 
@@ -285,7 +285,7 @@ int main (int argc, char **argv)
     shell.client = txc_client_new (endpoints, NULL);
     tool_progress_stop();
     if (!shell.client)
-        fprintf (stderr, "txsql: %s\n", txc_last_error().text);
+        tool_print (stderr, "txsql: %s\n", txc_last_error().text);
     status = shell.client ? (int) s_run (&shell, &arguments) : SQL_USAGE;
     if (!tool_output_end ("txsql") && status < SQL_FAILED)
         status = SQL_FAILED;

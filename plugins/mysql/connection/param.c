@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/utf8.h"
 #include "mysql/connection/connection.h"
 
 /* The limits of the server's types.  The server would silently change a value beyond them. */
@@ -301,36 +302,6 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
 
 /* --- as literals ------------------------------------------------------------------------------ */
 
-/* The server refuses a literal that is not UTF-8, but takes such a parameter. */
-static bool s_is_utf8 (const char *text, size_t size)
-{
-    static const uint32_t least[] = {0, 0x80, 0x800, 0x10000};
-    for (size_t at = 0; at < size;) {
-        uint32_t code = (unsigned char) text[at++];
-        if (code < 0x80)
-            continue;
-
-        size_t more = 1; /* continuation bytes */
-        if (code >= 0xf0)
-            more = 3;
-        else if (code >= 0xe0)
-            more = 2;
-        if (code < 0xc0 || code >= 0xf8 || more > size - at)
-            return false;
-
-        code &= 0x3fu >> more;
-        for (size_t i = 0; i < more; i++, at++) {
-            if ((text[at] & 0xc0) != 0x80)
-                return false;
-            code = code << 6 | (uint32_t) (text[at] & 0x3f);
-        }
-
-        if (code < least[more] || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
-            return false;
-    }
-    return true;
-}
-
 /* As for a bound value, the server keeps either six digits of the second or none. */
 static void s_print_moment (buffer_t *sql, txc_type_t type, const MYSQL_TIME *time)
 {
@@ -408,7 +379,8 @@ bool my_print_param (buffer_t *sql, const txc_rm_param_t *param)
     case TXC_ARRAY:
         return false;
     default:
-        if (!s_is_utf8 (param->value, param->size))
+        /* The server refuses a literal that is not UTF-8, but takes such a parameter. */
+        if (!utf8_is_valid (param->value, param->size))
             return false;
         my_append_text (sql, "_utf8mb4 ");
         my_append_hex (sql, param->value, param->size);

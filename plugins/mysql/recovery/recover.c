@@ -11,6 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "base/quote.h"
 
 #include "mysql/recovery/recovery.h"
 
@@ -49,11 +50,11 @@ static void s_recover_row (void *arg, char **values, const unsigned long *sizes)
     if (!s_parse (values, sizes, &branch))
         return;
 
-    char remedy[sizeof branch.gtrid + sizeof branch.bqual + 128];
+    char remedy[QUOTED_SIZE (sizeof branch.gtrid + sizeof branch.bqual) + 128];
     snprintf (remedy, sizeof remedy,
               "the server does not tell who has prepared it. When that session has ended, run: XA ROLLBACK "
-              "'%s','%s',%" PRId32,
-              branch.gtrid, branch.bqual, branch.format_id);
+              "%s,%s,%" PRId32,
+              QUOTE (MY_STRING, branch.gtrid), QUOTE (MY_STRING, branch.bqual), branch.format_id);
     branch.remedy = remedy;
     listing->found (listing->arg, &branch);
 }

@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
 #include "os/secret.h"
 #include "shared/accounts.h"
 
@@ -236,7 +237,7 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
         return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
                         "cannot connect: %.*s: run txctl setup with --account %s, and check pg_hba.conf and "
                         "accounts/%s/password_file",
-                        (int) strcspn (refusal, "\n"), refusal, login->user, login->key);
+                        (int) strcspn (refusal, "\n"), refusal, QUOTE (SHELL, login->user), login->key);
 
     return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
                     "cannot connect: %.*s: run txctl setup, and check pg_hba.conf, %s",

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/quote.h"
 
 /* --- the list ------------------------------------------------------------------ */
 
@@ -178,12 +179,8 @@ static bool s_read_marker_test (txc_rm_conn_t *conn)
 static txc_rm_status_t s_run_as_known_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *gid,
                                              bool commit, txc_rm_error_t *error)
 {
-    char *quoted = PQescapeIdentifier (conn->pg, conn->owner, strlen (conn->owner));
-    if (!quoted)
-        return pg_fail (error, TXC_RM_RETRY, TXC_ENOMEM, "out of memory");
-    char sql[2 * sizeof conn->owner + 16];
-    snprintf (sql, sizeof sql, "SET ROLE %s", quoted);
-    PQfreemem (quoted);
+    char sql[sizeof "SET ROLE " + QUOTED_SIZE (sizeof conn->owner)];
+    snprintf (sql, sizeof sql, "SET ROLE %s", QUOTE (PG_NAME, conn->owner));
 
     s_send_alone (conn, sql);
     s_send_finish (conn, gid, commit);
@@ -228,7 +225,7 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *
         status = pg_fail (
             error, TXC_RM_RETRY, TXC_ECONFIG,
             "role \"%s\" may not finish this branch: as the role %s, or as a superuser, run %s PREPARED '%s'",
-            conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", gid);
+            conn->user, QUOTE (PG_NAME, PQgetvalue (owner, 0, 1)), commit ? "COMMIT" : "ROLLBACK", gid);
     else {
         copy_text (conn->owner, sizeof conn->owner, PQgetvalue (owner, 0, 1));
         status = s_run_as_known_owner (conn, xid, gid, commit, error);

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
 #include "base/version.h"
 #include "libtxcoord/transaction.h"
 
@@ -122,7 +123,7 @@ void enlist_start_begin (txc_tx_t *tx)
     script->began_ms = shell_now_ms();
     script->left_ms = facts.left_ms;
     bqual_format (script->rm, facts.token, script->bqual);
-    my_sql_quote_schema (facts.schema, script->my.schema);
+    quote_write (QUOTE_MY_NAME, facts.schema, script->my.schema, sizeof script->my.schema);
     my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
     script->my.is_mariadb = facts.is_mariadb;
     script->my.has_checks = facts.schema_version >= SCHEMA_0_7;

@@ -31,6 +31,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/quote.h"
 #include "dialect/group_name.h"
 #include "libtxcoord/enlist/script.h"
 
@@ -412,7 +413,7 @@ static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, 
 {
     const char *database = reply->values[SERVER_DATABASE], *user = reply->values[SERVER_ACCOUNT];
     const char *at = strrchr (user, '@');
-    if (!s_has_database_of_rm (self, reply) || !at || strpbrk (user, "'\\"))
+    if (!s_has_database_of_rm (self, reply) || !at || strchr (user, '\\'))
         return false;
     if (*reply->values[SERVER_ROLE]) /* SET DEFAULT ROLE would take this role away. */
         return false;
@@ -421,8 +422,9 @@ static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, 
     if (strcmp (group + strlen (GROUP_PREFIX), database) != 0) /* Another database may have got this name. */
         return false;
 
-    char account[TXC_SQL_VALUE_SIZE + sizeof "''@''"];
-    snprintf (account, sizeof account, "'%.*s'@'%s'", (int) (at - user), user, at + 1);
+    char name[TXC_SQL_VALUE_SIZE], account[TEXT_MAX + 1];
+    snprintf (name, sizeof name, "%.*s", (int) (at - user), user);
+    snprintf (account, sizeof account, "%s@%s", QUOTE (MY_STRING, name), QUOTE (MY_STRING, at + 1));
     int size = snprintf (text, TEXT_MAX + 1,
                          "this account may not enlist. As the account that set the database up, run: "
                          "GRANT %s TO %s; SET DEFAULT ROLE %s %s %s; and connect again. "

@@ -28,6 +28,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
 #include "libtxcoord/enlist/script.h"
 
 /* If the application stops and no agent ends its session, the server does, this long after the time-out. */
@@ -268,13 +269,13 @@ static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
     else if (strcmp (verdict, PG_VERDICT_NO_SIGNAL) == 0)
         error_set (&why, TXC_EPERM,
                    "the agent could not end this session if the application stopped: an administrator must "
-                   "run GRANT pg_signal_backend TO \"%.63s\"%s",
-                   reply->values[PG_CHECK_AGENT], has_options ? " WITH INHERIT TRUE" : "");
+                   "run GRANT pg_signal_backend TO %s%s",
+                   QUOTE (PG_NAME, reply->values[PG_CHECK_AGENT]), has_options ? " WITH INHERIT TRUE" : "");
     else
-        error_set (
-            &why, TXC_ECONFIG,
-            "this connection's role may not enlist: an administrator must run GRANT \"%.63s\" TO \"%.63s\"%s",
-            owner, reply->values[PG_CHECK_LOGIN], has_options ? " WITH SET TRUE" : "");
+        error_set (&why, TXC_ECONFIG,
+                   "this connection's role may not enlist: an administrator must run GRANT %s TO %s%s",
+                   QUOTE (PG_NAME, owner), QUOTE (PG_NAME, reply->values[PG_CHECK_LOGIN]),
+                   has_options ? " WITH SET TRUE" : "");
     script_refuse (self, why.code, NULL, why.text);
     return true;
 }
@@ -458,12 +459,12 @@ static void s_found_prepared (script_t *self, const txc_sql_reply_t *reply)
 
     self->is_reusable = true;
     if (reply->values[0][0]) {
-        char text[TEXT_MAX + 1];
+        char text[TEXT_MAX + 1], gid[64];
         snprintf (
             text, sizeof text,
             "the application's own SQL prepared the enlisted branch (PREPARE TRANSACTION), or committed it, "
-            "and everything else is rolled back: run ROLLBACK PREPARED '%.60s' if the application made it",
-            reply->values[0]);
+            "and everything else is rolled back: run ROLLBACK PREPARED %s if the application made it",
+            quote_write (QUOTE_PG_STRING, reply->values[0], gid, sizeof gid));
         script_end_mixed (self, HEUR_HAZARD, text);
     } else
         script_end_mixed (self, HEUR_MIXED,

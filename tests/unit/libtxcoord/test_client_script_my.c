@@ -155,7 +155,7 @@ static void resource_manager_of_another_kind_is_refused_before_any_statement (vo
 {
     (void) state;
     script_t self = s_new (false);
-    my_sql_quote_schema ("", self.my.schema);
+    strcpy (self.my.schema, "``");
     s_run (&self, SCRIPT_BEGIN, false);
     s_over (&self, WORK_ERROR);
     assert_int_equal (self.done.error.code, TXC_EINVAL);
