@@ -225,7 +225,7 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *
         status = pg_fail (
             error, TXC_RM_RETRY, TXC_ECONFIG,
             "role \"%s\" may not finish this branch: as the role %s, or as a superuser, run %s PREPARED '%s'",
-            conn->user, QUOTE (PG_NAME, PQgetvalue (owner, 0, 1)), commit ? "COMMIT" : "ROLLBACK", gid);
+            conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", gid);
     else {
         copy_text (conn->owner, sizeof conn->owner, PQgetvalue (owner, 0, 1));
         status = s_run_as_known_owner (conn, xid, gid, commit, error);

@@ -187,7 +187,7 @@ static void test_report_for_the_journal (void **state)
 {
     (void) state;
     assert_string_equal (s_capture (true, s_report_some),
-                         "<4>two lines of 7 gtrid=txc-000000000000001f.2e.3p\n");
+                         "<4>two\\nlines of 7 gtrid=txc-000000000000001f.2e.3p\n");
 }
 
 static void test_report_for_a_terminal (void **state)
@@ -196,7 +196,7 @@ static void test_report_for_a_terminal (void **state)
     char *text = s_capture (false, s_report_some);
     assert_int_equal (text[10], 'T');
     assert_int_equal (text[23], 'Z');
-    assert_string_equal (text + 24, " daemon warning: two lines of 7 gtrid=txc-000000000000001f.2e.3p\n");
+    assert_string_equal (text + 24, " daemon warning: two\\nlines of 7 gtrid=txc-000000000000001f.2e.3p\n");
 }
 
 static void s_report_long (void)

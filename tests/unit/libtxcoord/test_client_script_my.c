@@ -142,7 +142,7 @@ static void grant_is_only_advised_if_it_is_whole_and_right (void **state)
     assert_true (s_advises_grant ("orders_app@localhost", "orders"));
     assert_false (s_advises_grant ("orders_service@%.production.example.com", "orders_production"));
     assert_false (s_advises_grant ("app@localhost", "bank-eu"));
-    assert_false (s_advises_grant ("o'neil@localhost", "bank"));
+    assert_false (s_advises_grant ("back\\slash@localhost", "bank"));
 }
 
 static void restart_of_the_agent_is_not_taken_for_another_database (void **state)

@@ -80,7 +80,7 @@ static void a_lost_connection_does_not_undo_a_commit_before_the_role_is_restored
     script_start (&self, WORK_COMMIT, true);
     assert_false (self.step.is_last);
     s_reply (&self, "COMMIT PREPARED 'g:b'", (txc_sql_reply_t){0});
-    s_reply (&self, "'role', E'none'", s_lost);
+    s_reply (&self, "'role', 'none'", s_lost);
     s_over (&self, WORK_OK);
     assert_false (self.is_reusable);
 }
