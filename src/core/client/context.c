@@ -45,6 +45,20 @@ void context_suspect_leader (client_context_t *self)
     leader_next (&self->leader);
 }
 
+/* A leader that has answered something late in the pause gets this try, and a short time for it.  Otherwise
+ * each try after a long pause would go to the replica behind the leader, which may be dead. */
+uint32_t context_try_leader (client_context_t *self, retry_t *retry)
+{
+    uint32_t tries = retry->tries++;
+    bool was_heard = self->leader_heard_ms >= retry->sent_ms + 2 * (uint64_t) self->config.retry_ms;
+    retry->sent_ms = self->now_ms;
+    if (tries == 0 || was_heard)
+        return 0;
+
+    context_suspect_leader (self);
+    return tries;
+}
+
 void context_leader_heard (client_context_t *self)
 {
     self->leader_heard_ms = self->now_ms;

@@ -38,8 +38,12 @@ uint64_t context_leader_backoff (const client_context_t *self, uint32_t tries);
  * operation 0. */
 completion_t *context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error);
 
-/* A request to the leader must be repeated, so the leader may be gone: tries another replica after some
- * time. */
+/* Counts a try of a request to the leader, which the caller sends now.  A repetition may turn to another
+ * replica.  Returns the number of tries by which the next pause is chosen. */
+uint32_t context_try_leader (client_context_t *self, retry_t *retry);
+
+/* Tries another replica, unless the leader was heard a moment ago.  This is for requests whose pauses never
+ * grow.  All others use context_try_leader. */
 void context_suspect_leader (client_context_t *self);
 
 /* Notes that a leader has answered. */

@@ -9,8 +9,9 @@
 
 /* All 0: the request was not sent yet, and is due at once. */
 typedef struct retry {
-    uint32_t tries;  /* how often the request was sent */
-    uint64_t due_ms; /* when it is sent again */
+    uint32_t tries;   /* how often the request was sent */
+    uint64_t due_ms;  /* when it is sent again */
+    uint64_t sent_ms; /* when a client last sent it to the leader */
 } retry_t;
 
 /* Returns the pause after so many tries.  It begins with first_ms, and doubles up to max_ms. */

@@ -121,9 +121,8 @@ uint64_t callee_send_due (client_parts_t *self, client_tx_t *tx)
     /* A root's ROLLBACK is repeated at the same time, so a question has a timer of its own. */
     retry_t *retry = tx->question == QUESTION_NONE ? &tx->retry : &tx->question_retry;
     if (retry->due_ms <= self->context->now_ms) {
-        if (retry->tries > 0)
-            context_suspect_leader (self->context);
-        retry->due_ms = self->context->now_ms + context_leader_backoff (self->context, retry->tries++);
+        uint32_t tries = context_try_leader (self->context, retry);
+        retry->due_ms = self->context->now_ms + context_leader_backoff (self->context, tries);
         s_send_join (self, tx, rm);
     }
     return tx->question == QUESTION_WHY_ENDED ? earlier_ms (retry->due_ms, tx->question_ms) : retry->due_ms;

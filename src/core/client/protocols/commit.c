@@ -233,15 +233,8 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
         return;
     }
 
-    /* A leader that has answered something during the pause gets this try, and a short time for it. Otherwise
-     * each try after a long pause would go to the next replica, which may be dead. */
-    client_context_t *context = self->context;
-    uint32_t tries = tx->retry.tries++;
-    bool was_heard = tries > 0 && context->leader_heard_ms >= tx->asked_ms + 2 * context->config.retry_ms;
-    if (tries > 0 && !was_heard)
-        context_suspect_leader (context);
-    tx->asked_ms = context->now_ms;
-    tx->retry.due_ms = context->now_ms + context_leader_backoff (context, was_heard ? 0 : tries);
+    uint32_t tries = context_try_leader (self->context, &tx->retry);
+    tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tries);
 
     /* The transaction must not commit without its guards.  So without memory, the request counts as lost. */
     blob_t *items = NULL;

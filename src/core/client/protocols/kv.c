@@ -207,8 +207,7 @@ static void s_renew (client_kv_t *self)
         return;
 
     ASSERT (session_is_open (self->session));
-    if (self->renewal.tries > 0)
-        context_suspect_leader (self->context);
+    uint32_t tries = context_try_leader (self->context, &self->renewal);
 
     msg_t *message = update_message (self->context->update, MSG_KV_RENEW, ROUTE_LEADER);
     message->epoch = self->cache.epoch;
@@ -217,7 +216,7 @@ static void s_renew (client_kv_t *self)
     message->kv_renew.sent_ms = self->context->now_ms;
     message->kv_renew.invalidated = self->cache.invalidated;
 
-    uint64_t wait_ms = context_backoff (self->context, self->renewal.tries++);
+    uint64_t wait_ms = context_backoff (self->context, tries);
     uint64_t most_ms = session_lease_ms (self->session) / 10;
     self->renewal.due_ms = self->context->now_ms + earlier_ms (wait_ms, most_ms) + 1;
 }
@@ -304,15 +303,15 @@ static void s_send_read (client_kv_t *self, const request_t *request, bool again
 /* quiet: a watch that is not answered until something changes, so that it costs one message. */
 static void s_send (client_kv_t *self, request_t *request, bool quiet)
 {
-    if (request->retry.tries > 0)
-        context_suspect_leader (self->context);
+    uint64_t wait =
+        quiet ? AGAIN_MS
+              : context_backoff (self->context, context_try_leader (self->context, &request->retry));
 
     if (request->state == REQUEST_CHANGING)
         s_send_change (self, request);
     else
         s_send_read (self, request, !quiet);
 
-    uint64_t wait = quiet ? AGAIN_MS : context_backoff (self->context, request->retry.tries++);
     request->retry.due_ms = self->context->now_ms + earlier_ms (wait, AGAIN_MS);
     s_set_timer (self, request);
 }

@@ -60,9 +60,8 @@ uint64_t mixed_send_due (client_parts_t *self, client_tx_t *tx)
     if (tx->retry.due_ms > self->context->now_ms)
         return tx->retry.due_ms;
 
-    if (tx->retry.tries > 0)
-        context_suspect_leader (self->context);
-    tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
+    uint32_t tries = context_try_leader (self->context, &tx->retry);
+    tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tries);
 
     const client_branch_t *branch = s_lasting_writer (tx);
     if (!branch)

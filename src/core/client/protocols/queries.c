@@ -125,10 +125,8 @@ void queries_hurry (queries_t *self, uint64_t after_ms)
 
 static void s_ask (queries_t *self, query_t *query)
 {
-    if (query->retry.tries > 0)
-        context_suspect_leader (self->context);
-    query->retry.due_ms =
-        self->context->now_ms + context_leader_backoff (self->context, query->retry.tries++);
+    uint32_t tries = context_try_leader (self->context, &query->retry);
+    query->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tries);
 
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &query->gtrid);
     if (tx && !client_tx_is_over (tx))

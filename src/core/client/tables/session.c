@@ -185,9 +185,7 @@ static void s_request (session_t *self)
     else if (self->state == CLIENT_SESSION_CLOSING)
         type = MSG_SESSION_CLOSE;
 
-    if (self->retry.tries > 0)
-        context_suspect_leader (self->context);
-
+    uint32_t tries = context_try_leader (self->context, &self->retry);
     msg_t *message = update_message (self->context->update, type, 0);
     if (type == MSG_SESSION_OPEN)
         message->session_open = (msg_session_open_t){.nonce = self->nonce, .key = self->context->config.key};
@@ -204,7 +202,7 @@ static void s_request (session_t *self)
         s_list_in_time (self, message);
     }
 
-    uint64_t wait = context_backoff (self->context, self->retry.tries++);
+    uint64_t wait = context_backoff (self->context, tries);
     if (self->state == CLIENT_SESSION_OPEN && wait > self->lease_ms / 4)
         wait = self->lease_ms / 4;
     self->retry.due_ms = self->context->now_ms + wait;

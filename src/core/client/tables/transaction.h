@@ -256,7 +256,6 @@ typedef struct client_tx {
     bool by_leader; /* ROLLING_BACK: the rollback goes through the log */
     bool hurry; /* the leader's DECISION has asked for prompt reports, because a snapshot waits for them */
     retry_t retry;
-    uint64_t asked_ms; /* when the request was last sent */
 
     /* ONE_PHASE: the agent has found no marker under the leader of this epoch, and the answer to this probe
      * must confirm that (answers.c).  0: the agent has not said so */

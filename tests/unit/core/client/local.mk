@@ -2,7 +2,8 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/client/test_core_client tests/unit/core/client/test_core_ticket \
 	tests/unit/core/client/test_core_enlisted tests/unit/core/client/test_core_snapshot \
-	tests/unit/core/client/test_core_links tests/unit/core/client/test_core_batches
+	tests/unit/core/client/test_core_links tests/unit/core/client/test_core_batches \
+	tests/unit/core/client/test_core_leader_search
 endif
 
 tests_unit_core_client_test_core_client_SOURCES = tests/unit/core/client/test_core_client.c
@@ -30,3 +31,7 @@ tests_unit_core_client_test_core_batches_LDADD = src/core/client/libclient.la sr
 tests_unit_core_client_test_core_links_SOURCES = tests/unit/core/client/test_core_links.c $(app_rig)
 tests_unit_core_client_test_core_links_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_client_test_core_links_LDADD = src/core/client/libclient.la src/wire/libwire.la $(CMOCKA_LIBS)
+
+tests_unit_core_client_test_core_leader_search_SOURCES = tests/unit/core/client/test_core_leader_search.c $(app_rig)
+tests_unit_core_client_test_core_leader_search_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_leader_search_LDADD = src/core/client/libclient.la src/wire/libwire.la $(CMOCKA_LIBS)
