@@ -118,14 +118,22 @@ static bool s_is_chosen (const paxos_t *self, const paxos_slot_t *at)
     return at->chosen || paxos_is_quorum (self, at->acks);
 }
 
-/* Applied values are kept for replicas that are slightly behind. */
+/* Returns how many bytes of applied values are kept, if the oldest one is in this slot.
+ *
+ * A replica that gets a checkpoint needs the values behind it next.  If it can catch up at all, it receives
+ * faster than the log grows.  So fewer bytes than the checkpoint has are chosen during the transfer. */
+static uint64_t s_room (const paxos_t *self, uint64_t slot)
+{
+    bool knows_no_other_replica = self->n_members == 1 && self->n_peers == 1;
+    if (knows_no_other_replica)
+        return 0;
+    return self->config.keep_bytes + (slot == self->outgoing.slot + 1 ? self->outgoing.parts.size : 0);
+}
+
+/* Applied values are kept for replicas that are behind, also for those that only wait to join. */
 static void s_trim (paxos_t *self)
 {
-    if (self->n_members == 1) {
-        paxos_slots_drop (self, self->chosen);
-        return;
-    }
-    while (self->kept_bytes > self->config.keep_bytes && self->first <= self->chosen)
+    while (self->first <= self->chosen && self->kept_bytes > s_room (self, self->first))
         paxos_slots_drop (self, self->first);
 }
 

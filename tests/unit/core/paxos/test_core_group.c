@@ -40,6 +40,7 @@ static struct {
     bool lazy;                    /* an entry that is not forced waits for the next one that is */
     uint32_t accepted, beats;     /* messages that were sent: PAXOS_ACCEPTED, PAXOS_HEARTBEAT */
     uint32_t hints[REPLICAS + 1]; /* entries that say what is chosen */
+    uint32_t installs;            /* checkpoints that replicas have got from others */
     uint64_t number;              /* of the last entry that was given out */
     entry_t *log[REPLICAS + 1];
     unsigned logged[REPLICAS + 1];
@@ -122,6 +123,7 @@ static int s_step (uint32_t id, event_t event)
         if (!s_world.no_restarts)
             s_log (id, &update.entries[i]);
     }
+    s_world.installs += update.checkpoint;
     bool checkpoint = update.checkpoint && !s_world.no_checkpoints;
     update_fini (&update);
     if (number)
@@ -502,7 +504,7 @@ static void an_old_checkpoint_is_kept_only_while_it_is_fetched (void **state)
     msg_t next = {
         .type = MSG_PAXOS_CHECKPOINT_FETCH,
         .paxos = {.replica = other, .disk = fetch.paxos.disk, .checkpoint = {.slot = slot, .offset = 16}}};
-    for (int i = 0; i < 40; i++) {
+    for (int i = 0; i < 80; i++) {
         assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &next}), TXC_OK);
         s_pass (100);
         assert_true (s_open (leader) != 0);
@@ -513,6 +515,77 @@ static void an_old_checkpoint_is_kept_only_while_it_is_fetched (void **state)
     s_pass (10000); /* It never asks for the third chunk. */
     assert_true (s_open (leader) != 0);
     assert_int_equal (paxos->outgoing.parts.n, 0);
+}
+
+static void s_open_many (uint32_t leader, unsigned count)
+{
+    while (count-- > 0)
+        assert_true (s_open (leader) != 0);
+}
+
+static void replica_that_waits_to_join_a_group_of_one_gets_one_checkpoint (void **state)
+{
+    (void) state;
+    s_world.keep_bytes = 100000;
+    s_start (1, 1);
+    s_pass (100);
+    s_open_many (1, 10);
+    assert_int_equal (replica_parts (s_world.replicas[1]).context->paxos->kept_bytes, 0);
+
+    s_start (2, 0);
+    s_open_many (1, 30);
+    s_world.cut[2] = true; /* as during a restart */
+    s_open_many (1, 30);
+    s_world.cut[2] = false;
+    s_pass (1000);
+    s_assert_equal_states (1, 2);
+    assert_int_equal (s_world.installs, 1);
+}
+
+static void joiners_that_begin_anew_get_the_same_checkpoint (void **state)
+{
+    (void) state;
+    s_world.keep_bytes = 100000;
+    s_start (1, 1);
+    s_pass (100);
+    s_open_many (1, 10);
+    const paxos_t *paxos = replica_parts (s_world.replicas[1]).context->paxos;
+    uint64_t slot = s_status (1).applied_slot;
+
+    for (int i = 0; i < 5; i++) {
+        s_start (2, 0);
+        s_pass (500);
+        s_assert_equal_states (1, 2);
+        assert_int_equal (paxos->outgoing.slot, slot);
+        s_open_many (1, 3);
+    }
+}
+
+/* More values than keep_bytes are chosen while the checkpoint travels. */
+static void slow_replica_finds_the_values_behind_its_checkpoint (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three(), other = leader % 3 + 1;
+    s_leave_behind (leader, other);
+    s_open_many (leader, 40);
+    s_world.cut[other] = false;
+    s_world.lost[leader] = MSG_PAXOS_CHECKPOINT_FETCH;
+    s_pass (1000);
+    const paxos_t *paxos = replica_parts (s_world.replicas[leader]).context->paxos;
+    assert_true (paxos->outgoing.parts.n > 0);
+
+    s_world.cut[other] = true;
+    for (uint64_t nonce = 1000; nonce < 1020; nonce++) {
+        msg_t open = {.type = MSG_SESSION_OPEN, .session_open.nonce = nonce, .route = CLIENT};
+        s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &open});
+    }
+    s_pass (100);
+    assert_true (paxos->chosen >= paxos->outgoing.slot + 20);
+    s_world.cut[other] = false;
+    s_world.lost[leader] = 0;
+    s_pass (2000);
+    s_assert_equal_states (leader, other);
+    assert_int_equal (s_world.installs, 1);
 }
 
 /* Anybody can claim to be a replica: more of them than there are places, while the open slots have a hole of
@@ -1732,6 +1805,9 @@ int main (void)
         TEST (a_checkpoint_that_was_sent_is_not_kept_for_ever),
         TEST (an_old_checkpoint_is_kept_only_while_it_is_fetched),
         TEST (unfinished_checkpoint_does_not_keep_a_replica_from_fetching_values),
+        TEST (replica_that_waits_to_join_a_group_of_one_gets_one_checkpoint),
+        TEST (joiners_that_begin_anew_get_the_same_checkpoint),
+        TEST (slow_replica_finds_the_values_behind_its_checkpoint),
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_with_a_stalled_disk_hands_over),
         TEST (new_entries_do_not_hide_how_long_the_disk_has_stalled),
