@@ -11,6 +11,7 @@ protocol_sources = \
 	src/core/protocol/markers.c src/core/protocol/markers.h src/core/protocol/message.c \
 	src/core/protocol/message.h src/core/protocol/message_types.h src/core/protocol/numbers.c \
 	src/core/protocol/numbers.h src/core/protocol/quorum.c src/core/protocol/quorum.h src/core/protocol/record.c \
+	src/core/protocol/agent_lease.h \
 	src/core/protocol/record.h src/core/protocol/retry.h src/core/protocol/transitions.c \
 	src/core/protocol/transitions.h src/core/protocol/update.c src/core/protocol/update.h \
 	src/core/protocol/body.h src/core/protocol/work.h
@@ -50,6 +51,7 @@ coordinator_sources = \
 	src/core/coordinator/handlers/reports.c src/core/coordinator/handlers/reports.h \
 	src/core/coordinator/tables/barriers.c src/core/coordinator/tables/barriers.h \
 	src/core/coordinator/tables/cluster_version.c src/core/coordinator/tables/cluster_version.h \
+	src/core/coordinator/tables/key_holder.c src/core/coordinator/tables/key_holder.h \
 	src/core/coordinator/tables/log_trust.c src/core/coordinator/tables/log_trust.h \
 	src/core/coordinator/tables/mixed_reports.c src/core/coordinator/tables/mixed_reports.h \
 	src/core/coordinator/handlers/callees.c src/core/coordinator/handlers/callees.h \

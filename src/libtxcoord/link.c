@@ -166,6 +166,19 @@ static const char *s_nth (const void *core, uint32_t i)
     return client_coordinator_nth (core, i);
 }
 
+/* An open branch keeps its route, whatever the directory says.  So each statement is checked. */
+static bool s_may_get_statement (link_t *self, uint64_t route, const char *endpoint, const char *rm)
+{
+    if (net_leads_to_agent_of (self->net, route, rm))
+        return true;
+
+    errinfo_t error;
+    error_set (&error, TXC_EPERM, "the coordinator's keyring does not grant \"%s\" to the agent at %.100s",
+               rm, endpoint);
+    s_note_shortage (self, &error);
+    return false;
+}
+
 /* --- messages -------------------------------------------------------------------- */
 
 void link_send (link_t *self, const char *endpoint, const msg_t *message)
@@ -177,6 +190,8 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
     bool is_for_replica = message->route == ROUTE_LEADER || route_is_replica (message->route);
     uint64_t route = is_for_replica ? replica_links_route (&self->coordinators, self->net, endpoint)
                                     : self->agents[message->route].route;
+    if (message->type == MSG_EXEC && !s_may_get_statement (self, route, endpoint, message->rm))
+        return;
 
     if (route == 0 && errno == ENOMEM)
         s_note_no_memory (self);
@@ -231,10 +246,9 @@ static void s_visit (void *arg, const msg_t *received)
     bool is_from_agent = message.route != 0;
     bool is_from_coordinator = replica_links_endpoint (&self->coordinators, received->route) != NULL;
 
-    if (is_from_coordinator && message.type == MSG_AGENT_KEYS) {
-        net_take_agent_keys (self->net, received);
+    /* The core confirms each list that it gets, so the list must be in force by then. */
+    if (is_from_coordinator && message.type == MSG_AGENT_KEYS && !net_take_agent_keys (self->net, received))
         return;
-    }
 
     bool is_accepted = is_from_coordinator && (msg_senders (message.type) & PROCESS_REPLICA);
     if (is_from_agent)

@@ -27,7 +27,8 @@ void link_destroy (link_t **self_p);
 
 /* Queues a message for the coordinator or the agent at this endpoint.  message->route is ROUTE_LEADER, or the
  * agent's number.  This connects to a coordinator if necessary, without waiting.  A message that cannot be
- * queued is dropped, because the core repeats its requests. */
+ * queued is dropped, because the core repeats its requests.  So is a statement for an agent whose key is not
+ * granted the resource manager. */
 void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
 /* Connects to the agents for which the core has requests, and visits each link whose state the core does not

@@ -75,8 +75,12 @@ bool net_has_cut (const net_t *self, uint64_t route);
 void net_send_agent_keys (net_t *self, uint64_t route);
 
 /* Takes an AGENT_KEYS of the leader.  From now on, its lines replace those of all agents in the keyring's
- * file.  May be called inside of net_receive. */
-void net_take_agent_keys (net_t *self, const msg_t *message);
+ * file.  May be called inside of net_receive.  False: no keys are used, the lines are not valid, or memory is
+ * short. */
+bool net_take_agent_keys (net_t *self, const msg_t *message);
+
+/* False if the route leads to a key that the last AGENT_KEYS does not grant this resource manager. */
+bool net_leads_to_agent_of (const net_t *self, uint64_t route, const char *rm);
 
 /* Returns the file of this process's secret key, or NULL if no keys are used. */
 const char *net_key_file (const net_t *self);

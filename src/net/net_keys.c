@@ -286,7 +286,7 @@ static void s_leave_revoked (net_t *self)
         outgoing_t *outgoing = self->links[i]->outgoing;
         const socket_t *socket = self->links[i]->socket;
         if (outgoing && socket->monitor && !keyring_find (self->secure->keyring, self->links[i]->key)) {
-            outgoing->due_ms = 1; /* at once */
+            outgoing->due_ms = outgoing->look_ms = 1; /* at once */
             outgoing->turn = 0;
         }
     }
@@ -333,16 +333,28 @@ void net_send_agent_keys (net_t *self, uint64_t route)
 }
 
 /* A message for which memory is lacking counts as lost.  A client that reaches no agent asks again. */
-void net_take_agent_keys (net_t *self, const msg_t *message)
+bool net_take_agent_keys (net_t *self, const msg_t *message)
 {
     MAGIC_CHECK (self, MAGIC);
     ASSERT (message->type == MSG_AGENT_KEYS);
     secure_t *secure = self->secure;
     if (!secure || !message->body || !keyring_import_agents (secure->keyring, message->body))
-        return;
+        return false;
     blob_destroy (&secure->agents);
     secure->agents = blob_ref (message->body);
     s_leave_revoked (self);
+    return true;
+}
+
+bool net_leads_to_agent_of (const net_t *self, uint64_t number, const char *rm)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    if (!route || !route->key[0] || !self->secure->agents)
+        return true;
+
+    const principal_t *principal = keyring_find (self->secure->keyring, route->key);
+    return principal && principal->role == ROLE_AGENT && principal_has_rm (principal, rm);
 }
 
 const char *net_key_file (const net_t *self)

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 
 #include "core/paxos/paxos.h"
+#include "core/protocol/agent_lease.h"
 #include "daemon/report.h"
 #include "net/roles.h"
 #include "os/system.h"
@@ -104,13 +105,33 @@ static void s_configure (coord_t *self)
     report_set_format (config_string (self->config, "report/format"));
 }
 
+static bool s_grants (const void *net, uint64_t key, const char *rm)
+{
+    return net_grants (net, key, rm);
+}
+
+/* Tells the core which agents the keyring has. */
+static void s_tell_keyring (coord_t *self)
+{
+    const keyring_t *keyring = net_keys (self->net);
+    if (!keyring)
+        return;
+
+    blob_t *lines = keyring_export_agents (keyring);
+    ASSERT (lines != NULL);
+    event_t event = {
+        .type = EVENT_KEYRING, .number = agent_keys_digest (lines), .grants = s_grants, .keyring = self->net};
+    blob_destroy (&lines);
+    coord_step (self, &event);
+}
+
 static void s_reload (coord_t *self)
 {
     reload_begin (&self->reload);
     reload_files (&self->reload, self->config, self->net);
     s_configure (self);
     self->are_peers_current = false; /* connects to the replicas whose endpoints the keyring lacked */
-    coord_step (self, &(event_t){.type = EVENT_KEYRING});
+    s_tell_keyring (self);
     reload_end (&self->reload);
 }
 
@@ -287,6 +308,7 @@ int coord_loop_run (coord_t *self, bool only_formats, errinfo_t *error)
     if (!only_formats)
         coord_peers_update (self, &status);
     coord_step (self, &(event_t){.type = EVENT_START});
+    s_tell_keyring (self);
     log_flush (self->log);
 
     for (;;) {

@@ -158,7 +158,9 @@ SHAPE (s_session_keepalive, session_keepalive,
        {SHAPE_U64 (probe, session_keepalive.probe)},
        {SHAPE_TEXT (client, session_keepalive.client, CLIENT_NAME_MAX, PRINTABLE)},
        {SHAPE_U64 (next, session_keepalive.next)},
-       {SHAPE_BODY (WINDOW/8)})
+       {SHAPE_BODY (WINDOW/8)},
+       {SHAPE_U64 (agent_keys, session_keepalive.agent_keys)},
+       {SHAPE_U64 (sent_ms, session_keepalive.sent_ms)})
 #undef WIRE
 #undef CORE
 
@@ -173,7 +175,9 @@ SHAPE (s_session_alive, session_alive,
        {SHAPE_U32 (lease_ms, session_alive.lease_ms)},
        {SHAPE_BORROWED_LIST (members, session_alive.members, session_alive.n_members, REPLICAS_MAX, member_t)},
        {SHAPE_U64 (directory, session_alive.directory)},
-       {SHAPE_U64 (probe, session_alive.probe)})
+       {SHAPE_U64 (probe, session_alive.probe)},
+       {SHAPE_U64 (agent_keys, session_alive.agent_keys)},
+       {SHAPE_U64 (sent_ms, session_alive.sent_ms)})
 #undef WIRE
 #undef CORE
 

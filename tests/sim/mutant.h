@@ -17,6 +17,11 @@
     X (LEADER_NO_BACK_OFF, "each election has the same time-out")                                                    \
     X (LEADER_IGNORES_DISK, "a leader whose disk hangs keeps leading")                                               \
     X (REMINDER_RUNS, "an agent takes a reminder for the statement that it lacks")                                   \
+    X (REVOKED_NEEDS_NO_LEASE, "a client sends statements without an agent lease")                                   \
+    X (REVOKED_LEASE_FROM_ANSWER, "an agent lease counts from the arrival of the answer")                            \
+    X (REVOKED_LEASE_FOR_ANY_LIST, "an agent lease outlasts a change of the client's list")                          \
+    X (REVOKED_NOT_AWAITED, "the leader does not wait for the end of an agent lease")                                \
+    X (REVOKED_NOT_INHERITED, "a new leader ignores the agent leases of earlier ones")                               \
     X (RELAY_REFUSED, "a follower passes no request on to the leader")                                               \
     X (REPORT_FAILED_SNAPSHOT_COMMITS, "the commit of a snapshot succeeds after a failed read")                      \
     X (REPORT_SNAPSHOT_ROLLED_BACK, "the commit of a snapshot is told as a rollback")                                \

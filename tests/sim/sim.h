@@ -217,13 +217,14 @@ struct sim {
     sim_rm_t *rms[SIM_RMS_MAX];
     sim_client_t *clients[SIM_CLIENTS_MAX];
 
-    hash_t txs;                /* sim_tx_t: everything known about each gtrid (sim_truth.h) */
-    list_t tx_list;            /* the same, in order of birth */
-    struct sim_group *group;   /* the combined state of the replicas' disks (sim_group.h) */
-    struct sim_reflog *reflog; /* the harness's reading of the chosen log */
-    struct sim_kv *names;      /* NULL without --kv */
-    uint64_t cluster;          /* the cluster id in the coordinator's log; 0: not formatted yet */
-    uint64_t statements;       /* numbers of statements, unique in the world */
+    hash_t txs;                         /* sim_tx_t: everything known about each gtrid (sim_truth.h) */
+    list_t tx_list;                     /* the same, in order of birth */
+    struct sim_group *group;            /* the combined state of the replicas' disks (sim_group.h) */
+    struct sim_reflog *reflog;          /* the harness's reading of the chosen log */
+    struct sim_kv *names;               /* NULL without --kv */
+    uint64_t cluster;                   /* the cluster id in the coordinator's log; 0: not formatted yet */
+    uint64_t keyring, verified_keyring; /* revisions, see sim_revocation.h */
+    uint64_t statements;                /* numbers of statements, unique in the world */
 
     const char *violation; /* name of the first broken invariant; NULL: none */
     char violation_text[SIM_TEXT_MAX];
@@ -280,6 +281,9 @@ extern bool sim_enlisted; /* most branches are enlisted, and their connections h
 extern bool sim_stopped;  /* no fault but one: an application stops for good while it has a branch open */
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
+
+/* Applications have a key, and an operator revokes those of the agents (sim_revocation.h). */
+extern bool sim_revocations;
 
 /* Each database has a standby, and most faults concern these (sim_standby.h). */
 extern bool sim_standbys;

@@ -13,6 +13,7 @@
 #include "sim_coordinator.h"
 #include "sim_kv.h"
 #include "sim_net.h"
+#include "sim_revocation.h"
 #include "sim_trace.h"
 
 static void s_on_tick (sim_t *sim, sim_event_t *event);
@@ -37,6 +38,7 @@ static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
     if (sim_lists && message->type == MSG_EXEC)
         sim_batches_sent (sim, self, message);
     sim_check_from_client (sim, message);
+    sim_revocation_check (sim, self, message);
     sim_proc_t *to = sim_coordinator_at (sim, client_leader (self->core));
     if (route_is_replica (message->route))
         to = sim_coordinator_at (sim, client_endpoint (self->core, message->route));
@@ -138,6 +140,7 @@ static void s_on_tick (sim_t *sim, sim_event_t *event)
 void sim_client_receive (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
     client_event_t event = {.op = OP_MESSAGE, .message = message};
+    sim_revocation_receive (self, message);
     s_step (sim, self, &event, NULL);
 }
 
@@ -245,6 +248,8 @@ static void s_open (sim_t *sim, sim_client_t *self)
     self->config.nonce = sim_random (sim) | 1;
     self->config.seed = sim_random (sim);
     sim_coordinator_endpoints (sim, self->config.coordinators, &self->config.n_coordinators);
+    self->config.key = sim_revocations;
+    self->keyring = 0;
     self->core = client_new (&self->config);
     client_event_t event = {.op = OP_OPEN};
     sim_client_do (sim, self, &event, SIM_SLOTS, 0, NULL);

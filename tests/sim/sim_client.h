@@ -118,6 +118,7 @@ struct sim_client {
     client_config_t config;
     update_t spare; /* an update's arrays, for the next step */
     uint64_t operations;
+    uint64_t keyring;      /* the revision of the agents' keys that it uses, see sim_revocation.h */
     uint64_t committed_at; /* when it last learned that a transaction of several branches had committed */
 
     bool open, closing, gone; /* gone: it will not come back */

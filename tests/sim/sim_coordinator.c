@@ -13,6 +13,7 @@
 #include "sim_group.h"
 #include "sim_kv.h"
 #include "sim_net.h"
+#include "sim_revocation.h"
 #include "sim_trace.h"
 #include "wire/codec.h"
 
@@ -75,6 +76,7 @@ static void s_carry_out (sim_t *sim, sim_coordinator_t *self)
         if (message->relay.step != RELAY_FORWARDED && message->relay.step != RELAY_RETURNED)
             sim_check_from_coordinator (sim, self, message);
         sim_group_sent (sim, self, message);
+        sim_revocation_precede (sim, self, message);
         if (route_is_replica (message->route)) {
             uint32_t id = (uint32_t) message->route;
             if (id >= 1 && id <= sim->n_replicas)
@@ -394,6 +396,7 @@ void sim_coordinator_start (sim_t *sim, sim_coordinator_t *self)
     sim_group_opened (sim, self);
     event_t event = {.type = EVENT_START};
     s_step (sim, self, &event);
+    sim_revocation_reload (sim, self);
     if (self->proc.up)
         sim_coordinator_watch_space (sim, self);
 }

@@ -46,6 +46,7 @@ struct sim_coordinator {
     uint64_t applied;       /* the last slot, after its last step */
     bool awaited;           /* before the last step, some database had not accepted the log */
     uint64_t asked;         /* us; arrival of the oldest waiting query, or of the present one */
+    uint64_t keyring;       /* the revision of its file, see sim_revocation.h */
     sim_pauses_t pauses;
 };
 

@@ -60,6 +60,8 @@ void sim_faults_draw (sim_t *sim)
         sim->calm = false;
     }
     sim->enabled[SIM_FAULT_RESTORED_BACKUP] &= !sim_gone;
+    if (sim_revocations) /* An agent lease needs clocks that do not jump, and a log that has its session. */
+        sim->enabled[SIM_FAULT_CLOCK_JUMPED] = sim->enabled[SIM_FAULT_RESTORED_BACKUP] = false;
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP]) /* a backup of the group has the same members and disks */
         sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] =
             sim->enabled[SIM_FAULT_OLD_DISK] = false;

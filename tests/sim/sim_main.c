@@ -50,7 +50,7 @@ static int s_usage (void)
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--any-candidate] [--standbys] "
-           "[--forger] "
+           "[--forger] [--revocations] "
            "[--services] [--propagation] [--lists] "
            "[--kv] [--snapshots] [--crowded] [--lasting] [--cut-link] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
@@ -232,6 +232,7 @@ int main (int argc, char **argv)
         OPT_ALONE,
         OPT_HOSTILE,
         OPT_FORGER,
+        OPT_REVOCATIONS,
         OPT_SERVICES,
         OPT_NAMES,
         OPT_READERS,
@@ -262,6 +263,7 @@ int main (int argc, char **argv)
                                           {"standbys", no_argument, NULL, OPT_STANDBYS},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"forger", no_argument, NULL, OPT_FORGER},
+                                          {"revocations", no_argument, NULL, OPT_REVOCATIONS},
                                           {"services", no_argument, NULL, OPT_SERVICES},
                                           {"kv", no_argument, NULL, OPT_NAMES},
                                           {"snapshots", no_argument, NULL, OPT_READERS},
@@ -326,6 +328,9 @@ int main (int argc, char **argv)
             break;
         case OPT_HOSTILE:
             sim_hostile = true;
+            break;
+        case OPT_REVOCATIONS:
+            sim_revocations = true;
             break;
         case OPT_FORGER:
             sim_forger = true;

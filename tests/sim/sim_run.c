@@ -21,6 +21,7 @@
 #include "sim_kv.h"
 #include "sim_operator.h"
 #include "sim_reflog.h"
+#include "sim_revocation.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 #include "sim_truth.h"
@@ -35,8 +36,8 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_any_candidate, sim_calls, sim_lists, sim_crowded, sim_cut_link, sim_forger, sim_forgets, sim_lasting,
-    sim_maintenance, sim_readers, sim_standbys;
+bool sim_any_candidate, sim_calls, sim_lists, sim_crowded, sim_cut_link, sim_forger, sim_forgets,
+    sim_revocations, sim_lasting, sim_maintenance, sim_readers, sim_standbys;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -107,6 +108,7 @@ static void s_build (sim_t *sim)
     for (uint32_t i = 0; i < sim->n_clients; i++)
         sim_client_start (sim, sim->clients[i]);
     sim_faults_watch (sim);
+    sim_revocation_begin (sim);
     if (!sim_hostile)
         sim_check_health_watch (sim);
 }

@@ -31,6 +31,7 @@ RUNS = [
     "--seeds 1-20 --cut-link --mode mixed",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-100 --forger --mode mixed",
+    "--seeds 1-100 --revocations",
     "--seeds 1-200 --stopped",
     "--seeds 1-100 --any-candidate --replicas 3",
     "--seeds 1-190 --goes-back",

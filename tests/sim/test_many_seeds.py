@@ -24,7 +24,8 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "15701-15890 --standbys --goes-back --enlisted", "15901-16090 --standbys --snapshots --crowded",
          "17001-18000 --lists", "18001-18300 --lists --enlisted --propagation", "1-190 --lists --snapshots --crowded",
          "18301-18490 --lists --standbys --mode mixed", "18501-18690 --lists --services --kv",
-         "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed"]
+         "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed",
+         "1-2000 --revocations"]
 
 FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--propagation", "--kv", "--snapshots",
             "--crowded", "--standbys", "--lists"]

@@ -44,6 +44,7 @@ OPTIONS = {
     "--lists --enlisted": "REPORT_TAKES_BACK",
     "--lists": "REPORT_* LIST_* BATCH_*",
     "--lasting": "LEADER_NO_* LEADER_IGNORES_*",
+    "--revocations": "REVOKED_*",
     "--cut-link": "RELAY_*",
     "--crowded": "POOL_*",
     "--snapshots": "SNAPSHOT_*",

@@ -24,6 +24,7 @@
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
+#include "core/protocol/agent_lease.h"
 #include "core/protocol/hlc.h"
 
 #define CLIENT_MAGIC 0x7c05e551u
@@ -157,13 +158,44 @@ static void s_lost (client_parts_t *self, session_t *session)
     session_lost (session);
 }
 
+/* Sends the statements that have waited for this session's agent lease. */
+static void s_agent_lease_began (client_parts_t *self, const session_t *session)
+{
+    TX_TABLE_EACH (self->table, tx) {
+        if (tx->state != CLIENT_TX_ACTIVE || tx->gtrid.session != session_number (session))
+            continue;
+        for (uint32_t i = 0; i < tx->n_branches; i++)
+            if (tx->branches[i].statement.seq)
+                tx->branches[i].retry.due_ms = 0;
+        client_commit_advance (self, tx);
+    }
+}
+
+/* Any replica can send a list, and lists can overtake each other.  So a list counts for nothing until the
+ * leader has confirmed it. */
+static void s_agent_keys (client_parts_t *self, const msg_t *message)
+{
+    uint64_t digest = agent_keys_digest (message->body);
+    if (digest == self->context->agent_keys)
+        return;
+
+    self->context->agent_keys = digest;
+    self->context->agent_keys_ms = self->context->now_ms;
+    CLIENT_SESSIONS_EACH (self->sessions, session)
+        session_ask_for_agent_lease (session);
+}
+
 static void s_alive (client_parts_t *self, const msg_t *message)
 {
     session_t *session = client_sessions_find (self->sessions, message->session_alive.session);
     if (!session)
         return;
 
+    bool awaits_agent_lease = self->context->config.key && !session_has_agent_lease (session);
     int code = session_alive (session, message);
+    if (awaits_agent_lease && session_has_agent_lease (session))
+        s_agent_lease_began (self, session);
+
     if (code == TXC_ESESSION)
         s_lost (self, session);
     else if (code == TXC_OK && message->session_alive.probe)
@@ -283,6 +315,9 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_SESSION_ALIVE:
         s_alive (self, message);
+        return TXC_OK;
+    case MSG_AGENT_KEYS:
+        s_agent_keys (self, message);
         return TXC_OK;
     case MSG_DIRECTORY_REPLY:
         s_directory (self, message);

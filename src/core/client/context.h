@@ -25,7 +25,9 @@ typedef struct client_context {
     /* Why there is no session yet.  TXC_OK: nobody has answered.  TXC_ENOTLEADER: the replicas have no
      * leader.  Any other code is the leader's refusal. */
     int refusal;
-    bool pauses_results; /* see OP_PAUSE_RESULTS */
+    uint64_t agent_keys;    /* the digest of the list of agents' keys that the shell uses; 0: none has come */
+    uint64_t agent_keys_ms; /* since when it uses this list */
+    bool pauses_results;    /* see OP_PAUSE_RESULTS */
 } client_context_t;
 
 /* Returns the time until the next repetition. */

@@ -194,7 +194,7 @@ typedef enum op {
      * agent has room again.  For the leader, only is_drained counts.  It has no completion. */
     OP_LINK,
 
-    /* Delivers `message`. */
+    /* Delivers `message`.  The shell delivers an AGENT_KEYS only after it has put these keys in force. */
     OP_MESSAGE,
 
     /* Does what is due at now_ms. */

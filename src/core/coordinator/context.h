@@ -19,9 +19,10 @@ typedef struct replica_context {
     update_t *update; /* of the current step; NULL between steps, and during the replay */
     uint64_t now_ms, wall_ms;
     bool draining, space_low;
-    epoch_t epoch;         /* of the latest election that this replica has won */
-    uint64_t lead_slot;    /* of the barrier of its latest leadership */
-    uint64_t lead_ms;      /* when this barrier was applied */
+    uint64_t agent_keys; /* the digest of the agents' lines in this replica's keyring; 0: it has no keyring */
+    epoch_t epoch;       /* of the latest election that this replica has won */
+    uint64_t lead_slot;  /* of the barrier of its latest leadership */
+    uint64_t lead_ms;    /* when this barrier was applied */
     uint64_t version_slot; /* of the latest change of the cluster's version that this leader has proposed */
     /* An agent or a database has seen more than this log has.  Witnesses then prove nothing, because their
      * memory may have been restored, too.  This lasts until all databases have accepted the log. */

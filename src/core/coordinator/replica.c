@@ -538,6 +538,8 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         self->context.draining = true;
         break;
     case EVENT_KEYRING:
+        self->context.agent_keys = event->number;
+        agents_restrict (self->agents, event->grants, event->keyring);
         if (self->leadership)
             sessions_announce_directory (self->leadership->sessions);
         break;

@@ -49,12 +49,15 @@ typedef enum event_type {
     EVENT_RESOLVE,
 
     EVENT_DRAIN,         /* The replica accepts no new transactions, and lets the running ones end. */
-    EVENT_KEYRING,       /* The keyring has changed, so clients need the directory with the agents' keys. */
     EVENT_CHECKPOINTED,  /* The checkpoint at `slot` is durable. */
     EVENT_TRANSFER,      /* Hands leadership over to `replica`, or to any for 0.  See paxos_transfer. */
     EVENT_MEMBER_ADD,    /* Adds `member`, which is a running replica with a new log. */
     EVENT_MEMBER_REMOVE, /* Removes the member `replica`. */
     EVENT_MEMBER_MOVE,   /* Gives `member` its new endpoint. */
+
+    /* The replica has read its keyring.  `number` is the agent_keys_digest of its agents' lines, and `grants`
+     * answers for `keyring`. */
+    EVENT_KEYRING,
 
     /* Lets the lock `text` pass on.  TXC_ENOTA: the lock waits for no transaction.  TXC_EINVAL: the name is
      * not valid. */
@@ -101,6 +104,8 @@ typedef struct event {
     const char *text, *rm;
     const branch_ref_t *branches;
     uint32_t n_branches;
+    key_grants_fn *grants;
+    const void *keyring;
 } event_t;
 
 replica_t *replica_new (const replica_config_t *config);
@@ -193,6 +198,9 @@ bool replica_is_alive (const replica_t *self, uint32_t id);
  */
 uint32_t replica_version_of_member (const replica_t *self, uint32_t id);
 uint32_t replica_version_of_agent (const replica_t *self, const char *name);
+
+/* On a leader with a keyring: visits the sessions with a key that are behind, or have a library of 0.6. */
+void replica_each_key_holder (const replica_t *self, key_holder_visit_fn *visit, void *arg);
 
 /* Returns the histogram of this leadership, which is empty on a follower. */
 const latency_t *replica_latency (const replica_t *self, phase_t phase);

@@ -326,6 +326,13 @@ const char *replica_client (const replica_t *self, uint64_t session)
     return leadership ? sessions_client (leadership->sessions, session) : "";
 }
 
+void replica_each_key_holder (const replica_t *self, key_holder_visit_fn *visit, void *arg)
+{
+    const leadership_t *leadership = s_leadership (self);
+    if (leadership)
+        sessions_each_key_holder (leadership->sessions, visit, arg);
+}
+
 const kv_t *replica_kv (const replica_t *self, kv_server_counts_t *counts)
 {
     const leadership_t *leadership = s_leadership (self);

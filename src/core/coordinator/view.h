@@ -84,6 +84,19 @@ typedef struct refusal {
     uint64_t heard_ms;
 } refusal_t;
 
+/* A session for which a revocation of an agent's key is not certain. */
+typedef struct key_holder_view {
+    uint64_t session;
+    const char *client; /* the name of its process; "": this leader has not heard it */
+    bool is_behind;     /* it may still use an earlier list of the agents' keys */
+    bool is_of_0_6;     /* its library keeps no agent lease */
+} key_holder_view_t;
+
+typedef void key_holder_visit_fn (void *arg, const key_holder_view_t *view);
+
+/* True if the keyring lets the key with this digest serve the resource manager. */
+typedef bool key_grants_fn (const void *keyring, uint64_t key, const char *rm);
+
 /* The leader's view of the database of a resource manager. */
 typedef struct rm_view {
     uint8_t rm_state; /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */

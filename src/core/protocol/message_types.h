@@ -371,6 +371,10 @@ typedef struct msg_session_keepalive {
     char client[CLIENT_NAME_MAX + 1];
     /* the n of the session's next transaction; 0: a library of 0.6, which sends no body either */
     uint64_t next;
+    /* the digest of the AgentKeys that the client uses; 0: none has come */
+    uint64_t agent_keys;
+    /* by the client's clock */
+    uint64_t sent_ms;
 } msg_session_keepalive_t;
 
 /* SESSION_ALIVE */
@@ -387,6 +391,10 @@ typedef struct msg_session_alive {
     uint64_t directory;
     /* of the SessionKeepalive that it answers */
     uint64_t probe;
+    /* the digest of the leader's AgentKeys; 0: it has no keyring, or is of 0.6 */
+    uint64_t agent_keys;
+    /* of the SessionKeepalive, if that has the same digest: the agent lease counts from then */
+    uint64_t sent_ms;
 } msg_session_alive_t;
 
 /* SESSION_CLOSE */

@@ -321,6 +321,8 @@ static void s_fill_session (wire_sample_t *self, msg_type_t type)
         m->session_keepalive.cluster = s_u64();
         m->session_keepalive.low = s_u64();
         m->session_keepalive.probe = s_u64();
+        m->session_keepalive.agent_keys = s_u64();
+        m->session_keepalive.sent_ms = s_u64();
         wire_sample_printable (m->session_keepalive.client, CLIENT_NAME_MAX);
         break;
     case MSG_SESSION_ALIVE:
@@ -329,6 +331,8 @@ static void s_fill_session (wire_sample_t *self, msg_type_t type)
         m->session_alive.cluster = s_u64();
         m->session_alive.low = s_u64();
         m->session_alive.probe = s_u64();
+        m->session_alive.agent_keys = s_u64();
+        m->session_alive.sent_ms = s_u64();
         m->session_alive.directory = s_u64();
         m->session_alive.lease_ms = s_u32();
         m->session_alive.code = s_i32();

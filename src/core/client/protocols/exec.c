@@ -306,6 +306,16 @@ static bool s_takes_reminders (const client_parts_t *self, const client_branch_t
     return entry && entry->statement_size > 0 && entry->incarnation == branch->incarnation;
 }
 
+/* True if this agent is known by a key that may have been revoked.  A Unix socket needs no key. */
+static bool s_lacks_agent_lease (const client_parts_t *self, const client_tx_t *tx, const char *endpoint)
+{
+    if (!self->context->config.key || strncmp (endpoint, "ipc:", 4) == 0)
+        return false;
+
+    const session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
+    return !session || !session_has_agent_lease (session);
+}
+
 static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE && branch->statement.seq);
@@ -329,7 +339,8 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
 
     /* Only the answer to a reminder tells that a slow statement no longer counts for the backlog. */
     bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch) && s_takes_reminders (self, branch);
-    if (!client_links_admit (self->links, branch, size, is_newcomer)) {
+    if (s_lacks_agent_lease (self, tx, client_directory_endpoint (self->directory, branch->route)) ||
+        !client_links_admit (self->links, branch, size, is_newcomer)) {
         if (!branch->sent && !branch->ref.token)
             branch->route = 0; /* No agent knows the branch, so a rollback need not wait for this one. */
         return;
@@ -627,6 +638,7 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
         branch++;
 
     const char *endpoint = client_directory_endpoint (self->directory, branch->route);
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     if (branch->enlisted.state == ENLISTED_WAITING)
         error_set (error, TXC_ETIMEDOUT,
                    "the transaction's time-out passed before an agent served the database of \"%s\" at this "
@@ -636,6 +648,11 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
         error_set (error, TXC_ETIMEDOUT,
                    "the time-out passed before an agent could take the statement for \"%s\": %.150s",
                    branch->ref.rm, tx->waits.code ? tx->waits.text : "\"txctl status\" says why");
+    else if (entry && s_lacks_agent_lease (self, tx, entry->endpoint))
+        error_set (error, TXC_ETIMEDOUT,
+                   "the transaction's time-out passed while no coordinator confirmed the key of the agent of "
+                   "\"%s\": check \"txctl status\", and the network from this machine",
+                   branch->ref.rm);
     else if (client_links_is_down (self->links, branch))
         error_set (
             error, TXC_ETIMEDOUT,

@@ -9,6 +9,7 @@
 #include "core/client/context.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/transaction.h"
+#include "core/protocol/agent_lease.h"
 
 enum {
     OPEN_WAIT_MS = 5000,      /* how long the caller waits for the opening, by default */
@@ -16,7 +17,8 @@ enum {
     DEFAULT_LEASE_MS = 10000, /* if the leader names no lease */
     CLOSE_TRIES = 5,
     WINDOW_POLL_MS = 20, /* how often the leader is asked for its low-water mark while callers wait */
-    KEEPALIVES = 3       /* in the time of one lease */
+    KEEPALIVES = 3,      /* in the time of one lease */
+    DRIFT_PART = 10      /* the client gives up this part of an agent lease, because its clock may be slow */
 };
 
 /* A caller of OP_AWAIT_WINDOW. */
@@ -32,11 +34,12 @@ struct session {
     client_session_state_t state;
     uint64_t nonce, number, cluster;
     uint32_t lease_ms;
-    list_t transactions; /* those that are not over, in the order of n */
-    uint64_t next_n;     /* of the next transaction */
-    uint64_t low_water;  /* the low-water mark that the leader has recorded */
-    retry_t retry;       /* of SESSION_OPEN, SESSION_KEEPALIVE or SESSION_CLOSE */
-    uint64_t probe;      /* the number that keepalives carry; it grows when a newer answer is needed */
+    uint64_t agents_until_ms; /* the end of the agent lease */
+    list_t transactions;      /* those that are not over, in the order of n */
+    uint64_t next_n;          /* of the next transaction */
+    uint64_t low_water;       /* the low-water mark that the leader has recorded */
+    retry_t retry;            /* of SESSION_OPEN, SESSION_KEEPALIVE or SESSION_CLOSE */
+    uint64_t probe;           /* the number that keepalives carry; it grows when a newer answer is needed */
     /* The callers that wait, and until when.  An operation is 0 if none waits. */
     struct {
         uint64_t operation, wait_ms;
@@ -175,6 +178,12 @@ static void s_list_in_time (const session_t *self, msg_t *keepalive)
     }
 }
 
+/* Returns the shortest lease that keepalives must renew.  A client without a key needs no agent lease. */
+static uint32_t s_shortest_lease_ms (const session_t *self)
+{
+    return self->context->config.key ? agent_lease_ms (self->lease_ms) : self->lease_ms;
+}
+
 /* Sends SESSION_OPEN until the session is open, then KEEPALIVE, and CLOSE until it is closed. */
 static void s_request (session_t *self)
 {
@@ -197,14 +206,16 @@ static void s_request (session_t *self)
         message->session_keepalive.cluster = self->cluster;
         message->session_keepalive.low = session_low_water (self);
         message->session_keepalive.probe = self->probe;
+        message->session_keepalive.agent_keys = self->context->agent_keys;
+        message->session_keepalive.sent_ms = self->context->now_ms;
         memcpy (message->session_keepalive.client, self->context->config.client,
                 sizeof message->session_keepalive.client);
         s_list_in_time (self, message);
     }
 
     uint64_t wait = context_backoff (self->context, tries);
-    if (self->state == CLIENT_SESSION_OPEN && wait > self->lease_ms / 4)
-        wait = self->lease_ms / 4;
+    if (self->state == CLIENT_SESSION_OPEN)
+        wait = earlier_ms (wait, s_shortest_lease_ms (self) / 4);
     self->retry.due_ms = self->context->now_ms + wait;
 }
 
@@ -216,6 +227,35 @@ uint64_t session_probe (session_t *self)
     if (self->state == CLIENT_SESSION_OPEN)
         s_request (self);
     return self->probe;
+}
+
+bool session_has_agent_lease (const session_t *self)
+{
+    return session_is_open (self) && self->context->now_ms < self->agents_until_ms;
+}
+
+void session_ask_for_agent_lease (session_t *self)
+{
+    self->agents_until_ms = 0;
+    if (!session_is_open (self) || !self->context->config.key)
+        return;
+
+    self->retry.tries = 0;
+    s_request (self);
+}
+
+/* The lease counts from the sending of the keepalive, because its answer can have waited for any time.  A
+ * leader that names no list tells no such time.  It cannot revoke a key, so the latest keepalive will do. */
+static void s_take_agent_lease (session_t *self, const msg_session_alive_t *alive)
+{
+    const client_context_t *context = self->context;
+    uint64_t sent_ms = alive->agent_keys ? alive->sent_ms : self->retry.sent_ms;
+    bool is_for_this_list = alive->agent_keys == context->agent_keys && sent_ms >= context->agent_keys_ms;
+    if (sent_ms == 0 || sent_ms > context->now_ms || (alive->agent_keys && !is_for_this_list))
+        return;
+
+    uint32_t lease_ms = agent_lease_ms (self->lease_ms);
+    self->agents_until_ms = later_ms (self->agents_until_ms, sent_ms + lease_ms - lease_ms / DRIFT_PART);
 }
 
 static void s_close_completed (session_t *self)
@@ -313,6 +353,7 @@ int session_opened (session_t *self, const msg_t *message)
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
 
     client_directory_request_keys (self->directory, self->number);
+    session_ask_for_agent_lease (self);
     session_complete_open (self);
     return TXC_OK;
 }
@@ -335,9 +376,19 @@ int session_alive (session_t *self, const msg_t *message)
     if (self->state == CLIENT_SESSION_CLOSING)
         return alive->code;
 
-    if (alive->directory != client_directory_version (self->directory))
+    /* The list of the agents' keys comes with the directory. */
+    const client_context_t *context = self->context;
+    bool has_other_keys =
+        context->config.key && alive->agent_keys && alive->agent_keys != context->agent_keys;
+    if (has_other_keys || alive->directory != client_directory_version (self->directory))
         client_directory_request (self->directory);
-    self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
+    s_take_agent_lease (self, alive);
+
+    /* An answer that has waited long leaves little of the agent lease, or nothing. */
+    uint64_t pause_ms = s_shortest_lease_ms (self) / KEEPALIVES;
+    if (context->config.key && !has_other_keys && self->agents_until_ms < context->now_ms + 2 * pause_ms)
+        pause_ms = earlier_ms (pause_ms, context->config.retry_ms);
+    self->retry = (retry_t){.due_ms = context->now_ms + pause_ms};
     return alive->code;
 }
 

@@ -69,6 +69,12 @@ uint64_t session_low_water_for_agents (const session_t *self);
 /* Sends a keepalive now.  Returns a number: an answer with at least this probe was given after this call. */
 uint64_t session_probe (session_t *self);
 
+/* True while the session's statements may go to the agents' keys that the client has (agent_lease.h). */
+bool session_has_agent_lease (const session_t *self);
+
+/* Ends the agent lease, and asks for one for the client's present list of keys. */
+void session_ask_for_agent_lease (session_t *self);
+
 /* Handles OP_OPEN.  The operation ends when the session is open and a directory has arrived. */
 void session_open (session_t *self, const client_event_t *event);
 

@@ -251,6 +251,7 @@ static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg
 {
     agent->incarnation = message->agent_hello.incarnation;
     agent->route = message->route;
+    agent->key = message->grant.key;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
     agent->version = message->agent_hello.version ? message->agent_hello.version : CLUSTER_0_6;
@@ -286,6 +287,22 @@ void agents_heard (agents_t *self, const char *name, const char *rm, const curso
 void agents_remove (agents_t *self, const char *name)
 {
     s_remove (s_find (self, name));
+}
+
+void agents_restrict (agents_t *self, key_grants_fn *grants, const void *keyring)
+{
+    LIST_EACH (&self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        uint32_t n_kept = 0;
+        for (uint32_t i = 0; i < agent->n_rms; i++)
+            if (!agent->key || grants (keyring, agent->key, agent->rms[i].rm))
+                agent->rms[n_kept++] = agent->rms[i];
+
+        if (n_kept == 0 && agent->n_rms > 0)
+            s_remove (agent);
+        else
+            agent->n_rms = n_kept;
+    }
 }
 
 void agents_note (agents_t *self, const msg_t *message)

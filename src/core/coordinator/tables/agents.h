@@ -20,6 +20,7 @@ typedef struct known_agent {
     list_t link;
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
+    uint64_t key;     /* the digest of the key with which it has registered; 0: it needed none */
     uint64_t cluster; /* that the agent follows; 0: none yet */
     uint32_t version; /* the highest version of the cluster that it knows */
     uint32_t n_rms;
@@ -77,6 +78,9 @@ void agents_heard (agents_t *self, const char *name, const char *rm, const curso
 
 /* Removes this registered agent. */
 void agents_remove (agents_t *self, const char *name);
+
+/* Withdraws the offers that the keyring no longer grants, and removes an agent that loses all of them. */
+void agents_restrict (agents_t *self, key_grants_fn *grants, const void *keyring);
 
 /* A follower remembers the agent, to be able to serve the agent at once after winning an election. */
 void agents_note (agents_t *self, const msg_t *message);

@@ -8,6 +8,7 @@
 #include "core/coordinator/context.h"
 #include "core/coordinator/tables/directory.h"
 #include "core/coordinator/tables/gtx_table.h"
+#include "core/coordinator/tables/key_holder.h"
 #include "core/coordinator/tables/log_trust.h"
 
 enum {
@@ -49,6 +50,7 @@ typedef struct lease {
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
     time_outs_t time_outs;
+    key_holder_t holder;
 } lease_t;
 
 struct sessions {
@@ -131,6 +133,9 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
 
         /* The client may count on a longer lease that an earlier leader has given. */
         lease->until_ms = self->context->now_ms + kv_session_info (self->state->kv, session->number).lease_ms;
+        lease->holder = key_holder_inherited (self->context);
+        if (session->principal)
+            lease->until_ms = later_ms (lease->until_ms, lease->holder.until_ms);
         sessions_renew (self, session);
         lease->time_outs.awaited_until_ms = lease->until_ms;
     }
@@ -202,6 +207,7 @@ static msg_t *s_send_alive (sessions_t *self, const state_session_t *session, ui
     reply->session_alive.lease_ms = self->context->config.lease_ms;
     reply->session_alive.code = session && !session->closed ? TXC_OK : TXC_ESESSION;
     reply->session_alive.low = session ? session->low : 0;
+    reply->session_alive.agent_keys = self->context->agent_keys;
     reply->session_alive.directory = directory_version (self->directory);
     reply->session_alive.n_members = context_members (self->context, &reply->session_alive.members);
     return reply;
@@ -385,6 +391,7 @@ void sessions_open_applied (sessions_t *self, const state_session_t *session, ui
     lease_t *lease = s_add_lease (self, session);
     lease->route = opening.route;
     lease->peer = opening.peer;
+    lease->holder = key_holder_opened (self->context);
     sessions_renew (self, session);
     lease->time_outs.awaited_until_ms = lease->until_ms;
     if (opening.route)
@@ -428,20 +435,40 @@ void sessions_keepalive (sessions_t *self, const msg_t *message)
     const state_session_t *session = state_session (self->state, message->session_keepalive.session);
     if (message->session_keepalive.cluster != self->state->cluster)
         session = NULL;
+
+    bool grants_agent_lease = false;
     if (session && !session->closed) {
         lease_t *lease = s_lease (self, session);
         lease->route = message->route;
         lease->peer = s_peer (message);
         copy_text (lease->client, sizeof lease->client, message->session_keepalive.client);
         s_take_time_outs (lease, message);
-        if (lease->state == LEASE_RUNNING)
+        if (lease->state == LEASE_RUNNING) {
             sessions_renew (self, session);
+            grants_agent_lease = key_holder_keepalive (&lease->holder, self->context, message);
+        }
         sessions_take_low_water (self, session, message->session_keepalive.low, true);
     }
 
     msg_t *reply = s_send_alive (self, session, message->session_keepalive.session, message->route);
-    if (reply)
-        reply->session_alive.probe = message->session_keepalive.probe;
+    if (!reply)
+        return;
+    reply->session_alive.probe = message->session_keepalive.probe;
+    reply->session_alive.sent_ms = grants_agent_lease ? message->session_keepalive.sent_ms : 0;
+}
+
+void sessions_each_key_holder (const sessions_t *self, key_holder_visit_fn *visit, void *arg)
+{
+    HASH_EACH (&self->state->sessions, const state_session_t, session) {
+        const lease_t *lease = s_lease (self, session);
+        bool is_open = !session->closed;
+        key_holder_view_t view = {.session = session->number,
+                                  .client = lease->client,
+                                  .is_behind = key_holder_is_behind (&lease->holder, self->context, is_open),
+                                  .is_of_0_6 = key_holder_is_of_0_6 (&lease->holder, self->context, is_open)};
+        if (session->principal && self->context->agent_keys && (view.is_behind || view.is_of_0_6))
+            visit (arg, &view);
+    }
 }
 
 const char *sessions_client (const sessions_t *self, uint64_t session)
@@ -508,6 +535,8 @@ void sessions_close (sessions_t *self, const msg_t *message)
         return;
     }
 
+    /* A client that closes its session sends no more statements. */
+    s_lease (self, session)->holder = (key_holder_t){0};
     s_lease (self, session)->route = message->route;
     s_close (self, session);
 }

@@ -62,6 +62,9 @@ void sessions_keepalive (sessions_t *self, const msg_t *message);
  * short, but not below transaction/timeout. */
 bool sessions_is_overdue (const sessions_t *self, const gtrid_t *gtrid, uint64_t age_ms);
 
+/* See replica_each_key_holder. */
+void sessions_each_key_holder (const sessions_t *self, key_holder_visit_fn *visit, void *arg);
+
 /* See replica_client. */
 const char *sessions_client (const sessions_t *self, uint64_t session);
 

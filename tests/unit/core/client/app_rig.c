@@ -105,13 +105,15 @@ void app_begin (app_t *self, client_event_t event)
 
 int app_setup (void **state)
 {
-    return app_setup_with_window (state, 0);
+    return app_setup_with (state, (client_config_t){0});
 }
 
-int app_setup_with_window (void **state, uint32_t link_window)
+int app_setup_with (void **state, client_config_t config)
 {
     app_t *self = *state = mem_calloc (1, sizeof *self);
-    self->session = client_new (&(client_config_t){.nonce = 5, .seed = 6, .link_window = link_window});
+    config.nonce = 5;
+    config.seed = 6;
+    self->session = client_new (&config);
     self->now_ms = 1000;
     self->epoch = (epoch_t){3, 1};
     self->entries[PG] = (rm_entry_t){

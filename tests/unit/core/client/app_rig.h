@@ -42,7 +42,7 @@ const msg_t *app_last (const app_t *self, msg_type_t type);
 void app_send_directory (app_t *self);
 void app_begin (app_t *self, client_event_t event);
 int app_setup (void **state);
-int app_setup_with_window (void **state, uint32_t link_window);
+int app_setup_with (void **state, client_config_t config);
 int app_teardown (void **state);
 int app_end (app_t *self, op_t op);
 /* Returns what the latest COMMIT or ROLLBACK has answered by now. */

@@ -3,7 +3,7 @@ if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/client/test_core_client tests/unit/core/client/test_core_ticket \
 	tests/unit/core/client/test_core_enlisted tests/unit/core/client/test_core_snapshot \
 	tests/unit/core/client/test_core_links tests/unit/core/client/test_core_batches \
-	tests/unit/core/client/test_core_leader_search
+	tests/unit/core/client/test_core_leader_search tests/unit/core/client/test_core_agent_lease
 endif
 
 tests_unit_core_client_test_core_client_SOURCES = tests/unit/core/client/test_core_client.c
@@ -35,3 +35,7 @@ tests_unit_core_client_test_core_links_LDADD = src/core/client/libclient.la src/
 tests_unit_core_client_test_core_leader_search_SOURCES = tests/unit/core/client/test_core_leader_search.c $(app_rig)
 tests_unit_core_client_test_core_leader_search_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_client_test_core_leader_search_LDADD = src/core/client/libclient.la src/wire/libwire.la $(CMOCKA_LIBS)
+
+tests_unit_core_client_test_core_agent_lease_SOURCES = tests/unit/core/client/test_core_agent_lease.c $(app_rig)
+tests_unit_core_client_test_core_agent_lease_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_agent_lease_LDADD = src/core/client/libclient.la src/wire/libwire.la $(CMOCKA_LIBS)

@@ -8,7 +8,7 @@ enum { LINK_WINDOW = 4000, SIZE = 3000, AGENT = 1, INCARNATION = 70, TOKEN = 33 
 
 static int s_setup (void **state)
 {
-    app_setup_with_window (state, LINK_WINDOW);
+    app_setup_with (state, (client_config_t){.link_window = LINK_WINDOW});
     app_t *self = *state;
     self->entries[PG].incarnation = INCARNATION;
     self->entries[PG].statement_size = STATEMENT_MAX;
