@@ -124,6 +124,12 @@
     " AND holder.datname = pg_catalog.current_database() AND (l.classid::int8 << 32 | l.objid::int8) "       \
     "= " lock
 
+#define PG_SQL_THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
+
+/* True unless the caller's session is the only one in its database.  The server tests this once, before it
+ * makes the rows of all its sessions or locks.  It uses the same snapshot as pg_stat_activity. */
+#define PG_SQL_HAS_OTHER_SESSIONS "pg_stat_get_db_numbackends(" PG_SQL_THIS_DATABASE ") > 1"
+
 /* --- whole statements ---------------------------------------------------------------------------- */
 
 enum { PG_SQL_STATEMENTS = 11, PG_SQL_STATEMENT_SIZE = 2560 };

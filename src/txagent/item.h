@@ -20,6 +20,7 @@ typedef enum item_purpose {
     ITEM_FENCE,    /* the pool: the item only ends the session of `dead` */
     ITEM_CLOSE,    /* the pool: the worker closes its connection */
     ITEM_DESCRIBE, /* the pool: LOCK_WAITS with texts for operators */
+    ITEM_SCOUT,    /* the pools of a server: LOCK_WAITS that only tells whether anybody waits there */
     ITEM_EXAMINE,  /* the pool: the item only examines the database */
     ITEM_PROBE,    /* the pool: the item examines TXC_RM_RIGHTS, and fails if that is not possible */
     ITEM_MARKERS,  /* an operator: lists the markers of one transaction */

@@ -39,6 +39,13 @@ typedef struct lost {
     item_t *next;        /* an item of the core that waits until the ITEM_FENCE has ended */
 } lost_t;
 
+/* How far an operator's request for the waits has come. */
+typedef enum describing {
+    DESCRIBING_NONE,
+    DESCRIBING_SCOUTS, /* it waits for the server's ITEM_SCOUT */
+    DESCRIBING_RUNS    /* its ITEM_DESCRIBE is running */
+} describing_t;
+
 struct pool {
     uint32_t magic;
     worker_group_t group;
@@ -60,7 +67,7 @@ struct pool {
     uint64_t database; /* the identity in the last complete scan */
 
     described_t described;
-    bool describing;         /* an ITEM_DESCRIBE is running */
+    describing_t describing;
     uint64_t waits_asked_ms; /* when the server was last asked for waits, also for the core */
     examined_t examined;
     progress_t *progress;
@@ -512,6 +519,40 @@ static bool s_name_session (item_t *item, uint64_t session, const branch_id_t *i
     return is_waiter;
 }
 
+static void s_ask_for_waits (pool_t *self, item_purpose_t purpose)
+{
+    work_t work = {.op = WORK_LOCK_WAITS, .id.gtrid.cluster = self->cluster, .lock = self->lock};
+    s_run_unpinned (self, s_item_new (self, purpose, &work));
+}
+
+static void s_describe (pool_t *self)
+{
+    self->describing = DESCRIBING_RUNS;
+    s_ask_for_waits (self, ITEM_DESCRIBE);
+}
+
+/* The list without texts covers the whole server.  If it is empty, it answers for all databases.  Otherwise,
+ * also after a failure, each database describes its own waits. */
+static void s_scout_finished (server_t *server, const item_t *item)
+{
+    bool nobody_waits = item->done.status == WORK_OK && item->waits.size == 0;
+    server->is_scouting = false;
+    LIST_EACH (&server->groups, link) {
+        pool_t *pool = CONTAINER (CONTAINER (link, worker_group_t, neighbours), pool_t, group);
+        if (pool->describing != DESCRIBING_SCOUTS)
+            continue;
+        if (!nobody_waits) {
+            s_describe (pool);
+            continue;
+        }
+
+        pool->describing = DESCRIBING_NONE;
+        pool->described.seen_ms = clock_ms();
+        pool->described.waits.size = pool->described.texts.size = 0;
+        pool->described.error[0] = '\0';
+    }
+}
+
 static void s_waits_finished (pool_t *self, item_t *item)
 {
     self->waits_asked_ms = clock_ms();
@@ -533,7 +574,12 @@ static void s_waits_finished (pool_t *self, item_t *item)
         return;
     }
 
-    self->describing = false;
+    if (item->purpose == ITEM_SCOUT) {
+        s_scout_finished (self->group.server, item);
+        return;
+    }
+
+    self->describing = DESCRIBING_NONE;
     self->described.seen_ms = self->waits_asked_ms;
     array_move (&self->described.waits, &item->waits);
     array_move (&self->described.texts, &item->texts);
@@ -544,14 +590,23 @@ void pool_describe_waits (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
     const txc_rm_sessions_t *sessions = self->group.target->plugin->sessions;
-    if (self->describing || !sessions)
+    if (self->describing != DESCRIBING_NONE || !sessions)
         return;
     if (clock_ms() - self->waits_asked_ms <= sessions->lock_waits_ms)
         return; /* the server would repeat its last answer */
 
-    work_t work = {.op = WORK_LOCK_WAITS, .id.gtrid.cluster = self->cluster, .lock = self->lock};
-    self->describing = true;
-    s_run_unpinned (self, s_item_new (self, ITEM_DESCRIBE, &work));
+    /* A database without its lock may lead to another server, or have an error to report. */
+    server_t *server = self->group.server;
+    if (server->n_databases == 1 || self->lock == 0) {
+        s_describe (self);
+        return;
+    }
+
+    self->describing = DESCRIBING_SCOUTS;
+    if (server->is_scouting)
+        return;
+    server->is_scouting = true;
+    s_ask_for_waits (self, ITEM_SCOUT);
 }
 
 const described_t *pool_waits (const pool_t *self)
@@ -596,7 +651,7 @@ void pool_examine (pool_t *self)
 bool pool_probe (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
-    if (self->is_probing || !progress_wants_probe (self->progress, clock_ms()))
+    if (self->is_probing || !progress_begin_probe (self->progress, clock_ms()))
         return self->is_probing;
     self->is_probing = self->probe_waits = true;
     s_start_examinations (self->group.server);
@@ -800,8 +855,8 @@ static bool s_take_back (pool_t *self, item_t *item)
     /* The pool keeps what the item has learnt about the database. */
     if (item->work.op == WORK_LOCK_WAITS)
         s_waits_finished (self, item);
-    s_note_examination (self, item);
     progress_note (self->progress, item, clock_ms());
+    s_note_examination (self, item);
     if (worker && worker->kind == WORKER_RECOVERY)
         self->lock = worker->lock;
     if (item_is_for_recovery_worker (item))
@@ -938,7 +993,8 @@ pool_t *pool_new (const target_t *target, server_t *server, scheduler_t *schedul
 
     if (target->shares_connections)
         server->max_connections = target->connections + target->service_connections;
-    self->progress = progress_new (target->plugin->connection->examine != NULL, target->n_neighbours);
+    self->progress =
+        progress_new (target->plugin->connection->examine != NULL, target->n_neighbours, &server->probes);
 
     list_init (&self->finishing);
     list_init (&self->items);

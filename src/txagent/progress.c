@@ -5,9 +5,12 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/duration.h"
+#include "base/heap.h"
 #include "base/mem.h"
+#include "txagent/recovery.h"
 
 enum {
     RECENT_MS = 5000,
@@ -30,6 +33,7 @@ typedef struct slow_write {
 struct progress {
     bool has_probe;
     uint32_t n_neighbours;
+    server_probes_t *server;
     uint64_t committed_ms; /* when a commit last ended that was not slow */
     slow_write_t slow;     /* the latest slow write since then */
     uint64_t read_ms;      /* when a branch that has only read last ended well */
@@ -40,11 +44,12 @@ struct progress {
     errinfo_t probe_error;
 };
 
-progress_t *progress_new (bool has_probe, uint32_t n_neighbours)
+progress_t *progress_new (bool has_probe, uint32_t n_neighbours, server_probes_t *server)
 {
     progress_t *self = mem_calloc (1, sizeof *self);
     self->has_probe = has_probe;
     self->n_neighbours = n_neighbours;
+    self->server = server;
     return self;
 }
 
@@ -149,17 +154,44 @@ static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
     }
 }
 
+static void s_note_probe (progress_t *self, const errinfo_t *error, uint64_t now_ms)
+{
+    bool has_begun_to_fail = error->code != TXC_OK && self->probed_ms && self->probe_error.code == TXC_OK;
+    if (has_begun_to_fail)
+        self->server->doubted_ms = now_ms;
+
+    self->probed_ms = now_ms;
+    self->probe_error = *error;
+    if (error->code != TXC_OK)
+        return;
+    self->server->succeeded_ms = now_ms;
+    s_note_connection (self, now_ms);
+}
+
+/* The new lock may be on another server, so earlier evidence is void.  But the agent has just examined its
+ * rights, as a probe does.  Neighbours attach together, and would otherwise all need a probe at once. */
+static void s_note_recover (progress_t *self, const item_t *item, uint64_t now_ms)
+{
+    *self = (progress_t){.has_probe = self->has_probe,
+                         .n_neighbours = self->n_neighbours,
+                         .server = self->server,
+                         .ended_ms = now_ms};
+
+    const buffer_t *rights = &item->findings[TXC_RM_RIGHTS];
+    uint32_t n = ARRAY_COUNT (finding_t, *rights);
+    bool is_examined = n > 0 && strcmp (ARRAY_OF (finding_t, *rights)[n - 1].check, RECOVERY_INCOMPLETE) != 0;
+    if (self->n_neighbours > 0 && item->done.status == WORK_OK && is_examined)
+        s_note_probe (self, &(errinfo_t){0}, now_ms);
+}
+
 void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
 {
     s_note_speed (self, item, now_ms);
-    if (item->work.op == WORK_RECOVER) /* The new lock may be on another server. */
-        *self = (progress_t){.has_probe = self->has_probe, .ended_ms = now_ms};
-    else if (item->purpose == ITEM_PROBE) {
-        self->probed_ms = now_ms;
-        self->probe_error = item->done.error;
-        if (self->probe_error.code == TXC_OK)
-            s_note_connection (self, now_ms);
-    } else if (s_shows_commit (item)) {
+    if (item->work.op == WORK_RECOVER)
+        s_note_recover (self, item, now_ms);
+    else if (item->purpose == ITEM_PROBE)
+        s_note_probe (self, &item->done.error, now_ms);
+    else if (s_shows_commit (item)) {
         self->ended_ms = now_ms;
         self->failures = self->timeouts = (streak_t){0};
     } else if (s_shows_failure (item)) {
@@ -177,13 +209,29 @@ void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
  * connect to each database of a server again and again.  A failure is examined again soon. */
 static uint64_t s_probe_extension_ms (const progress_t *self)
 {
-    return self->probe_error.code == TXC_OK ? (uint64_t) self->n_neighbours * PROBE_PAUSE_MS : 0;
+    bool is_trusted = self->probe_error.code == TXC_OK && self->probed_ms > self->server->doubted_ms;
+    return is_trusted ? (uint64_t) self->n_neighbours * PROBE_PAUSE_MS : 0;
 }
 
-bool progress_wants_probe (const progress_t *self, uint64_t now_ms)
+bool progress_begin_probe (progress_t *self, uint64_t now_ms)
 {
-    return self->has_probe &&
-           !s_is_within (self->probed_ms, PROBE_PAUSE_MS + s_probe_extension_ms (self), now_ms);
+    if (!self->has_probe || s_is_within (self->probed_ms, PROBE_PAUSE_MS, now_ms))
+        return false;
+    if (!s_is_within (self->probed_ms, PROBE_PAUSE_MS + s_probe_extension_ms (self) / 2, now_ms))
+        return true;
+
+    server_probes_t *server = self->server;
+    if (s_is_within (later_ms (server->sampled_ms, server->succeeded_ms), PROBE_PAUSE_MS, now_ms))
+        return false;
+    server->sampled_ms = now_ms;
+    return true;
+}
+
+static bool s_is_probed (const progress_t *self, uint64_t now_ms)
+{
+    bool server_works = s_is_within (self->server->succeeded_ms, RECENT_MS, now_ms);
+    return s_is_within (self->probed_ms, RECENT_MS + (server_works ? s_probe_extension_ms (self) : 0),
+                        now_ms);
 }
 
 /* --- the verdict --------------------------------------------------------------------------- */
@@ -252,7 +300,7 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     if (queued_ms >= STUCK_MS && !s_is_within (self->ended_ms, STUCK_MS, now_ms))
         return s_by_wait (PROGRESS_FAILING, "transactions have waited for a connection", queued_ms);
 
-    bool is_probed = s_is_within (self->probed_ms, RECENT_MS + s_probe_extension_ms (self), now_ms);
+    bool is_probed = s_is_probed (self, now_ms);
     bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
     if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
         return s_by_error ("the agent's probe fails", &self->probe_error);

@@ -24,12 +24,19 @@
  *
  * A recent branch that has only read takes the place of the probe.
  * A failure for lack of a connection gives the verdict `full` in place of `failing`.
+ *
+ * A probe needs a new connection, so the databases of one server share their evidence.  A successful probe
+ * counts for one more second for each neighbour, and is renewed after half of that time.  Meanwhile one probe
+ * in each second samples the server.  The extension holds while some probe has succeeded in the last 5 s, and
+ * ends when a neighbour's probe begins to fail.  So a fault of the server shows at once, and only a fault of
+ * one idle database can show late.
  */
 #ifndef TXAGENT_PROGRESS_H
 #define TXAGENT_PROGRESS_H
 
 #include "status/status.h"
 #include "txagent/item.h"
+#include "txagent/server.h"
 
 typedef struct progress progress_t;
 
@@ -39,15 +46,15 @@ typedef struct progress_verdict {
 } progress_verdict_t;
 
 /* has_probe: the plugin can examine its resource manager.  Otherwise the agent's scans stand for the
- * probe.  A successful probe counts for one more second for each other database in the server. */
-progress_t *progress_new (bool has_probe, uint32_t n_neighbours);
+ * probe.  The neighbours share `server`, which must outlive the result. */
+progress_t *progress_new (bool has_probe, uint32_t n_neighbours, server_probes_t *server);
 void progress_destroy (progress_t **self_p);
 
-/* Takes the result of any item. */
+/* Takes the result of any item, which must still have its findings. */
 void progress_note (progress_t *self, const item_t *item, uint64_t now_ms);
 
-/* False if there is no probe, or if one has only just ended. */
-bool progress_wants_probe (const progress_t *self, uint64_t now_ms);
+/* True if a probe is due, which the caller then starts. */
+bool progress_begin_probe (progress_t *self, uint64_t now_ms);
 
 /* items: those without a result, oldest first, by their node `owned`.  queued_ms: how long the oldest branch
  * without a connection has waited. */

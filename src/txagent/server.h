@@ -16,6 +16,13 @@
 
 #include "base/list.h"
 
+/* What the probes of a server's databases have found together (progress.h).  Each time is 0 at first. */
+typedef struct server_probes {
+    uint64_t sampled_ms;   /* when a probe last began as a sample of the server */
+    uint64_t succeeded_ms; /* when a probe last succeeded */
+    uint64_t doubted_ms;   /* when a probe last failed in a database whose previous one had succeeded */
+} server_probes_t;
+
 typedef struct server {
     list_t groups; /* worker_group_t, by their node `neighbours` */
     uint32_t n_databases;
@@ -23,6 +30,8 @@ typedef struct server {
     uint32_t max_connections; /* the budget */
     uint32_t n_connections;   /* that are open, or are being opened */
     uint32_t n_examining;     /* running items of the kinds ITEM_EXAMINE and ITEM_PROBE */
+    bool is_scouting;         /* an ITEM_SCOUT is running */
+    server_probes_t probes;
 
     /* These belong to lookout.c. */
     uint64_t findings_digest;   /* of the database that speaks for the server */

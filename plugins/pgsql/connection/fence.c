@@ -123,10 +123,10 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
 #define S_HAS_NAME "starts_with(application_name, $1) AND right(application_name, length($2::text)) = $2"
 
 /* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
- * second, so it avoids the joins of pg_stat_activity. */
+ * second, so it avoids the joins of pg_stat_activity, and makes no rows in an idle database. */
 static const char s_named[] = "SELECT pid, application_name, usesysid::int8 FROM pg_stat_get_activity(NULL)"
-                              " WHERE " S_HAS_NAME " AND " S_MAY_ENLIST
-                              " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())";
+                              " WHERE " PG_SQL_HAS_OTHER_SESSIONS " AND " S_HAS_NAME " AND " S_MAY_ENLIST
+                              " AND datid = " PG_SQL_THIS_DATABASE;
 enum { S_NAMED_PID, S_NAMED_NAME, S_NAMED_LOGIN };
 #define S_NAMED_SHAPE "*inI"
 

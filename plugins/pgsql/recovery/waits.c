@@ -51,7 +51,7 @@ static const char s_described[] =
     "          wanted.transactionid, wanted.classid, wanted.objid, wanted.objsubid) IS NOT DISTINCT FROM"
     "         (held.locktype, held.database, held.relation, held.page, held.tuple, held.virtualxid,"
     "          held.transactionid, held.classid, held.objid, held.objsubid)"
-    "     WHERE blocker = 0) prepared ON true";
+    "     WHERE blocker = 0) prepared ON true WHERE " PG_SQL_HAS_OTHER_SESSIONS;
 /* clang-format on */
 
 uint64_t pg_session (const txc_rm_conn_t *conn)

@@ -13,7 +13,7 @@ import pytest
 import txcoord
 from cluster import Cluster, poll
 from day import stop_as_planned
-from troubles import HEALTHY, Crowd, await_health
+from troubles import HEALTHY, NOT_HEALTHY, Crowd, await_health
 
 AGENTS = ("a", "b", "c")
 IDLE_SESSIONS = 16 + 3 * len(AGENTS)  # A standby has up to three connections while it tries a lock.
@@ -24,10 +24,10 @@ TABLE = "CREATE TABLE acct (id int PRIMARY KEY, bal int); INSERT INTO acct VALUE
 class Tenants(Cluster):
     """Each tenant has a database, and a resource manager of the same name."""
 
-    def __init__(self, kind, count, max_connections):
+    def __init__(self, kind, count, max_connections, agents=AGENTS):
         settings = {"postgres": [f"max_connections={max_connections}", f"max_prepared_transactions={max_connections}"],
                     "mariadb": [f"--max-connections={max_connections}"], "lease": "10s"}
-        super().__init__(agents=AGENTS, settings=settings)
+        super().__init__(agents=agents, settings=settings)
         self.kind, self.names, self.server = kind, [f"t{number}" for number in range(count)], None
 
     def create_databases(self):
@@ -148,6 +148,57 @@ def test_idle_databases_give_their_connections_back_and_are_reported_together():
         cluster.sql("SELECT pg_reload_conf()")
         assert cluster.txctl("doctor")[1].count("autovacuum is off") == 1
         await_health(cluster, HEALTHY, "warnings +1 about")
+
+
+def count_queries(cluster, text):
+    """Returns how often the server has run queries with this text, in all its databases."""
+    return int(cluster.sql(f"SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE '%{text}%'"))
+
+
+def test_operators_do_not_cause_a_query_in_each_idle_database():
+    with Tenants("pg", 12, 100, agents=("a",)) as cluster:
+        cluster.settings["postgres"].append("shared_preload_libraries=pg_stat_statements")
+        cluster.create_databases()
+        cluster.sql("CREATE EXTENSION pg_stat_statements")
+        cluster.start_daemons()
+        await_health(cluster, HEALTHY)
+
+        cluster.sql("SELECT pg_stat_statements_reset()")
+        assert "0 waits" in cluster.txctl("waits")[1]
+        assert 1 <= count_queries(cluster, "pg_locks") <= 3
+
+        # A probe counts for 1 s, and half a second for each neighbour.  One more samples the server in each second.
+        cluster.sql("SELECT pg_stat_statements_reset()")
+        began = time.monotonic()
+        while time.monotonic() < began + 3:
+            assert cluster.txctl("status")[0] == HEALTHY
+        seconds = time.monotonic() - began
+        assert 1 <= count_queries(cluster, "prepared < now()") <= 12 * (1 + seconds // 6.5) + seconds + 1
+
+        # The answer for the whole server does not hide a wait in the last database.
+        with contextlib.closing(psycopg2.connect(cluster.postgres.conninfo(database="t11"))) as owner, \
+                txcoord.Client(cluster.endpoint) as client, concurrent.futures.ThreadPoolExecutor() as threads:
+            owner.cursor().execute("UPDATE acct SET bal = 1 WHERE id = 0")
+            threads.submit(client.oneshot, [("t11", "UPDATE acct SET bal = 2 WHERE id = 0")])
+            poll(lambda: "t11:" in cluster.txctl("waits")[1], 30, "the wait is listed")
+            owner.rollback()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["pg", "my"])
+def test_250_idle_databases_are_healthy_and_stay_so(kind):
+    with Tenants(kind, 250, 400, agents=("a",)) as cluster:
+        cluster.create_databases()
+        cluster.start_daemons()
+        await_health(cluster, HEALTHY, seconds=10)
+        until = time.monotonic() + 20
+        while time.monotonic() < until:
+            status, out, _ = cluster.txctl("status")
+            assert status == HEALTHY, out
+
+        # Old probes do not hide that the server lets no branch connect.
+        cluster.sql("ALTER ROLE txagent NOLOGIN" if kind == "pg" else "ALTER USER txagent@localhost ACCOUNT LOCK")
+        await_health(cluster, NOT_HEALTHY, seconds=30)
 
 
 @pytest.mark.slow
