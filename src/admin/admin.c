@@ -473,9 +473,14 @@ admin_reply_t *admin_ask_all_for (const admin_viewer_t *viewer, field_texts_t en
         n_due--;
 
     for (size_t i = 0; i < endpoints.n; i++) {
+        /* An agent's endpoint can be listed for each of its databases, and its answer has all of them. */
+        size_t first = 0;
+        while (strcmp (endpoints.items[first], endpoints.items[i]) != 0)
+            first++;
+
         const target_t *target = s_target (asking, endpoints.items[i]);
         if (target)
-            replies[i] = s_reply_of (asking, target, fields);
+            replies[i] = first < i ? replies[first] : s_reply_of (asking, target, fields);
     }
     s_end (asking);
     return replies;

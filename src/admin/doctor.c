@@ -248,12 +248,13 @@ static const answer_examined_t *s_examined (const admin_reply_t *reply, const ch
     return NULL;
 }
 
-/* Lets the agents at these endpoints examine the resource managers with these names. */
+/* Lets the agents at these endpoints examine the resource managers with these names.  The databases of a
+ * server take turns, so a caller that wants all findings anew waits as long as examinations keep ending. */
 static const admin_reply_t *s_examine (const doctor_t *self, field_texts_t endpoints, field_texts_t names)
 {
     const cluster_t *cluster = &self->options->cluster;
-    uint64_t since_ms = clock_ms();
-    size_t mark = region_mark (cluster->region);
+    uint64_t since_ms = clock_ms(), progress_ms = since_ms;
+    size_t mark = region_mark (cluster->region), n_fewest = names.n;
 
     for (;;) {
         uint64_t within_ms = clock_ms() - since_ms + self->options->reuse_ms;
@@ -261,13 +262,18 @@ static const admin_reply_t *s_examine (const doctor_t *self, field_texts_t endpo
         const admin_reply_t *replies =
             admin_ask_all (endpoints, request, answer_examine_fields(), cluster->timeout_ms, cluster->region);
 
-        bool is_looking = false;
+        size_t n_looking = 0;
         for (size_t i = 0; i < names.n; i++) {
             const answer_examined_t *examined = s_examined (&replies[i], names.items[i]);
             if (examined && examined->looking)
-                is_looking = true;
+                n_looking++;
         }
-        if (!is_looking || !cluster_wait (cluster, since_ms))
+        if (n_looking < n_fewest && self->options->reuse_ms == 0) {
+            n_fewest = n_looking;
+            progress_ms = clock_ms();
+        }
+
+        if (n_looking == 0 || !cluster_wait (cluster, progress_ms))
             return replies;
         region_release (cluster->region, mark);
     }

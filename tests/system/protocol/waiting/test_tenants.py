@@ -196,6 +196,8 @@ def test_250_idle_databases_are_healthy_and_stay_so(kind):
             status, out, _ = cluster.txctl("status")
             assert status == HEALTHY, out
 
+        assert "not examined" not in cluster.txctl("doctor")[1]
+
         # Old probes do not hide that the server lets no branch connect.
         cluster.sql("ALTER ROLE txagent NOLOGIN" if kind == "pg" else "ALTER USER txagent@localhost ACCOUNT LOCK")
         await_health(cluster, NOT_HEALTHY, seconds=30)
