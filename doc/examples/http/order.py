@@ -3,16 +3,22 @@
 
 usage: TXGATE=http://127.0.0.1:7480 TXGATE_KEY=... order.py ORDER ITEM CARD AMOUNT
 
+For a gateway on another machine, use https://, and name the cluster's ca.pem in TXCOORD_CA.
+
 It needs only Python's own library.  shop.sql has the tables, and payment_service.py is the resource manager "payment".
 """
 import http.client
 import json
 import os
 import random
+import re
+import ssl
 import sys
 import time
 import urllib.error
 import urllib.request
+
+PRIVATE = re.compile(r"https://|http://(127(\.\d+){3}|localhost|\[::1\])(:\d+)?(/|$)")
 
 
 class Problem(Exception):
@@ -31,17 +37,24 @@ class OutcomeUnknown(Exception):
 class Gateway:
     def __init__(self, url, key):
         self.url, self.key = url, key
+        self.tls = ssl.create_default_context(cafile=os.environ.get("TXCOORD_CA"))
 
     def send(self, method, url, body):
+        if not PRIVATE.match(url) and os.environ.get("TXCOORD_PLAIN_TEXT") != "1":
+            raise ValueError("the key would cross the network in plain text: use https://, or set TXCOORD_PLAIN_TEXT=1")
         headers = {"Authorization": f"Bearer {self.key}", "Content-Type": "application/json"}
         try:
             with urllib.request.urlopen(urllib.request.Request(url, json.dumps(body).encode(), headers, method=method),
-                                        timeout=70) as answer:
+                                        timeout=70, context=self.tls) as answer:
                 return json.loads(answer.read() or "null")
         except urllib.error.HTTPError as error:
             if error.headers.get_content_type() != "application/problem+json":
                 raise  # a proxy's page says nothing about the transaction
             raise Problem(json.load(error)) from None
+        except urllib.error.URLError as error:
+            if isinstance(error.reason, ssl.SSLCertVerificationError):  # A repetition would not help.
+                raise ValueError(f"{error.reason}: TXCOORD_CA must name the cluster's ca.pem") from None
+            raise
 
     def request(self, method, url, body):
         """Sends a request until it is answered, for two minutes at most."""
@@ -58,7 +71,7 @@ class Gateway:
     def commit(self, url):
         try:
             self.request("POST", f"{url}/commit", {})
-        except (Problem, OSError, http.client.HTTPException) as error:
+        except (Problem, OSError, ValueError, http.client.HTTPException) as error:
             if getattr(error, "state", None) in ("rolled_back", "mixed", "hazard"):
                 raise
             raise OutcomeUnknown(url) from error
@@ -101,7 +114,7 @@ def main(number, item, card, amount):
         is_new = book(Gateway(os.environ["TXGATE"], os.environ["TXGATE_KEY"]), number, int(item), int(card), amount)
     except OutcomeUnknown as unknown:  # The primary key of the orders makes another run safe.
         return f"order {number}: outcome unknown for {unknown}: run this again, with the same number"
-    except (Problem, LookupError) as problem:
+    except (Problem, LookupError, ValueError) as problem:
         return f"order {number}: {problem}"
     print(f"order {number}", "is booked" if is_new else "was booked before")
     return 0

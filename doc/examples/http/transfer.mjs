@@ -3,10 +3,17 @@
 // usage: npm install
 //        TXGATE=http://127.0.0.1:7480 TXGATE_KEY=... MYSQL_URL=mysql://... node transfer.mjs AMOUNT
 //
-// pg reads PGHOST, PGUSER and PGDATABASE.
+// pg reads PGHOST, PGUSER and PGDATABASE. For a gateway on another machine, use https://, and name the cluster's ca.pem
+// in TXCOORD_CA.
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import tls from "node:tls";
 import mysql from "mysql2/promise";
 import pg from "pg";
+
+const { TXCOORD_CA, TXCOORD_PLAIN_TEXT } = process.env;
+if (TXCOORD_CA) tls.setDefaultCACertificates([...tls.getCACertificates(), readFileSync(TXCOORD_CA, "utf8")]);
+const isPrivate = (url) => /^(https:\/\/|http:\/\/(127(\.\d+){3}|localhost|\[::1\])(:\d+)?(\/|$))/.test(url);
 
 const pgPool = new pg.Pool();
 // Without these, the process ends when the server closes a connection. The next query reports the error.
@@ -15,6 +22,9 @@ const myPool = mysql.createPool(process.env.MYSQL_URL);
 
 // Sends a request until it is answered. Throws txgate's problem, with its `retry`.
 async function request(method, url, body) {
+  if (!isPrivate(url) && TXCOORD_PLAIN_TEXT !== "1") {
+    throw new Error("the key would cross the network in plain text: use https://, or set TXCOORD_PLAIN_TEXT=1");
+  }
   const headers = { Authorization: `Bearer ${process.env.TXGATE_KEY}`, "Content-Type": "application/json" };
   for (let attempt = 1; ; attempt++) {
     try {
@@ -23,6 +33,7 @@ async function request(method, url, body) {
       if (response.ok) return answer;
       throw Object.assign(new Error(answer.detail), answer);
     } catch (error) {
+      if (/CERT|SIGNATURE/.test(error.cause?.code)) throw new Error(`${error.cause.message}: check TXCOORD_CA`);
       if ((error.retry ?? "request") !== "request" || attempt === 60) throw error;
       await sleep(Math.min(10 * 2 ** attempt, 1000));
     }

@@ -2,13 +2,25 @@
 # Moves 5 from PostgreSQL to MariaDB with curl and jq.
 #
 # usage: TXGATE=http://127.0.0.1:7480 TXGATE_KEY=... transfer.sh
+#
+# For a gateway on another machine, use https://, and name the cluster's ca.pem in TXCOORD_CA.
 set -eu
+
+# Only a loopback address gets the key in plain text, unless TXCOORD_PLAIN_TEXT is 1.
+protocols='=https'
+loopback='^http://(127(\.[0-9]+){3}|localhost|\[::1\])(:[0-9]+)?(/|$)'
+if [ "${TXCOORD_PLAIN_TEXT:-}" = 1 ] || printf %s "$TXGATE" | grep -Eq "$loopback"; then
+    protocols='=http,https'
+elif [ "${TXGATE#https://}" = "$TXGATE" ]; then
+    echo "the key would cross the network in plain text: use https://, or set TXCOORD_PLAIN_TEXT=1"
+    exit 1
+fi
 
 # Every request can be repeated, so curl may retry it. The key goes through a pipe: all users can read command lines.
 request () {
     printf 'Authorization: Bearer %s\n' "$TXGATE_KEY" |
         curl --silent --show-error --fail-with-body --retry 5 --retry-connrefused --header @- \
-            --request "$1" "$2" --json "$3" --write-out '\n'
+            --proto "$protocols" ${TXCOORD_CA:+--cacert "$TXCOORD_CA"} --request "$1" "$2" --json "$3" --write-out '\n'
 }
 
 begun=$(request POST "$TXGATE/v1/transactions" '{"timeout": 30}') || { echo "$begun"; exit 1; }
