@@ -87,7 +87,7 @@ agents:
 
 # txgate serves transactions over HTTP, the console and the metrics.
 gate:
-  # A Secret of the type kubernetes.io/tls. Without it, the keys of HTTP clients cross the network in plain text.
+  # A Secret of the type kubernetes.io/tls. It takes the place of the certificates from txctl.
   tlsSecret: ""
   # More options of txgate(8), for example [--host=gate.example].
   options: []

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "http.h"
 #include "dialect/exact_json.h"
+#include "dialect/link.h"
 #include "shared/numbers.h"
 
 enum {
@@ -74,6 +75,10 @@ static txc_rm_status_t s_check_tls (const char *url, txc_rm_config_fn *config, v
                           "ssl_ca and ssl_cert ask for TLS, but url begins with http://: write https://");
     if (config (arg, "ssl_key") && !config (arg, "ssl_cert"))
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "ssl_key needs ssl_cert: set both, or neither");
+    if (link_is_exposed_url (url) && !config (arg, LINK_PLAIN_TEXT) && !link_environment_allows_plain_text())
+        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                          "url begins with http://, and " LINK_REFUSAL
+                          ": write https://, or choose plain text with accept = " LINK_PLAIN_TEXT);
     return TXC_RM_OK;
 }
 

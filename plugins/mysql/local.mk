@@ -23,6 +23,9 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/shared/party.c plugins/shared/party.h src/dialect/sql_mask.c src/dialect/sql_mask.h \
 	src/dialect/sql_tokens.c src/dialect/sql_tokens.h \
 	src/dialect/my_url.c src/dialect/my_url.h \
+	src/dialect/my_options.c src/dialect/my_options.h \
+	plugins/mysql/admin/tables.c plugins/shared/table_list.c plugins/shared/table_list.h \
+	plugins/mysql/branch/denial.c plugins/shared/denial.c plugins/shared/denial.h \
 	plugins/mysql/admin/logins.c plugins/mysql/admin/grants.c plugins/mysql/admin/rights.c plugins/mysql/admin/schema.c \
 	plugins/shared/accounts.c plugins/shared/accounts.h plugins/shared/schema.h
 $(plugins_mysql_txc_rm_mysql_la_OBJECTS): sql/mariadb/tables.sql sql/mariadb/procedures.sql sql/mariadb/binlog.sql

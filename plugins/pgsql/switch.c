@@ -224,6 +224,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
         return TXC_RM_ERROR;
 
     rm.last_resource = s_is (config, arg, "last_resource", "1");
+    rm.accepts_plain_text = config (arg, LINK_PLAIN_TEXT) != NULL;
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
     rm.standbys = s_copy (config (arg, "standbys"));

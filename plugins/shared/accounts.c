@@ -40,23 +40,6 @@ const char *account_purpose (account_kind_t kind)
     return texts[kind];
 }
 
-/* The session's encoding is UTF-8, in which no other character contains the byte of a quote. */
-char *account_quote (char *at, const char *name, char quote)
-{
-    ASSERT (strlen (name) < ACCOUNT_NAME_SIZE);
-
-    *at++ = quote;
-    for (; *name; name++) {
-        if (*name == quote)
-            *at++ = quote;
-        *at++ = *name;
-    }
-
-    *at++ = quote;
-    *at = '\0';
-    return at;
-}
-
 bool account_is_arriving (const account_t *account)
 {
     return account->state == ACCOUNT_NEW || account->state == ACCOUNT_JOINING;
@@ -76,9 +59,9 @@ static account_t *s_add (accounts_t *self, const char *name, const char *host, a
     copy_text (account->name, sizeof account->name, name);
     copy_text (account->host, sizeof account->host, host);
 
-    char *end = account_quote (account->sql, account->name, self->quote);
+    size_t size = strlen (quote_write (self->quoting, account->name, account->sql, ACCOUNT_QUOTED_SIZE));
     if (*host)
-        account_quote (stpcpy (end, "@"), account->host, self->quote);
+        quote_write (self->quoting, account->host, stpcpy (account->sql + size, "@"), ACCOUNT_QUOTED_SIZE);
 
     account->state = state;
     account->next = self->all;
@@ -98,6 +81,11 @@ account_t *accounts_add (accounts_t *self, const char *name, const char *host, c
     if (account->kind == ACCOUNT_KINDS && *kind)
         account->state = ACCOUNT_FOREIGN;
     return account;
+}
+
+const account_t *accounts_runner (const accounts_t *self)
+{
+    return self->chosen[ACCOUNT_KEY] ? self->chosen[ACCOUNT_KEY] : self->chosen[ACCOUNT_WORK];
 }
 
 void accounts_fini (accounts_t *self)
@@ -177,7 +165,7 @@ static const char *s_split (const accounts_t *self, account_kind_t kind, const c
 static void s_tell (const s_choice_t *self, const account_t *account, const char *fact)
 {
     char text[256];
-    snprintf (text, sizeof text, "The account %.80s %s.", account->name, fact);
+    snprintf (text, sizeof text, "The account %.80s %s.", QUOTE (TERMINAL, account->name), fact);
     self->request->say (self->request->arg, TXC_RM_SAY_NOTE, text);
 }
 
@@ -194,11 +182,11 @@ static account_t *s_take (const s_choice_t *self, account_kind_t kind, const cha
         return s_refuse (self,
                          "the account %.80s exists, and lacks the label that txctl setup gives its own "
                          "accounts: give --%s a new name, or drop the account",
-                         name, account_kind_name (kind));
+                         QUOTE (TERMINAL, name), account_kind_name (kind));
     if (account && account->kind != kind)
         return s_refuse (self,
                          "txcoord uses the account %.80s for another purpose: give --%s a name of its own",
-                         name, account_kind_name (kind));
+                         QUOTE (TERMINAL, name), account_kind_name (kind));
 
     if (!account || (host && strcmp (account->host, host) != 0))
         account = s_add (self->accounts, name, wanted, ACCOUNT_NEW);

@@ -11,7 +11,9 @@
 
 #include <txcoord/txc_rm.h>
 
-enum { ACCOUNT_NAME_SIZE = 520, ACCOUNT_QUOTED_SIZE = 2 * ACCOUNT_NAME_SIZE + 2 };
+#include "base/quote.h"
+
+enum { ACCOUNT_NAME_SIZE = 520, ACCOUNT_QUOTED_SIZE = QUOTED_SIZE (ACCOUNT_NAME_SIZE) };
 
 typedef enum account_kind {
     ACCOUNT_WORK = TXC_RM_WORK,
@@ -49,7 +51,7 @@ typedef struct account {
 
 typedef struct accounts {
     /* The caller sets these three first. */
-    char quote;                   /* of an identifier */
+    quote_target_t quoting;       /* of an identifier */
     char host[ACCOUNT_NAME_SIZE]; /* the default for new logins; "": this server's accounts have no hosts */
     const char *group_host;       /* of a new group */
 
@@ -64,6 +66,7 @@ typedef struct accounts {
 #define ACCOUNT_GRANT_TABLES                                                                                 \
     "For each table that applications use through the agent, run:\n"                                         \
     "    GRANT SELECT, INSERT, UPDATE, DELETE ON your_table TO %s;"
+#define ACCOUNT_NOBODY_TO_GRANT "there is no account to grant the tables to: give --work or --account"
 #define ACCOUNT_NO_WORK                                                                                      \
     "The agent has no account for the SQL of applications. To add one, run txctl setup with --work NAME."
 
@@ -73,8 +76,9 @@ const char *account_kind_name (account_kind_t kind);
 /* Returns a sentence about a kind, for a comment in the printed SQL. */
 const char *account_purpose (account_kind_t kind);
 
-/* Writes a name of less than ACCOUNT_NAME_SIZE bytes as an identifier.  Returns the end of the result. */
-char *account_quote (char *at, const char *name, char quote);
+/* Returns the account that the request's tables are granted to: that of a key, or else the work account.
+ * NULL: there is none. */
+const account_t *accounts_runner (const accounts_t *self);
 
 /* Adds an account that the server has, and returns it.  kind: the word in its label, or "". */
 account_t *accounts_add (accounts_t *self, const char *name, const char *host, const char *kind,

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 
 #include "base/accept.h"
+#include "dialect/link.h"
 
 void findings_add (const findings_t *self, const txc_rm_finding_t *finding)
 {
@@ -67,7 +68,7 @@ static bool s_is_local (int socket)
 }
 
 void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool is_verified,
-                   const char *remedy)
+                   bool accepts_plain_text, const char *remedy)
 {
     bool is_safe = is_encrypted && is_verified;
     findings_judge (
@@ -75,7 +76,7 @@ void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool i
         is_safe ? "the connection is encrypted, and the server is verified"
                 : "the connection does not leave the agent's machine",
         &(txc_rm_finding_t){
-            .check = "tls",
+            .check = accepts_plain_text && !is_safe ? LINK_PLAIN_TEXT : "tls",
             .result = TXC_RM_WARNING,
             .text = is_encrypted ? "the connection uses TLS, but the server's certificate is not verified"
                                  : "the connection to the server is not encrypted",

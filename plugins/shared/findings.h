@@ -25,7 +25,7 @@ void findings_key (const findings_t *self, const char *key, const char *error);
 
 /* Reports the check "tls" for the connection on this socket.  remedy: how to make the plugin verify. */
 void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool is_verified,
-                   const char *remedy);
+                   bool accepts_plain_text, const char *remedy);
 
 /* Returns how many connections the branches of one agent may use.  The server allows max_connections, and has
  * n_served databases with agents, of which this agent serves n_own. */

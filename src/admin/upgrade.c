@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/accept.h"
+#include "dialect/link.h"
 
 #define S_REFUSES_ALL "after the upgrade, the agent will refuse new transactions"
 #define S_GRANT       "GRANT pg_read_all_stats TO the recovery role"
@@ -169,6 +170,28 @@ static void s_foresee_standbys (forecast_t *self, const survey_t *survey, const 
                     "accept = " ACCEPT_THREE_PHASE});
 }
 
+/* The old agent does not tell whether its settings have chosen a link without TLS by name. */
+static void s_foresee_link (forecast_t *self)
+{
+    const status_finding_t *link = s_find_problem (self->findings, "tls");
+    if (link && strstr (link->text, "is not encrypted"))
+        s_add (self,
+               (status_finding_t){.check = LINK_PLAIN_TEXT,
+                                  .text = link->text,
+                                  .consequence = "after the upgrade, the agent will refuse to connect",
+                                  .remedy = region_printf (
+                                      self->region,
+                                      "turn TLS on in the server, and %s; or set accept = " LINK_PLAIN_TEXT,
+                                      link->remedy)});
+    else if (link && strstr (link->remedy, "ssl_verify"))
+        s_add (self, (status_finding_t){
+                         .check = "tls",
+                         .result = RESULT_WARNING,
+                         .text = link->text,
+                         .consequence = "after the upgrade, the agent will verify it, unless ssl_verify is 0",
+                         .remedy = "set ssl_ca, or choose ssl_verify = 0"});
+}
+
 status_finding_list_t upgrade_refusals (const survey_t *survey, status_finding_list_t findings)
 {
     /* A plugin of this version reports one of these checks whenever it reports "replication". */
@@ -180,6 +203,7 @@ status_finding_list_t upgrade_refusals (const survey_t *survey, status_finding_l
                        .accepted = s_list_accepted (findings, survey->region),
                        .region = survey->region};
     s_foresee_settings (&self);
+    s_foresee_link (&self);
     s_foresee_statement (&self, replication);
     s_foresee_standbys (&self, survey, replication);
     return self.refusals;

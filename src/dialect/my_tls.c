@@ -3,69 +3,10 @@
 
 #include "dialect/my_tls.h"
 
-#include <stdio.h>
+#include <errmsg.h>
 #include <string.h>
-#include <strings.h>
 
-/* --- the option file ----------------------------------------------------------------------------- */
-
-static bool s_begins (const char *text, const char *prefix)
-{
-    return strncasecmp (text, prefix, strlen (prefix)) == 0;
-}
-
-/* True if the client library reads the options of the group with this name. */
-static bool s_is_read (const char *name, const char *group)
-{
-    return strcasecmp (name, "client") == 0 || strcasecmp (name, "client-server") == 0 ||
-           strcasecmp (name, "client-mariadb") == 0 || (group && strcasecmp (name, group) == 0);
-}
-
-static bool s_is_off (const char *value)
-{
-    return strcmp (value, "0") == 0 || strcasecmp (value, "off") == 0 || strcasecmp (value, "false") == 0 ||
-           strcasecmp (value, "disabled") == 0;
-}
-
-/* The beginning of the name decides, so that a misspelt option counts, and MySQL's ssl-mode too. */
-static void s_note_option (my_tls_t *self, const char *line)
-{
-    char name[64] = "", value[64] = "";
-    if (sscanf (line, " %63[^= \t\r\n]%*[= \t\"']%63[^ \t\r\n\"'#]", name, value) < 1)
-        return;
-
-    /* The prefix "loose-" only makes the library ignore an option that it does not know. */
-    const char *option = name;
-    if (s_begins (name, "loose") && name[strlen ("loose")])
-        option += strlen ("loose-");
-    if ((!s_begins (option, "ssl") && !s_begins (option, "tls")) || s_is_off (value))
-        return;
-
-    self->required = true;
-    if (s_begins (value, "verify_") || strcasestr (option, "verify") != NULL)
-        self->verify = true;
-}
-
-static bool s_read_file (my_tls_t *self, const char *path, const char *group)
-{
-    FILE *file = fopen (path, "re");
-    if (!file)
-        return false;
-
-    bool is_read = false;
-    for (char line[4096], name[128]; fgets (line, sizeof line, file);) {
-        if (sscanf (line, " [ %127[^] \t]", name) == 1)
-            is_read = s_is_read (name, group);
-        else if (is_read)
-            s_note_option (self, line);
-    }
-
-    bool good = !ferror (file);
-    fclose (file);
-    return good;
-}
-
-/* --- the two client libraries -------------------------------------------------------------------- */
+#include "dialect/my_options.h"
 
 #ifdef MARIADB_PACKAGE_VERSION
 static void s_require (MYSQL *my, bool verify)
@@ -75,7 +16,7 @@ static void s_require (MYSQL *my, bool verify)
     mysql_options (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verifies);
 }
 
-static bool s_verifies (MYSQL *my)
+bool my_tls_verifies (MYSQL *my)
 {
     my_bool verifies = 0;
     mysql_get_option (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verifies);
@@ -110,7 +51,7 @@ static void s_require (MYSQL *my, bool verify)
     mysql_options (my, MYSQL_OPT_SSL_MODE, &mode);
 }
 
-static bool s_verifies (MYSQL *my)
+bool my_tls_verifies (MYSQL *my)
 {
     unsigned int mode = 0;
     mysql_get_option (my, MYSQL_OPT_SSL_MODE, &mode);
@@ -124,12 +65,24 @@ static const char s_needs_authority[] =
 
 const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const char *file, const char *group)
 {
-    if (file && !s_read_file (self, file, group))
+    bool has_option_file = file || group;
+    my_options_t options = {0};
+    if (has_option_file && !my_options_read (&options, file, group))
         return "default_file cannot be read, so its options for TLS would be ignored: "
                "correct its name or its permissions";
+    self->required |= options.asks_for_tls;
+    self->verify |= options.asks_to_verify;
+
+    bool is_remote = host ? !link_is_loopback (host, strlen (host)) : options.names_remote_host;
+    bool may_be_plain =
+        self->accepts_plain_text || options.chooses_plain_text || link_environment_allows_plain_text();
+    if (is_remote && !may_be_plain) {
+        self->is_by_rule = !self->verify && !self->accepts_unverified && !options.chooses_unverified;
+        self->verify |= self->is_by_rule;
+        self->required = true;
+    }
 
     /* An option file may still give the host or an authority.  Then my_tls_check refuses, after the login. */
-    bool has_option_file = file || group;
     if (self->verify && !has_option_file && s_trusts_blindly (my, host))
         return s_needs_authority;
 
@@ -138,7 +91,7 @@ const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const ch
     return NULL;
 }
 
-/* The client library also reads option files that s_read_file does not see, such as those of !include. */
+/* The client library can be built to read other option files than my_options_read does. */
 static bool s_has_tls_option (MYSQL *my)
 {
     static const enum mysql_option options[] = {MYSQL_OPT_SSL_CA, MYSQL_OPT_SSL_CAPATH, MYSQL_OPT_SSL_CERT,
@@ -158,10 +111,15 @@ const char *my_tls_check (const my_tls_t *self, MYSQL *my)
     if (required && !mysql_get_ssl_cipher (my))
         return "an option asks for TLS, but the connection has none: "
                "turn TLS on in the server, or remove all ssl options, also from the option file";
-    if (self->verify && !s_verifies (my))
+    if (self->verify && !my_tls_verifies (my))
         return "an option file turns off the verification of the server's TLS certificate: remove that "
                "option";
     if (self->verify && s_trusts_blindly (my, NULL))
         return s_needs_authority;
     return NULL;
+}
+
+bool my_tls_is_missing (const my_tls_t *self, MYSQL *my)
+{
+    return self->is_by_rule && mysql_errno (my) == CR_SSL_CONNECTION_ERROR;
 }

@@ -13,8 +13,9 @@
 
 /* The keys from S_FIRST_PARAMETER can follow the question mark. */
 static const char *const s_keys[MY_URL_KEYS] = {
-    "user",         "password",      "host",   "port",     "database", "socket",     "password_file",
-    "default_file", "default_group", "ssl_ca", "ssl_cert", "ssl_key",  "ssl_verify", "connect_timeout"};
+    "user",          "password",        "host",          "port",   "database", "socket",
+    "password_file", "default_file",    "default_group", "ssl_ca", "ssl_cert", "ssl_key",
+    "ssl_verify",    "connect_timeout", "sslmode"};
 enum { S_USER, S_PASSWORD, S_HOST, S_PORT, S_DATABASE, S_FIRST_PARAMETER };
 
 __attribute__ ((format (printf, 2, 3))) static bool s_refuse (txc_rm_error_t *error, const char *format, ...)
@@ -106,6 +107,15 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
     for (int i = 0; i < MY_URL_KEYS; i++)
         if (self->values[i] && !s_decode (self->values[i]))
             return s_refuse (error, "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
+
+    const char *mode = my_url_value (self, "sslmode");
+    if (mode && strcmp (mode, "disable") != 0)
+        return s_refuse (error,
+                         "sslmode can only be \"disable\" here. For TLS, write ssl_ca=FILE or ssl_verify=1");
+    if (mode && (my_url_value (self, "ssl_ca") || my_url_value (self, "ssl_cert") ||
+                 my_url_value (self, "ssl_verify")))
+        return s_refuse (error,
+                         "the URL has sslmode=disable, and also an option for TLS: remove one of them");
 
     static char loopback[] = "127.0.0.1";
     const char *host = my_url_value (self, "host");

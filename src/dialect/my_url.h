@@ -9,7 +9,7 @@
 
 #include <txcoord/txc_rm.h>
 
-enum { MY_URL_KEYS = 14 };
+enum { MY_URL_KEYS = 15 };
 
 typedef struct my_url {
     char *text; /* has the values; the caller frees it, also after a failure */

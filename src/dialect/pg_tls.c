@@ -51,10 +51,44 @@ const char *pg_tls_check_conninfo (const char *conninfo)
     return why;
 }
 
-const char *pg_tls_check (PGconn *pg)
+/* libpq tells the options of a service only for a connection.  The wrong value ends this one after libpq has
+ * read them, and before it looks for a host. */
+static PQconninfoOption *s_effective_options (const char *conninfo)
 {
-    PQconninfoOption *options = PQconninfo (pg);
-    const char *why = options ? s_judge (options, NULL) : "out of memory";
+    const char *keys[] = {"dbname", "channel_binding", NULL}, *values[] = {conninfo, "do not connect", NULL};
+    PGconn *unconnected = PQconnectStartParams (keys, values, 1);
+    PQconninfoOption *options = PQconninfo (unconnected);
+    PQfinish (unconnected);
+    return options;
+}
+
+static bool s_is_exposed (const PQconninfoOption *options)
+{
+    /* An address takes the place of its host, but a list can lack some addresses. */
+    const char *addresses = s_value (options, NULL, "hostaddr");
+    bool has_one_address = addresses && *addresses && !strchr (addresses, ',');
+    if (link_are_local (addresses) && (has_one_address || link_are_local (s_value (options, NULL, "host"))))
+        return false;
+
+    const char *gss = s_value (options, NULL, "gssencmode");
+    return link_mode_falls_back (s_value (options, NULL, "sslmode")) &&
+           !(gss && strcmp (gss, "require") == 0);
+}
+
+pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text)
+{
+    PQconninfoOption *options = s_effective_options (conninfo);
+    if (!options)
+        return (pg_tls_t){.refusal = "out of memory"};
+
+    pg_tls_t tls = {.refusal = s_judge (options, NULL)};
+    if (s_is_exposed (options) && !allows_plain_text && !link_environment_allows_plain_text())
+        tls.sslmode = "require";
     PQconninfoFree (options);
-    return why;
+    return tls;
+}
+
+bool pg_tls_is_missing (const PGconn *pg)
+{
+    return PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "server does not support SSL");
 }

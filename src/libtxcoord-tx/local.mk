@@ -45,7 +45,7 @@ pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-mysql.la
 endif
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
-	src/dialect/my_info.h src/dialect/my_tls.c src/dialect/my_tls.h
+	src/dialect/my_info.h src/dialect/my_options.c src/dialect/my_options.h src/dialect/my_tls.c src/dialect/my_tls.h
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \
 	src/os/libsecret.la $(MYSQL_LIBS)

@@ -100,7 +100,12 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
     }
 
     self->connected = good && s_settle (mysql, rm);
-    if (!self->connected)
+    if (!good && my_tls_is_missing (&tls, mysql))
+        snprintf (error, TXC_TX_ERROR_SIZE,
+                  "%s: %.90s; " LINK_REFUSAL
+                  ": write ssl-ca into a default_file, or choose plain text with skip-ssl",
+                  rm->name, mysql_error (mysql));
+    else if (!self->connected)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: %.200s", rm->name, mysql_error (mysql));
     return self->connected;
 }

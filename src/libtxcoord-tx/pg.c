@@ -26,14 +26,12 @@ static void s_say (char *error, const char *rm, const char *text)
             *at = at[1] ? ' ' : '\0';
 }
 
-/* Checks that a new session is connected and meets the rules for TLS, and sets the configured isolation
- * level. */
+/* Checks that a new session is connected, and sets the configured isolation level. */
 static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 {
     static const char *const levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"};
-    const char *why = PQstatus (conn) == CONNECTION_OK ? pg_tls_check (conn) : PQerrorMessage (conn);
-    if (why) {
-        s_say (error, rm->name, why);
+    if (PQstatus (conn) != CONNECTION_OK) {
+        s_say (error, rm->name, PQerrorMessage (conn));
         return TXC_ERMFAIL;
     }
     if (rm->isolation == TXC_ISOLATION_DEFAULT)
@@ -52,9 +50,9 @@ static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 
 static void *s_open (const txc_xopen_rm_t *rm, char *error)
 {
-    const char *why = pg_tls_check_conninfo (rm->conninfo);
-    if (why) {
-        s_say (error, rm->name, why);
+    pg_tls_t tls = pg_tls_choose (rm->conninfo, false);
+    if (tls.refusal) {
+        s_say (error, rm->name, tls.refusal);
         return NULL;
     }
 
@@ -62,12 +60,14 @@ static void *s_open (const txc_xopen_rm_t *rm, char *error)
     snprintf (seconds, sizeof seconds, "%u", (rm->connect_timeout_ms + 999) / 1000);
 
     /* A connect_timeout in conninfo overrides this default, because libpq reads conninfo later. */
-    const char *keys[] = {"connect_timeout", "dbname", NULL};
-    const char *values[] = {seconds, rm->conninfo, NULL};
+    const char *keys[] = {"connect_timeout", "dbname", "sslmode", NULL};
+    const char *values[] = {seconds, rm->conninfo, tls.sslmode, NULL};
     PGconn *conn = PQconnectdbParams (keys, values, 1);
     if (!conn)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
     else if (s_settle (conn, rm, error) != TXC_OK) {
+        if (tls.sslmode && pg_tls_is_missing (conn))
+            s_say (error, rm->name, PG_TLS_MISSING);
         PQfinish (conn);
         conn = NULL;
     }

@@ -16,6 +16,8 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "base/quote.h"
+#include "dialect/link.h"
 #include "plugin/module.h"
 #include "plugin/url.h"
 #include "os/secret.h"
@@ -122,7 +124,7 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         fprintf (options->notes,
                  "The account %s exists, and keeps its password. There is no file %s: write the password "
                  "into it, or set a new one with ALTER USER first.\n",
-                 login->user, login->file);
+                 QUOTE (TERMINAL, login->user), QUOTE (TERMINAL, login->file));
         login->file[0] = '\0';
         return NULL;
     }
@@ -130,7 +132,7 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
     const char *why = s_write_password (login->file, self->password);
     if (!why && !options->passwords_as)
         fprintf (options->notes, "The password of %s is in %s: make the agent's user its owner.\n",
-                 login->user, login->file);
+                 QUOTE (TERMINAL, login->user), QUOTE (TERMINAL, login->file));
     return why;
 }
 
@@ -142,8 +144,8 @@ static const char *s_expect_file (setup_t *self, login_t *login)
         return strerror (errno);
 
     if (access (login->file, R_OK) != 0) {
-        fprintf (self->options->notes, "The password of the account %s belongs into %s\n", login->user,
-                 login->file);
+        fprintf (self->options->notes, "The password of the account %s belongs into %s\n",
+                 QUOTE (TERMINAL, login->user), QUOTE (TERMINAL, login->file));
         self->lacks_password = true;
     }
     return NULL;
@@ -189,7 +191,8 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
 
     if (is_new && !options->passwords) {
         setup_draw_password (self->password);
-        fprintf (options->notes, "The password of %s, which is not shown again: %s\n", user, self->password);
+        fprintf (options->notes, "The password of %s, which is not shown again: %s\n", QUOTE (TERMINAL, user),
+                 self->password);
     }
     return self->password;
 }
@@ -230,6 +233,18 @@ static bool s_is_accepted (const setup_options_t *options, const char *text)
     return accept_covers (options->accepted, check);
 }
 
+/* A note can have names from the database. */
+static void s_print_note (FILE *out, const char *heading, const char *text)
+{
+    char *copy = mem_strdup (text), *rest = copy;
+    for (const char *line; (line = strsep (&rest, "\n")) != NULL; heading = "") {
+        char *shown = quote_new (QUOTE_TERMINAL, line);
+        fprintf (out, "%s%s\n", heading, shown);
+        free (shown);
+    }
+    free (copy);
+}
+
 static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 {
     setup_t *self = arg;
@@ -246,8 +261,10 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
     if (kind != TXC_RM_SAY_SQL && concerns_server && !s_is_news (self->options, text))
         return;
 
-    fprintf (kind == TXC_RM_SAY_SQL ? self->options->out : self->options->notes, "%s%s\n",
-             kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
+    if (kind == TXC_RM_SAY_SQL)
+        fprintf (self->options->out, "%s\n", text);
+    else
+        s_print_note (self->options->notes, kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
 }
 
 /* A configuration file has an escape only for "${". */
@@ -394,6 +411,7 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
         return error_set (error, TXC_EVERSION, "the plugin %s cannot set a database up", plugin->name);
 
     txc_rm_setup_t database = self->options->database;
+    database.accepts_plain_text = accept_has (self->options->accepted, LINK_PLAIN_TEXT);
     database.arg = self;
     database.login = s_login;
     database.say = s_say;

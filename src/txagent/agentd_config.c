@@ -14,6 +14,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "core/agent/settings.h"
+#include "dialect/link.h"
 #include "log/log.h"
 #include "net/keyring.h"
 #include "os/secret.h"
@@ -100,6 +101,17 @@ static bool s_is_key_of_plugin (const txc_rm_switch_t *plugin, const char *key)
     return *at != NULL;
 }
 
+static bool s_accepts (const section_t *section, const char *check)
+{
+    char path[128];
+    const char *name;
+    for (size_t i = 0; (name = config_nth (section->config, s_path (section, "accept", path), i)) != NULL;
+         i++)
+        if (strcmp (name, check) == 0)
+            return true;
+    return false;
+}
+
 /* Gives a plugin the value of one of its own keys, or of a common key.  last_resource is "0" or "1".
  * connections has no default here, because without the key the server's limit decides. */
 static const char *s_value (void *arg, const char *key)
@@ -110,6 +122,8 @@ static const char *s_value (void *arg, const char *key)
         return s_int (section, key) ? "1" : "0";
     if (strcmp (key, "connections") == 0 && !s_is_given (section, key))
         return NULL;
+    if (strcmp (key, LINK_PLAIN_TEXT) == 0)
+        return s_accepts (section, key) ? "1" : NULL;
     return config_string (section->config, s_path (section, key, path));
 }
 

@@ -52,6 +52,8 @@ typedef struct ctl_options {
     bool if_needed;                        /* member add, member remove */
     setup_options_t setup;
     const char *script;          /* setup: "schema" or "roles" */
+    const char *grants;          /* setup: tables; init: RM:TABLE,... */
+    const char *plain_text;      /* init: "gates", and names of databases */
     bool no_grants, is_prepared; /* init */
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */

@@ -94,7 +94,7 @@ static ctl_status_t s_report_verified (store_t *store, ctl_verification_t found)
             store->layout.revision);
     if (found.has_other_files) {
         printf (" But a daemon has other files now:\n%s", found.problems);
-        steps_print (&store->description, &store->layout, store->files.directory);
+        steps_print (&store->description, &store->layout, store->installed.verified, store->files.directory);
         return CTL_FOUND;
     }
 
@@ -138,7 +138,7 @@ static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
     if (s_is_taken_back (store))
         puts ("No daemon has that revision, so txctl apply will take it back.");
     else
-        steps_print_changes (&store->description, layout);
+        steps_print_changes (&store->description, layout, store->installed.verified);
     puts ("This is only a plan: nothing was changed. To go on, run txctl apply.");
     return CTL_OK;
 }
@@ -212,7 +212,7 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
         puts ("First do what the lines with \"To do\" say.");
     if (store->has_refused_login)
         puts ("First see to the login that is refused, in the warning above.");
-    steps_print (&store->description, layout, store->files.directory);
+    steps_print (&store->description, layout, store->installed.verified, store->files.directory);
 
     bool needs_attention = store->has_tasks || store->has_refused_login || layout->revision == revision;
     return needs_attention ? CTL_FOUND : CTL_OK;

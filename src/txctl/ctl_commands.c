@@ -49,7 +49,8 @@ const ctl_command_t ctl_commands[] = {
      "describe a new cluster, and write its files",
      "It writes DIRECTORY/cluster.cfg, and runs \"apply\". Each replica's machine gets\n"
      "an agent for each database. To choose the machines, write NAME@HOST,...=URL.\n"
-     "A HOST can have a port: m1:7401, [fd00::1]:7401.\n"
+     "A HOST can have a port: m1:7401, [fd00::1]:7401. The gateways get TLS, and a\n"
+     "database on another machine must have it.\n"
      "Exit status 3: a database needs something first, such as a restart.\n",
      "init cluster --replicas m1,m2,m3 bank=postgres://admin@db1/bank"},
     {"plan", "DIRECTORY", CTL_TOPIC_SETUP, LOCAL, ctl_plan, "asking the daemons and the databases",
@@ -248,7 +249,12 @@ const ctl_option_t ctl_option_rows[] = {
      "a role that may enlist [txcoord_DATABASE]"},
     {"account", 0, "NAME", CTL_TEXT, AT (setup.database.account), "setup",
      "an account that runs the SQL of one key"},
-    {"no-grants", 0, NULL, CTL_FLAG, AT (no_grants), "init", "grant none of the application's tables"},
+    {"grant", 0, "TABLE,...", CTL_LIST, AT (grants), "setup", "grant these tables to --account or --work"},
+    {"grant", 0, "RM:TABLE,...", CTL_LIST, AT (grants), "init",
+     "let the agents use these tables [none]; RM:1\nmeans all present tables; can be repeated"},
+    {"no-grants", 0, NULL, CTL_FLAG, AT (no_grants), "init", "grant no table, as without --grant"},
+    {"plain-text", 0, "gates|RM,...", CTL_LIST, AT (plain_text), "init",
+     "use no TLS for the gateways or these databases"},
     {"kill-procedure", 0, "NAME", CTL_TEXT, AT (setup.database.kill_procedure), "setup",
      "the procedure that ends a session"},
     {"plugins", 0, "DIRECTORY:...", CTL_TEXT, AT (setup.plugins), "setup,init,plan,apply",

@@ -40,6 +40,7 @@ typedef struct ctl_command {
 typedef enum ctl_kind {
     CTL_FLAG,     /* bool */
     CTL_TEXT,     /* const char * */
+    CTL_LIST,     /* const char *; the values of a repeated option, with commas between them */
     CTL_DURATION, /* uint32_t, milliseconds */
     CTL_NUMBER    /* uint64_t */
 } ctl_kind_t;

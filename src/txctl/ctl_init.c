@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/quote.h"
+#include "dialect/link.h"
 #include "plugin/url.h"
 #include "txctl/apply/description.h"
 #include "txctl/ctl.h"
@@ -122,7 +124,12 @@ static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
 
 /* --- databases ----------------------------------------------------------------------------------- */
 
-/* Returns the checks that the option --accept names for this database. */
+static bool s_has_plain_text (const draft_t *self, const char *name)
+{
+    return self->options->plain_text && names_have (self->options->plain_text, name);
+}
+
+/* Returns the checks that the options --accept and --plain-text name for this database. */
 static const char *s_accepted (draft_t *self, const char *database)
 {
     const char *list = self->options->accept ? self->options->accept : "", *checks = "";
@@ -130,6 +137,8 @@ static const char *s_accepted (draft_t *self, const char *database)
     for (const char *word; (word = names_next (&list, &self->region)) != NULL;)
         if (strncmp (word, database, size) == 0 && word[size] == ':')
             checks = names_add (checks, word + size + 1, &self->region);
+    if (s_has_plain_text (self, database) && !names_have (checks, LINK_PLAIN_TEXT))
+        checks = names_add (checks, LINK_PLAIN_TEXT, &self->region);
     return checks;
 }
 
@@ -144,6 +153,51 @@ static bool s_check_accepted (draft_t *self)
             return ctl_refuse (
                 "write each part of --accept as RM:CHECK, with the name of one of the databases");
     }
+    return true;
+}
+
+/* Returns the tables that the option --grant names for this database.  RM: holds until the next one. */
+static const char *s_granted (draft_t *self, const char *database)
+{
+    const char *list = self->options->grants ? self->options->grants : "", *tables = "";
+    bool is_meant = false;
+    for (const char *word; (word = names_next (&list, &self->region)) != NULL;) {
+        const char *colon = strchr (word, ':');
+        if (colon)
+            is_meant =
+                strcmp (region_printf (&self->region, "%.*s", (int) (colon - word), word), database) == 0;
+        if (is_meant)
+            tables = names_add (tables, colon ? colon + 1 : word, &self->region);
+    }
+    return tables;
+}
+
+static bool s_check_grants (draft_t *self)
+{
+    const char *list = self->options->grants;
+    if (!list)
+        return true;
+    if (self->options->no_grants)
+        return ctl_refuse ("give only one of --grant and --no-grants");
+
+    bool is_valid = list[strcspn (list, ":, ")] == ':';
+    for (const char *word; is_valid && (word = names_next (&list, &self->region)) != NULL;) {
+        int size = (int) strcspn (word, ":");
+        if (word[size])
+            is_valid = word[size + 1] &&
+                       names_have (self->databases, region_printf (&self->region, "%.*s", size, word));
+    }
+    return is_valid || ctl_refuse ("write --grant as RM:TABLE,..., with the name of one of the databases");
+}
+
+static bool s_check_plain_text (draft_t *self)
+{
+    const char *list = self->options->plain_text ? self->options->plain_text : "";
+    if (names_have (list, "gates") && names_have (self->databases, "gates"))
+        return ctl_refuse ("--plain-text gates is ambiguous: give the database another name");
+    for (const char *name; (name = names_next (&list, &self->region)) != NULL;)
+        if (strcmp (name, "gates") != 0 && !names_have (self->databases, name))
+            return ctl_refuse ("--plain-text takes the word gates, and the names of the databases");
     return true;
 }
 
@@ -168,9 +222,9 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     const char *server = region_printf (&self->region, "%.*s", (int) url_server_size (url), url);
     bool follows_neighbour = self->server && strcmp (server, self->server) == 0;
     self->server = server;
-    const char *accepted = s_accepted (self, name);
+    const char *accepted = s_accepted (self, name), *tables = s_granted (self, name);
     if (follows_neighbour && word[name_size] != '@' && !self->options->setup.database.work &&
-        !self->options->is_prepared && !*accepted) {
+        !self->options->is_prepared && !*accepted && !*tables) {
         setup_print_line (out, 1, name, url);
         return true;
     }
@@ -179,6 +233,9 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     setup_print_line (out, 2, "url", url);
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
+    if (*tables && !setup_print_line (out, 2, "grant_tables", tables))
+        return ctl_refuse (
+            "in --grant, write quotes and control characters as in a URL, such as %%22 for \"");
     fputs (self->options->is_prepared ? "        prepared = 1\n" : "        password = 1\n", out);
     if (*accepted)
         fputs ("        settings\n", out);
@@ -199,8 +256,8 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
            "every key.\n"
            "# The numbers of keys and passwords are versions: raise one to replace that secret.\n\n",
            out);
-    if (self->options->no_grants)
-        fputs ("grant_tables = 0\n", out);
+    setup_print_line (out, 0, "gate_transport",
+                      s_has_plain_text (self, "gates") ? GATE_PLAIN_TEXT : GATE_TLS);
     if (self->options->kubernetes)
         s_print_kubernetes (self->options, out);
     else if (!s_print_machines (self, out))
@@ -210,7 +267,7 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
     for (int i = 0; i < n; i++)
         if (!s_print_database (self, out, databases[i]))
             return false;
-    if (!s_check_accepted (self))
+    if (!s_check_accepted (self) || !s_check_grants (self) || !s_check_plain_text (self))
         return false;
 
     if (self->n_hosts > 0)
@@ -267,7 +324,10 @@ ctl_status_t ctl_init (const ctl_options_t *options)
     printf (
         "%s/" DESCRIPTION_FILE
         " describes the cluster. Keep this directory safe: it has all secrets, and every change needs it.\n",
-        options->words[0]);
+        QUOTE (TERMINAL, options->words[0]));
+    if (!options->grants && !options->no_grants && !options->is_prepared)
+        puts ("The agents may use none of your tables yet. Name them with grant_tables in a database's "
+              "section there.");
     ctl_setup_note_jobs();
     return ctl_apply (options);
 }

@@ -152,7 +152,7 @@ static ctl_status_t s_replace (replacement_t *self)
     if (status == CTL_OK)
         status = store_advance (store, &self->options);
     if (status == CTL_OK)
-        steps_print (&store->description, &store->layout, store->files.directory);
+        steps_print (&store->description, &store->layout, store->installed.verified, store->files.directory);
     return status;
 }
 

@@ -25,7 +25,7 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     if (rc == TXC_OK)
         return n_tasks > 0 ? CTL_FOUND : CTL_OK;
 
-    fprintf (stderr, "txctl: %s\n", error.text);
+    ctl_refuse ("%s", error.text);
     bool is_in_use = rc == TXC_ENOTREADY || rc == TXC_ELOCKED;
     return rc == TXC_ERM || is_in_use ? CTL_REFUSED : CTL_USAGE;
 }
@@ -57,6 +57,11 @@ ctl_status_t ctl_setup (const ctl_options_t *options)
     setup.database.force = options->force;
     if (options->script && !s_choose_script (options->script, &setup.database))
         return CTL_USAGE;
+    if (options->grants && (options->script || setup.database.remove))
+        return ctl_fail (CTL_USAGE, "--grant does not go with --script or --remove");
+    setup.database.grants_tables = options->grants && strcmp (options->grants, "1") == 0;
+    if (options->grants && !setup.database.grants_tables && strcmp (options->grants, "0") != 0)
+        setup.database.tables = options->grants;
     setup.rm = options->rm;
     setup.accepted = options->accept;
     setup.out = stdout;

@@ -19,12 +19,16 @@
 #include "base/mem.h"
 #include "cli/output.h"
 #include "os/secret.h"
+#include "dialect/link.h"
 #include "dialect/my_url.h"
 #include "plugin/url.h"
 #include "txctl/ctl.h"
+#include "txctl/dump_link.h"
 #include "txctl/files.h"
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
+
+#define S_REQUIRE "&sslmode=require"
 
 /* The client programs of one kind of server. */
 typedef struct maker {
@@ -39,9 +43,11 @@ static const maker_t s_mysql = {"mysqldump", "mysql", "--ssl-mode=VERIFY_IDENTIT
 struct dumper {
     const maker_t *maker;
     bool needs_tls;
+    dump_demand_t demand; /* for pg_dump */
+    bool is_tls_by_rule;  /* only dialect/link.h demands TLS, so a failure needs an explanation */
     char rm[RM_NAME_MAX + 1];
     char path[PATH_MAX];
-    const char *url;
+    char *url;
     my_url_t my;                /* text NULL: the database is a PostgreSQL */
     char *login[ARGUMENTS_MAX]; /* the options with which MariaDB's programs connect, and NULL */
     char password[sizeof "MYSQL_PWD=" + SECRET_MAX]; /* "MYSQL_PWD=...", or "" */
@@ -102,6 +108,8 @@ static bool s_read_mariadb (dumper_t *self)
             *next++ = s_option (keys[i], my_url_value (url, keys[i]));
 
     self->needs_tls = verify || my_url_value (url, "ssl_ca") || my_url_value (url, "ssl_cert");
+    self->is_tls_by_rule = !self->needs_tls && dump_link_to_mariadb_needs_tls (url);
+    self->needs_tls |= self->is_tls_by_rule;
     return s_read_password (self);
 }
 
@@ -113,7 +121,8 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (!word[size] || size > RM_NAME_MAX || !name_is_valid (self->rm))
         return ctl_refuse ("write each database as NAME=URL, with the name that txctl status shows");
 
-    self->url = word + size + 1;
+    self->url = mem_calloc (strlen (word) + sizeof S_REQUIRE, 1);
+    strcpy (self->url, word + size + 1);
     url_t url;
     if (!url_split (self->url, &url) || *url.driver)
         return ctl_refuse ("%s: " URL_SCHEME_REMEDY, self->rm);
@@ -122,7 +131,14 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (url.has_password)
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
                            is_postgresql ? "put it into ~/.pgpass" : "write ?password_file=FILE");
-    return is_postgresql || s_read_mariadb (self);
+    if (!is_postgresql)
+        return s_read_mariadb (self);
+
+    self->demand = dump_link_to_postgresql (url.address);
+    self->is_tls_by_rule = self->demand != DUMP_AS_GIVEN;
+    if (self->demand == DUMP_TLS_IN_URL)
+        strcat (self->url, S_REQUIRE);
+    return true;
 }
 
 dumper_t *dumper_new (const char *word, const char *directory)
@@ -152,13 +168,16 @@ static const char **s_environment (const dumper_t *self)
     while (environ[n])
         n++;
 
-    const char **list = mem_calloc (n + 3, sizeof *list), **next = list;
+    const char **list = mem_calloc (n + 4, sizeof *list), **next = list;
     *next++ = "LC_ALL=C";
     if (*self->password)
         *next++ = self->password;
+    if (self->demand == DUMP_TLS_IN_ENVIRONMENT)
+        *next++ = "PGSSLMODE=require";
 
     for (char **old = environ; *old; old++)
-        if (!s_begins (*old, "LC_ALL=") && !(*self->password && s_begins (*old, "MYSQL_PWD=")))
+        if (!s_begins (*old, "LC_ALL=") && !(*self->password && s_begins (*old, "MYSQL_PWD=")) &&
+            !(self->demand == DUMP_TLS_IN_ENVIRONMENT && s_begins (*old, "PGSSLMODE=")))
             *next++ = *old;
     return list;
 }
@@ -198,6 +217,11 @@ static bool s_collect (const dumper_t *self, pid_t pid, const char *program)
         return ctl_refuse ("%s: cannot wait for %s: %s", self->rm, program, strerror (errno));
     if (WIFEXITED (status) && WEXITSTATUS (status) == CTL_NO_COMMAND)
         return ctl_refuse ("%s: cannot run %s: install it, or add its directory to PATH", self->rm, program);
+    if (status != 0 && self->is_tls_by_rule)
+        return ctl_refuse ("%s: %s has failed. If it could not connect: " LINK_REFUSAL
+                           ". Write the options for TLS "
+                           "into the URL, or choose plain text with sslmode=disable",
+                           self->rm, program);
     return status == 0 || ctl_refuse ("%s: %s has failed", self->rm, program);
 }
 
@@ -230,6 +254,7 @@ void dumper_destroy (dumper_t **self_p, bool keeps)
     for (char **option = self->login; *option; option++)
         free (*option);
 
+    free (self->url);
     free (self->my.text);
     explicit_bzero (self->password, sizeof self->password);
     free (self);

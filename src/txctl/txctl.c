@@ -71,7 +71,7 @@ static int s_row_of (int found)
 }
 
 /* Stores the value of an option in its member of ctl_options_t. */
-static bool s_take_value (const ctl_option_t *option, const char *text, void *member)
+static bool s_take_value (const ctl_option_t *option, const char *text, void *member, region_t *region)
 {
     char *end;
     switch (option->kind) {
@@ -81,6 +81,11 @@ static bool s_take_value (const ctl_option_t *option, const char *text, void *me
     case CTL_TEXT:
         if (*(const char **) member && strcmp (option->name, "accept") == 0)
             return ctl_refuse ("give --accept once, with commas between the names");
+        *(const char **) member = text;
+        return true;
+    case CTL_LIST:
+        if (*(const char **) member)
+            text = region_printf (region, "%s,%s", *(const char **) member, text);
         *(const char **) member = text;
         return true;
     case CTL_DURATION:
@@ -124,7 +129,7 @@ static bool s_parse (s_command_line_t *self, int argc, char **argv)
         int row = s_row_of (found);
         const ctl_option_t *option = &ctl_option_rows[row];
         self->is_given[row] = true;
-        if (!s_take_value (option, optarg, (char *) &self->options + option->offset))
+        if (!s_take_value (option, optarg, (char *) &self->options + option->offset, self->options.region))
             return false;
     }
 

@@ -11,7 +11,8 @@ def differences(heading):
 
 
 def secret_keys(site):
-    return {path.read_text().split()[-1] for path in site.home.glob("cluster/*/*.key")}
+    return {path.read_text().split()[-1] for path in site.home.glob("cluster/*/*.key")
+            if "PRIVATE KEY" not in path.read_text()}
 
 
 def check_revoked(site, secrets):
@@ -43,7 +44,8 @@ def add_and_remove_a_database(site):
 
 def add_and_revoke_a_key(site):
     in_c = "TXCOORD_CONFIG=given/reports/client.cfg txsql -c '@bank_pg SELECT 1'"
-    over_http = [f"curl -sS --fail-with-body http://{gate}/v1/transactions --json '{{\"timeout\": 1}}' "
+    over_http = [f"curl -sS --fail-with-body https://{gate}/v1/transactions --json '{{\"timeout\": 1}}' "
+                 "--cacert given/reports/ca.pem "
                  '-H "Authorization: Bearer $(tail -n 1 given/reports/reports.key)"' for gate in site.scraped]
     site.change(*differences("Add a key"))
     for command in (in_c, *over_http):

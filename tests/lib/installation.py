@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 import network
+from certificates import key_for, make_certificate
 from databases import MariaDb, Postgres
 from day import PROGRAMS, Callers
 from network import HUB
@@ -26,6 +27,7 @@ from processes import Process, poll
 
 PASSWORD = "Adm1n-secret"
 PATIENCE = 240
+GRANTS = "--grant bank_pg:acct --grant bank_my:acct"  # for txctl init
 TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 0' "
             "-c '@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 0' -c '\\commit'")
 
@@ -54,7 +56,8 @@ def install_programs(prefix):
     for name in ("txcoord", "txagent", "txgate", "txctl", "txsql"):
         shutil.copy(next(filter(os.path.exists, (f"src/{name}/.libs/{name}", f"src/{name}/{name}"))), f"{prefix}/bin")
     shutil.copy("src/libtxcoord/.libs/libtxcoord.so.3", f"{prefix}/lib")
-    for name in ("pgsql", "mysql"):
+    shutil.copy("src/txcoord-dev/txcoord-dev", f"{prefix}/bin")
+    for name in ("pgsql", "mysql", "http"):
         shutil.copy(f"plugins/{name}/.libs/txc_rm_{name}.so", f"{prefix}/lib/txcoord/plugins")
 
 
@@ -65,6 +68,8 @@ class Installation(contextlib.ExitStack):
     scraped = ()  # HOST:PORT of each txgate
 
     mariadb_options = ()
+    has_tls = True  # of the databases; the programs trust their certificate as they would a public one
+    postgres_method = "scram-sha-256"
 
     def start(self, hosts):
         if lacking := network.missing():
@@ -87,9 +92,12 @@ class Installation(contextlib.ExitStack):
         table = ("CREATE TABLE acct (id int PRIMARY KEY, bal int); INSERT INTO acct VALUES " +
                  ", ".join(f"({account}, 0)" for account in range(10)))
         self.postgres = Postgres(f"{self.folder}/pg", ["listen_addresses=*", "max_connections=100"])
-        Path(self.postgres.data, "pg_hba.conf").write_text("local all all trust\nhost all all all scram-sha-256\n")
+        Path(self.postgres.data, "pg_hba.conf").write_text(
+            f"local all all trust\nhost all all all {self.postgres_method}\n")
         self.mariadb = MariaDb(f"{self.folder}/my", ["--skip-networking=0", "--bind-address=*", "--skip-name-resolve",
                                                      "--max-connections=151", *self.mariadb_options])
+        if self.has_tls:
+            self._give_databases_tls()
         for server in (self.postgres, self.mariadb):
             self.callback(server.stop)
             with self.network.entered(HUB):
@@ -100,6 +108,13 @@ class Installation(contextlib.ExitStack):
             self.postgres.psql("-c", table, database=database)
         self.mariadb.sql(f"CREATE DATABASE bank; USE bank; {table}; CREATE USER root@'%' IDENTIFIED BY '{PASSWORD}';"
                          "GRANT ALL ON *.* TO root@'%' WITH GRANT OPTION", database=None)
+
+    def _give_databases_tls(self):
+        certificate, key = make_certificate(self.folder, self.network.address(HUB), "fd77::254")
+        self.variables["SSL_CERT_FILE"] = str(certificate)
+        self.postgres.settings += ["ssl=on", f"ssl_cert_file={certificate}",
+                                   f"ssl_key_file={key_for(self.postgres, key)}"]
+        self.mariadb.options += [f"--ssl-cert={certificate}", f"--ssl-key={key_for(self.mariadb, key)}"]
 
     def environment(self):
         return self.variables
@@ -204,7 +219,8 @@ class Installation(contextlib.ExitStack):
         (self.folder / "prometheus.yml").write_text(json.dumps({
             "global": {"scrape_interval": "10s", "evaluation_interval": "5s"},
             "rule_files": [f"{TOP}/contrib/monitoring/alerts.yml"],
-            "scrape_configs": [{"job_name": "txcoord", "static_configs": [{"targets": self.scraped}]}]}))
+            "scrape_configs": [{"job_name": "txcoord", "scheme": "https", "static_configs": [{"targets": self.scraped}],
+                                "tls_config": {"ca_file": f"{self.home}/cluster/console/ca.pem"}}]}))
         self.prometheus = Process([*self.prefix, "prometheus", f"--config.file={self.folder}/prometheus.yml",
                                    f"--storage.tsdb.path={self.folder}/series"], self.folder / "prometheus.log")
         self.callback(self.prometheus.kill)
@@ -234,7 +250,8 @@ class Load(contextlib.ExitStack):
         files = self.site.home / "given/application"
         endpoints = re.search(r"coordinator = (.*)", (files / "client.cfg").read_text())[1]
         start = [*self.site.prefix, "env", f"TXCOORD={endpoints}", f"TXCOORD_KEY={files}/application.key",
-                 f"TXCOORD_KEYRING={files}/keyring", f"TXGATES={' '.join(self.site.gates)}", "PAUSE_MS=50"]
+                 f"TXCOORD_KEYRING={files}/keyring", f"TXGATES={' '.join(self.site.gates)}", "PAUSE_MS=50",
+                 f"SSL_CERT_FILE={files}/ca.pem"]
         for command, accounts in (([os.path.abspath(f"{PROGRAMS}/callers"), "agents"], (1, 2, 3)),
                                   ([sys.executable, "-I", f"{TOP}/{PROGRAMS}/http_callers.py"], (4, 5))):
             self.programs.append(self.running.enter_context(Callers(self.site, [*start, *command], accounts)))

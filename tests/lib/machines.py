@@ -9,7 +9,7 @@ import glob
 import shutil
 import subprocess
 
-from installation import Installation, blocks, lines
+from installation import GRANTS, Installation, blocks, lines
 from paths import TOP
 from processes import Process, poll
 
@@ -37,8 +37,9 @@ def child_of(process):
 
 class Machines(Installation):
     scraped = ("10.77.0.2:7480", "10.77.0.3:7480")
-    gates = tuple(f"http://{gate}" for gate in scraped)
-    remote_variables = 'PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" TXCOORD_CONFIG=/etc/txcoord/client.cfg'
+    gates = tuple(f"https://{gate}" for gate in scraped)
+    remote_variables = ('PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" SSL_CERT_FILE="$SSL_CERT_FILE" '
+                        'TXCOORD_CONFIG=/etc/txcoord/client.cfg')
 
     def start(self, hosts=3):
         super().start(hosts)
@@ -79,6 +80,6 @@ class Machines(Installation):
             if command.startswith("export "):
                 self.variables["TXCOORD_CONFIG"] = self.must(f"{command}; printf %s $TXCOORD_CONFIG")
                 self.await_health()
-            said[command] = self.must(command)
+            said[command] = self.must(command.replace("txctl init", f"txctl init {GRANTS}"))
         self.give("application")
         return said

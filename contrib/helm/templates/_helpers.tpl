@@ -9,6 +9,13 @@
 {{- end }}
 {{- end }}
 
+{{/* Is the scheme of txgate's URLs. Fails if the values come from a txctl that has not asked for the choice. */}}
+{{- define "txcoord.scheme" -}}
+{{- if or .Values.gate.tlsSecret (eq (.Values.cluster.gateTransport | default "") "tls") }}https
+{{- else if .Values.cluster.gateTransport }}http
+{{- else }}{{ fail "txgate needs TLS, or the choice of plain text: run txctl apply, and take its steps" }}{{ end }}
+{{- end }}
+
 {{/* The next three templates take a dict: root (the chart's context), and component unless it is about all pods. */}}
 {{- define "txcoord.selector" -}}
 app.kubernetes.io/name: txcoord
@@ -73,7 +80,7 @@ readinessProbe:
 {{- define "txcoord.gate" -}}
 {{- $service := printf "%s-http" .Values.cluster.name }}
 {{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.cluster.domain }}
-{{- $scheme := empty .Values.gate.tlsSecret | ternary "http" "https" -}}
+{{- $scheme := include "txcoord.scheme" . -}}
 command:
   - txgate
   - --listen=*:7480
@@ -83,9 +90,15 @@ command:
   - --host={{ $service }}.{{ .Release.Namespace }}
   - --host={{ $service }}.{{ .Release.Namespace }}.svc
   - --host={{ $service }}.{{ $domain }}
+  {{- range splitList "," (.Values.cluster.gateNames | default "") | compact }}
+  - {{ printf "--host=%s" . | quote }}
+  {{- end }}
   {{- if .Values.gate.tlsSecret }}
   - --tls-cert=/run/tls/tls.crt
   - --tls-key=/run/tls/tls.key
+  {{- else if eq $scheme "https" }}
+  - --tls-cert=/etc/txcoord/$(POD_NAME)-tls.pem
+  - --tls-key=/etc/txcoord/$(POD_NAME)-tls.key
   {{- end }}
   {{- range .Values.gate.options }}
   - {{ quote . }}

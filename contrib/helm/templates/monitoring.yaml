@@ -15,9 +15,11 @@ spec:
   podMetricsEndpoints:
     - port: txcoord
       path: /metrics
-      {{- if .Values.gate.tlsSecret }}
+      {{- if eq (include "txcoord.scheme" .) "https" }}
+      {{- $authority := dict "configMap" (dict "name" .Values.cluster.name "key" "ca.pem") }}
+      {{- $own := dict "ca" $authority "serverName" (printf "%s-http" .Values.cluster.name) }}
       scheme: https
-      tlsConfig: {{- toYaml .Values.monitoring.tlsConfig | nindent 8 }}
+      tlsConfig: {{- empty .Values.gate.tlsSecret | ternary $own .Values.monitoring.tlsConfig | toYaml | nindent 8 }}
       {{- end }}
 {{- end }}
 {{- with .Values.monitoring.rules }}

@@ -100,6 +100,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             {{- if $isGate }}
             - {name: TXCOORD_KEY, value: /etc/txcoord/$(POD_NAME).key}
+            {{- if eq (include "txcoord.scheme" $) "http" }}
+            - {name: TXCOORD_PLAIN_TEXT, value: "1"}
+            {{- end }}
             {{- end }}
             {{- with $values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           volumeMounts:

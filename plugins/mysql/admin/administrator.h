@@ -95,6 +95,14 @@ void administrator_grant_object (administrator_t *self, const char *name, bool i
 /* Grants all other rights. */
 void administrator_grant (administrator_t *self);
 
+/* --- tables.c --- */
+
+/* Fails if the request names a table that the application lacks.  It changes nothing. */
+void administrator_check_tables (administrator_t *self);
+
+/* Grants the application's tables that the request names. */
+void administrator_grant_tables (administrator_t *self);
+
 /* --- remove.c --- */
 
 /* Undoes the setup. */

@@ -432,8 +432,8 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 
     findings_connections (&findings, max_connections, n_agents);
-    findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->tls.verify,
-                  "set ssl_ca and ssl_verify = 1");
+    findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, my_tls_verifies (conn->my),
+                  conn->rm->tls.accepts_plain_text, "set ssl_ca and ssl_verify = 1");
     s_examine_replication (&replication, &findings);
     s_examine_readers (&replication, &findings);
     return TXC_RM_OK;

@@ -27,15 +27,6 @@ static const char s_writers[] =
     "SELECT GROUP_CONCAT(DISTINCT GRANTEE SEPARATOR ', ') FROM information_schema.SCHEMA_PRIVILEGES"
     " WHERE DATABASE() LIKE TABLE_SCHEMA AND PRIVILEGE_TYPE IN ('INSERT', 'UPDATE', 'DELETE')"
     " AND REPLACE(GRANTEE, '''', '') <> CURRENT_USER()";
-
-/* Lists the privileges for the application's tables, sequences, views and routines. */
-static const char s_privileges[] =
-    "SELECT CONCAT('SELECT, INSERT, UPDATE, DELETE ON `', REPLACE(TABLE_NAME, '`', '``'), '`')"
-    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE <> 'TEMPORARY'"
-    " AND TABLE_NAME NOT IN " MY_TABLES
-    " UNION ALL"
-    " SELECT CONCAT('EXECUTE ON ', ROUTINE_TYPE, ' `', REPLACE(ROUTINE_NAME, '`', '``'), '`')"
-    " FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()";
 /* clang-format on */
 
 #define S_IS_ACCOUNT "CAST(" SQL_ACCOUNT " AS BINARY) = %s"
@@ -55,7 +46,7 @@ static void s_quote_pattern (administrator_t *self, char sql[ACCOUNT_QUOTED_SIZE
     }
     *to = '\0';
 
-    account_quote (sql, pattern, '`');
+    quote_write (QUOTE_MY_NAME, pattern, sql, ACCOUNT_QUOTED_SIZE);
 }
 
 enum { S_RIGHT_SIZE = ACCOUNT_QUOTED_SIZE + 128 };
@@ -67,7 +58,7 @@ static void s_spell (administrator_t *self, const my_right_t *right, char sql[S_
     if (right->level == MY_ON_DATABASE)
         s_quote_pattern (self, database);
     else if (right->level == MY_ON_TABLE)
-        account_quote (database, self->database, '`');
+        quote_write (QUOTE_MY_NAME, self->database, database, sizeof database);
     else if (right->level == MY_ON_PROCEDURE)
         snprintf (database, sizeof database, "PROCEDURE %s", self->schema);
     else if (right->level == MY_ON_VIEW || right->level == MY_ON_OWN_TABLE)
@@ -305,24 +296,10 @@ static void s_grant_ending (administrator_t *self, const account_t *recovery)
 
 /* --- the application's tables and accounts ---------------------------------------------------- */
 
-/* my_query has read all rows before it calls this function. */
-static void s_privilege_row (void *arg, char **values, const unsigned long *sizes)
-{
-    administrator_t *self = arg;
-    const char *work = self->accounts.chosen[ACCOUNT_WORK]->sql;
-    (void) sizes;
-    administrator_say (self, TXC_RM_SAY_NOTE, "Running: GRANT %s TO %s;", values[0], work);
-    administrator_change (self, "GRANT %s TO %s", values[0], work);
-}
-
 /* Only a grant on the whole database covers later tables.  It includes txcoord's own, so only txcoord dev
  * uses it.  The examples of that command also enlist with the work account. */
-static void s_grant_tables (administrator_t *self, const account_t *work)
+static void s_grant_everything (administrator_t *self, const account_t *work)
 {
-    if (!self->request->is_development) {
-        administrator_each (self, "*t", s_privilege_row, "%s", s_privileges);
-        return;
-    }
     s_grant (
         self, work,
         &(my_right_t){FOR_WORK, "SELECT, INSERT, UPDATE, DELETE, EXECUTE", MY_ON_DATABASE, .object = "*"});
@@ -332,7 +309,7 @@ static void s_grant_tables (administrator_t *self, const account_t *work)
 static void s_tell_grants (const administrator_t *self)
 {
     account_t *const *chosen = self->accounts.chosen;
-    const account_t *runner = chosen[ACCOUNT_KEY] ? chosen[ACCOUNT_KEY] : chosen[ACCOUNT_WORK];
+    const account_t *runner = accounts_runner (&self->accounts);
     const char *group = chosen[ACCOUNT_GROUP]->sql;
     if (self->is_mariadb)
         administrator_say (
@@ -356,14 +333,36 @@ static void s_tell_grants (const administrator_t *self)
         administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_NO_WORK);
 }
 
+/* information_schema writes an account as 'NAME'@'HOST', without any escapes.  A role has no host. */
+static literal_t s_grantee (const char *grantee)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    size_t size = strlen (grantee);
+    snprintf (name, sizeof name, "%.*s", size > 2 ? (int) size - 2 : 0, size > 2 ? grantee + 1 : "");
+    char *host = strrchr (name, '@');
+    if (host && host > name && host[-1] == '\'' && host[1] == '\'') {
+        host[-1] = '\0';
+        host += 2;
+    } else
+        host = NULL;
+
+    literal_t account;
+    bool has_host = host && *host;
+    snprintf (account.sql, sizeof account.sql, "%s%s%s", QUOTE (MY_NAME, name), has_host ? "@" : "",
+              has_host ? QUOTE (MY_NAME, host) : "");
+    return account;
+}
+
 static void s_replacer_row (void *arg, char **values, const unsigned long *sizes)
 {
+    literal_t grantee = s_grantee (values[0]);
+    const char *account = QUOTE (TERMINAL, grantee.sql);
     (void) sizes;
     administrator_say (
         arg, TXC_RM_SAY_TASK,
         "%s can take the administrator's privileges through the procedures of the markers. Run: REVOKE "
-        "CREATE ROUTINE, CREATE VIEW ON `%s`.* FROM %s",
-        values[0], values[1], values[0]);
+        "CREATE ROUTINE, CREATE VIEW ON %s.* FROM %s",
+        account, QUOTE (TERMINAL, QUOTE (MY_NAME, values[1])), account);
 }
 
 static void s_tell_definer (administrator_t *self)
@@ -388,7 +387,7 @@ static void s_tell_writers (administrator_t *self)
         administrator_say (self, TXC_RM_SAY_NOTE,
                            "These accounts may write all tables of the database, also those of txcoord, and "
                            "so can make outcomes wrong: %s. If you do not trust one, grant it single tables.",
-                           accounts);
+                           QUOTE (TERMINAL, accounts));
 }
 
 void administrator_grant (administrator_t *self)
@@ -403,8 +402,10 @@ void administrator_grant (administrator_t *self)
     s_grant_ending (self, self->accounts.chosen[ACCOUNT_RECOVERY]);
     s_make_views (self);
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
-    if (self->request->grants_tables && account_is_arriving (work))
-        s_grant_tables (self, work);
+    if (!self->request->is_development)
+        administrator_grant_tables (self);
+    else if (account_is_arriving (work))
+        s_grant_everything (self, work);
 
     s_tell_definer (self);
     s_tell_writers (self);

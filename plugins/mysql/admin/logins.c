@@ -43,7 +43,7 @@ static void s_account_row (void *arg, char **values, const unsigned long *sizes)
 
 void administrator_read_accounts (administrator_t *self)
 {
-    self->accounts.quote = '`';
+    self->accounts.quoting = QUOTE_MY_NAME;
     administrator_each (
         self, "*ttti", s_account_row,
         "SELECT User, Host, IFNULL(kind, ''), is_here IS TRUE"
@@ -67,16 +67,11 @@ static void s_make_labels (administrator_t *self)
 
 /* --- accounts --------------------------------------------------------------------------------- */
 
-/* Prints a text as a constant.  The printed SQL sets a sql_mode in which a backslash escapes. */
 static void s_append_constant (buffer_t *sql, const char *text)
 {
-    my_append_text (sql, "'");
-    for (const char *at = text; *at; at++) {
-        if (*at == '\'' || *at == '\\')
-            buffer_add (sql, at, 1);
-        buffer_add (sql, at, 1);
-    }
-    my_append_text (sql, "'");
+    char *constant = quote_new (QUOTE_MY_STRING, text);
+    my_append_text (sql, constant);
+    free (constant);
 }
 
 /* Appends a condition that is true if the account exists, and an earlier run has created it. */

@@ -251,7 +251,7 @@ static const char *s_may_have_temporary_tables (const administrator_t *self)
 static void s_fill (const administrator_t *self, buffer_t *filled, const char *text)
 {
     char database[ACCOUNT_QUOTED_SIZE], secret[2 * S_SECRET_SIZE + 1];
-    account_quote (database, self->database, '`');
+    quote_write (QUOTE_MY_NAME, self->database, database, sizeof database);
     literal_t name = administrator_literal (self->database);
 
     const struct {
@@ -489,6 +489,8 @@ static void s_tell_settings (administrator_t *self)
     for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
         if (my_url_value (&self->url, shared[i]))
             request->setting (request->arg, shared[i], my_url_value (&self->url, shared[i]));
+    if (my_url_value (&self->url, "sslmode") && !request->accepts_plain_text)
+        request->setting (request->arg, "accept", LINK_PLAIN_TEXT);
 
     if (self->accounts.chosen[ACCOUNT_WORK])
         request->setting (request->arg, "user", self->accounts.chosen[ACCOUNT_WORK]->name);
@@ -511,7 +513,7 @@ static void s_begin (administrator_t *self)
 {
     static const char mode[] = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'";
     char database[ACCOUNT_QUOTED_SIZE];
-    account_quote (database, self->database, '`');
+    quote_write (QUOTE_MY_NAME, self->database, database, sizeof database);
 
     if (administrator_is_online (self))
         my_run (self->conn, self->error, "%s", mode);
@@ -555,6 +557,7 @@ static void s_set_up (administrator_t *self)
     if (self->request->script && !s_server_draws (self))
         s_print_secret_guard (self);
     s_refuse_branches_without_rows (self);
+    administrator_check_tables (self);
     administrator_make_logins (self);
     if (administrator_failed (self))
         return;
@@ -606,6 +609,8 @@ static void s_run (administrator_t *self)
 static const char *s_config (void *arg, const char *key)
 {
     administrator_t *self = arg;
+    if (strcmp (key, LINK_PLAIN_TEXT) == 0)
+        return self->request->accepts_plain_text ? "1" : my_url_value (&self->url, "sslmode");
     return strcmp (key, "recovery_user") == 0 ? "unused" : my_url_value (&self->url, key);
 }
 

@@ -237,14 +237,6 @@ static bool s_check_not_skipped (const txc_rm_conn_t *conn, my_kind_t kind, cons
     return false;
 }
 
-/* The server gives the same error for a name that does not exist. */
-static void s_explain_denial (txc_rm_error_t *error)
-{
-    txc_rm_error_t cause = *error;
-    snprintf (error->text, sizeof error->text,
-              "%.160s; if it exists, an administrator must grant it to this account", cause.text);
-}
-
 /* True if the statement has failed in a way that a rollback to a savepoint undoes. */
 static bool s_is_ordinary_failure (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome)
 {
@@ -274,8 +266,6 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
     /* The next client could read this id with LAST_INSERT_ID(), and the server does not report it. */
     if (mysql_insert_id (conn->my) != 0)
         my_note_dirt (conn, MY_MAYBE_DIRTY);
-    if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
-        s_explain_denial (error);
 
     bool good = outcome->rc == 0 && !outcome->refused;
     if (good && kind == MY_CALLS) {
@@ -381,6 +371,8 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
                                : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
 
     my_session_note (conn, statement, verdict.kind);
+    if (outcome.rc > 0)
+        my_explain_denial (conn, statement->sql, error);
     txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, sink->check, error);
     if (status != TXC_RM_OK)
         return status;
@@ -532,6 +524,8 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
         if (rc == S_WRONG_ARGUMENTS)
             s_explain_arguments (conn, statement, error);
         my_outcome_t outcome = rc == 0 ? my_result_chained (conn, statement, s_sink (work)) : s_failed (rc);
+        if (outcome.rc > 0)
+            my_explain_denial (conn, statement->sql, error);
         txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, s_sink (work)->check, error);
         if (status != TXC_RM_OK)
             return rc == 0 ? s_skip_rest (conn, chain, i, steps, error) : status;
@@ -585,6 +579,8 @@ static txc_rm_status_t s_vet (txc_rm_conn_t *conn, const txc_rm_statement_t *sta
     my_outcome_t outcome = rc == 0 ? my_vet (conn, &target, error) : s_failed (rc);
     if (outcome.rc == 0 && !outcome.refused)
         return TXC_RM_OK;
+    if (outcome.rc > 0)
+        my_explain_denial (conn, statement->sql, error);
     return s_after_statement (conn, MY_WRITES, &outcome, NULL, error);
 }
 

@@ -123,4 +123,9 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
 txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
                         txc_rm_error_t *error);
 
+/* --- denial.c --- */
+
+/* If the error says that this statement lacks a privilege, adds the GRANT to it. */
+void my_explain_denial (const txc_rm_conn_t *conn, const char *sql, txc_rm_error_t *error);
+
 #endif

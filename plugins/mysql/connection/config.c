@@ -46,6 +46,8 @@ static bool s_read_tls (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_r
     const number_key_t keys[] = {{"ssl_verify", UNIT_NONE, 0, 1, &verify}, {0}};
     bool good = numbers_read (keys, config, arg, error);
     rm->tls.verify = verify != 0;
+    rm->tls.accepts_unverified = verify == 0 && config (arg, "ssl_verify");
+    rm->tls.accepts_plain_text = config (arg, LINK_PLAIN_TEXT) != NULL;
     return good;
 }
 

@@ -279,6 +279,13 @@ static MYSQL *s_log_in (txc_rm_t *rm, txc_rm_account_t account, const char *pass
 
     if (why)
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", why);
+    else if (!good && my_tls_is_missing (&tls, my))
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                 "cannot connect: %.80s; " LINK_REFUSAL
+                 ": give its authority as ssl_ca, or choose ssl_verify=0, or "
+                 "plain text with %s",
+                 mysql_error (my),
+                 rm->is_administrator ? "sslmode=disable in the URL" : "accept = " LINK_PLAIN_TEXT);
     else if (!good)
         s_explain_no_connection (rm, my, account, error);
     if (why || !good || !s_check_option_file (rm, my, error)) {
@@ -412,11 +419,12 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = s_server_run (conn, error);
 
-    char database[256] = "";
+    if (rc == 0 && conn->account != TXC_RM_RECOVERY)
+        rc = my_value (conn, "SELECT CURRENT_USER()", conn->user, sizeof conn->user, error);
     if (rc == 0)
-        rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
-    my_name_locks (conn, database);
-    my_name_schema (conn->schema, database);
+        rc = my_value (conn, "SELECT DATABASE()", conn->database, sizeof conn->database, error);
+    my_name_locks (conn, conn->database);
+    my_name_schema (conn->schema, conn->database);
     if (rc != 0 || conn->mariadb)
         return rc;
 

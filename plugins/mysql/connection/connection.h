@@ -244,6 +244,8 @@ struct txc_rm_conn {
     uint64_t server_start; /* when the server was started, by its own clock */
     uint64_t server_run;   /* identifies the server and this start; other runs use the same ids of sessions */
     bool mariadb;          /* false: the server is MySQL */
+    char database[256];
+    char user[400];              /* NAME@HOST, as in the grants; "" for the recovery account */
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     uint32_t schema_version;     /* as it was last read; 0: it is not known */
     my_live_t live;

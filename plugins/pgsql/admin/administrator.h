@@ -65,6 +65,9 @@ typedef struct earlier {
 earlier_t administrator_read_earlier (administrator_t *self);
 void administrator_grant (administrator_t *self, const earlier_t *earlier);
 
+/* Grants the application's tables that the request names (tables.c). */
+void administrator_grant_tables (administrator_t *self, const earlier_t *earlier);
+
 /* Undoes the setup, in the open transaction (remove.c). */
 void administrator_remove (administrator_t *self);
 

@@ -60,15 +60,15 @@ static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresu
             "PostgreSQL; or use this database as the last resource (last_resource = 1)");
     if (conn->account == TXC_RM_RECOVERY && pg_is_true (settings, S_READ_ONLY))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "default_transaction_read_only is on for the recovery role: run ALTER ROLE \"%s\" "
+                        "default_transaction_read_only is on for the recovery role: run ALTER ROLE %s "
                         "SET default_transaction_read_only = off",
-                        conn->user);
+                        QUOTE (PG_NAME, conn->user));
 
     if (pg_is_true (settings, S_NO_SYNC_COMMIT))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "synchronous_commit is off, so a commit could be lost: run ALTER ROLE \"%s\" SET "
+                        "synchronous_commit is off, so a commit could be lost: run ALTER ROLE %s SET "
                         "synchronous_commit = on",
-                        conn->user);
+                        QUOTE (PG_NAME, conn->user));
     return TXC_RM_OK;
 }
 
@@ -83,14 +83,14 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
     if (!pg_is_true (settings, S_RECOVERY_IS_MEMBER))
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
-            "the recovery role could not finish the branches of the work role: run GRANT \"%s\" TO \"%s\"",
-            work->user, rm->recovery_user);
+            "the recovery role could not finish the branches of the work role: run GRANT %s TO %s",
+            QUOTE (PG_NAME, work->user), QUOTE (PG_NAME, rm->recovery_user));
     if (!pg_is_true (settings, S_MAY_MARK))
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "txcoord.mark or another function is missing, as after an upgrade, or is not granted: run "
             "txctl setup in this database with --%s %s",
-            work->account == TXC_RM_WORK ? "work" : "account", work->user);
+            work->account == TXC_RM_WORK ? "work" : "account", QUOTE (SHELL, work->user));
     return TXC_RM_OK;
 }
 
@@ -100,9 +100,9 @@ static void s_examine_freeze (const txc_rm_conn_t *work, const PGresult *setting
     snprintf (fine, sizeof fine, "role \"%s\" obeys default_transaction_read_only", work->user);
     snprintf (wrong, sizeof wrong, "role \"%s\" has its own default_transaction_read_only = off", work->user);
     snprintf (remedy, sizeof remedy,
-              "ALTER ROLE \"%s\" RESET default_transaction_read_only; also remove the setting IN DATABASE, "
+              "ALTER ROLE %s RESET default_transaction_read_only; also remove the setting IN DATABASE, "
               "and from conninfo",
-              work->user);
+              QUOTE (PG_NAME, work->user));
 
     findings_judge (
         findings, pg_is_true (settings, S_IGNORES_FREEZE), fine,
@@ -234,9 +234,9 @@ static txc_rm_status_t s_check_table_rights (txc_rm_conn_t *conn, txc_rm_error_t
         const pg_right_t *right = &pg_rights[i];
         if (strcmp (right->type, "TABLE") == 0 && *PQgetvalue (held, i, PG_RIGHT_IS_HELD) != 't')
             status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                              "the recovery role lacks a right: run GRANT %s ON %s TO \"%s\"; txctl setup "
+                              "the recovery role lacks a right: run GRANT %s ON %s TO %s; txctl setup "
                               "lists all that are missing",
-                              right->privileges, right->object, user);
+                              right->privileges, right->object, QUOTE (PG_NAME, user));
     }
 
     PQclear (held);

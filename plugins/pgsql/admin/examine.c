@@ -144,7 +144,7 @@ static void s_examine_tls (const txc_rm_conn_t *conn, const findings_t *findings
     PQconninfoFree (options);
 
     findings_tls (findings, conn->wire, is_gss || PQsslInUse (conn->pg), is_verified,
-                  "add sslmode=verify-full and sslrootcert to conninfo");
+                  conn->rm->accepts_plain_text, "add sslmode=verify-full and sslrootcert to conninfo");
 }
 
 /* --- standbys ------------------------------------------------------------------------------- */

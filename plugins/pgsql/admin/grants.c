@@ -74,13 +74,13 @@ static void s_tell_missing (administrator_t *self, const char *what, bool is_mem
         administrator_say (self, TXC_RM_SAY_NOTE, "Without the next grant, %s:\n    GRANT %s TO %s;", loss,
                            what, grantee);
     else
-        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, what, grantee);
+        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, QUOTE (TERMINAL, what), grantee);
 }
 
 static void s_grant_rights (administrator_t *self, const account_t *role, const earlier_t *earlier)
 {
     char database[ACCOUNT_QUOTED_SIZE], what[ACCOUNT_QUOTED_SIZE + 64];
-    account_quote (database, self->database, '"');
+    quote_write (QUOTE_PG_NAME, self->database, database, sizeof database);
 
     PGresult *held = role->state == ACCOUNT_NEW ? NULL : s_read_rights (self, role->name);
     for (int i = 0; i < PG_RIGHTS; i++) {
@@ -163,62 +163,17 @@ static void s_tell_excess (administrator_t *self)
     PGresult *excess = administrator_query (self, PG_EXCESS_SHAPE, pg_excess_sql, 1, &recovery);
     for (int row = 0; row < PQntuples (excess); row++)
         administrator_say (self, TXC_RM_SAY_NOTE, "Warning: %s. Unless you want that, run:\n    %s;",
-                           PQgetvalue (excess, row, 1), PQgetvalue (excess, row, 0));
+                           QUOTE (TERMINAL, PQgetvalue (excess, row, 1)),
+                           QUOTE (TERMINAL, PQgetvalue (excess, row, 0)));
     PQclear (excess);
 }
 
-/* --- the application's tables and roles ------------------------------------------------------- */
-
-/* clang-format off */
-/* Lists the statements that let the role $1 use the schema public, each with whether the administrator may run it.
- * Partitions and other children are left out, because the row security of their parent does not hold for them.
- * If $2 is true, the statements also cover the tables that the present owners create later. */
-static const char s_table_grants[] =
-    "WITH relations AS (SELECT c.oid, relowner, relkind FROM pg_class c"
-    "     WHERE relnamespace = to_regnamespace('public') AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')"
-    "     AND c.oid NOT IN (SELECT inhrelid FROM pg_inherits)"
-    "     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')),"
-    " creators (owner) AS (SELECT relowner FROM relations"
-    "     UNION SELECT datdba FROM pg_database WHERE datname = current_database()"
-    "     UNION SELECT oid FROM pg_roles WHERE rolname = current_user),"
-    " grants (sql, owner) AS ("
-    "  SELECT 'GRANT USAGE ON SCHEMA public', nspowner FROM pg_namespace"
-    "  WHERE nspname = 'public' AND NOT has_schema_privilege('public', oid, 'USAGE')"
-    "  UNION ALL"
-    "  SELECT format('GRANT %s %s', CASE relkind WHEN 'S' THEN 'USAGE, SELECT ON SEQUENCE'"
-    "                               ELSE 'SELECT, INSERT, UPDATE, DELETE ON' END, oid::regclass), relowner"
-    "  FROM relations"
-    "  UNION ALL"
-    "  SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA public GRANT %s', owner::regrole, what), owner"
-    "  FROM creators, unnest(ARRAY['SELECT, INSERT, UPDATE, DELETE ON TABLES', 'USAGE, SELECT ON SEQUENCES']) what"
-    "  WHERE $2::bool AND pg_has_role(owner, 'USAGE') AND to_regnamespace('public') IS NOT NULL)"
-    " SELECT format('%s TO %I', sql, $1::text), pg_has_role(owner, 'USAGE') FROM grants ORDER BY sql";
-/* clang-format on */
-
-static void s_grant_tables (administrator_t *self, const account_t *work)
-{
-    const char *params[] = {work->name, self->request->is_development ? "true" : "false"};
-    PGresult *grants = administrator_query (self, "*tB", s_table_grants, 2, params);
-
-    for (int row = 0; row < PQntuples (grants); row++) {
-        const char *sql = PQgetvalue (grants, row, 0);
-        if (s_is_true (grants, row, 1)) {
-            administrator_say (self, TXC_RM_SAY_NOTE, "Running: %s;", sql);
-            administrator_change (self, "%s", sql);
-        } else
-            administrator_say (self, TXC_RM_SAY_TASK,
-                               "if transactions use this object, its owner must run: %s;", sql);
-    }
-    PQclear (grants);
-
-    if (self->request->is_development)
-        administrator_change (self, "GRANT %s TO SESSION_USER", self->accounts.chosen[ACCOUNT_GROUP]->sql);
-}
+/* --- the application's roles ------------------------------------------------------------------ */
 
 static void s_tell_grants (const administrator_t *self)
 {
     account_t *const *chosen = self->accounts.chosen;
-    const account_t *runner = chosen[ACCOUNT_KEY] ? chosen[ACCOUNT_KEY] : chosen[ACCOUNT_WORK];
+    const account_t *runner = accounts_runner (&self->accounts);
     administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_GRANT_GROUP "\n    GRANT %s TO your_application;",
                        chosen[ACCOUNT_GROUP]->sql);
 
@@ -242,9 +197,9 @@ void administrator_grant (administrator_t *self, const earlier_t *earlier)
             s_grant_memberships (self, role);
     }
 
-    const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
-    if (self->request->grants_tables && (account_is_arriving (work) || !earlier->has_schema))
-        s_grant_tables (self, work);
+    administrator_grant_tables (self, earlier);
+    if (self->request->is_development)
+        administrator_change (self, "GRANT %s TO SESSION_USER", self->accounts.chosen[ACCOUNT_GROUP]->sql);
 
     s_tell_missing_public (self);
     s_tell_excess (self);

@@ -64,31 +64,25 @@ void administrator_label (administrator_t *self, const char *role, const char *k
     PQclear (statement);
 }
 
-/* For a script, the server cannot be asked to quote.  The database's name is an element of an array, which is
- * inside an escape string.  So its special characters need two levels of backslashes. */
-static void s_print_label (const administrator_t *self, FILE *out, const account_t *role)
+static void s_print_constant (FILE *out, const char *text)
 {
-    fprintf (out, "E'" PG_LABEL_PREFIX "%s {\"", account_kind_name (role->kind));
-    for (const char *at = self->database; *at; at++) {
-        if (*at == '"' || *at == '\\')
-            fputs ("\\\\", out);
-        if (*at == '\'' || *at == '\\')
-            fputc (*at, out);
-        fputc (*at, out);
-    }
-    fputs ("\"}'", out);
+    char *constant = quote_new (QUOTE_PG_STRING, text);
+    fputs (constant, out);
+    free (constant);
 }
 
-/* Prints a name as a constant, which means the same with each value of standard_conforming_strings. */
-static void s_print_constant (FILE *out, const char *name)
+/* For a script, the server cannot be asked to write the array that has the database's name. */
+static void s_print_label (const administrator_t *self, FILE *out, const account_t *role)
 {
-    fputs ("E'", out);
-    for (const char *at = name; *at; at++) {
-        if (*at == '\'' || *at == '\\')
-            fputc (*at, out);
-        fputc (*at, out);
+    char label[2 * sizeof self->database + 64];
+    char *to = label + sprintf (label, PG_LABEL_PREFIX "%s {\"", account_kind_name (role->kind));
+    for (const char *at = self->database; *at; at++) {
+        if (*at == '"' || *at == '\\')
+            *to++ = '\\';
+        *to++ = *at;
     }
-    fputc ('\'', out);
+    strcpy (to, "\"}");
+    s_print_constant (out, label);
 }
 
 /* --- roles ------------------------------------------------------------------------------------ */
@@ -210,7 +204,7 @@ static void s_make_role (administrator_t *self, const account_t *role)
 
 void administrator_make_logins (administrator_t *self)
 {
-    self->accounts = (accounts_t){.quote = '"', .host = "", .group_host = ""};
+    self->accounts = (accounts_t){.quoting = QUOTE_PG_NAME, .host = "", .group_host = ""};
     s_read_roles (self);
 
     if (!administrator_failed (self))

@@ -351,6 +351,7 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
         pg_stream (conn, plan->sinks ? &plan->sinks[i] : NULL, &outcome->streamed, &failed, error);
     if (outcome->status == TXC_RM_OK)
         s_accept (conn, plan, i, outcome, error);
+    pg_explain_denial (conn, failed, plan->statements[i].sql, error);
     outcome->stale = pg_note_stale (conn, failed);
     if (pg_has_changed (conn, plan->entries[i], failed)) {
         outcome->stale = true;

@@ -82,4 +82,11 @@ txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Rolls back the open transaction, if there is one. */
 void pg_roll_back (txc_rm_conn_t *conn);
 
+/* --- denial.c --- */
+
+/* If the result says that this statement lacks a privilege, adds the GRANT to *error.  Both pointers may be
+ * NULL. */
+void pg_explain_denial (const txc_rm_conn_t *conn, const PGresult *result, const char *sql,
+                        txc_rm_error_t *error);
+
 #endif

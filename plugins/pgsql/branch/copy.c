@@ -131,6 +131,8 @@ txc_rm_status_t pg_copy (txc_rm_conn_t *conn, const txc_rm_statement_t *statemen
     else if (sink)
         sink->done (sink->arg, strtoll (PQcmdTuples (result), NULL, 10), PQcmdStatus (result));
 
+    if (status == TXC_RM_ERROR)
+        pg_explain_denial (conn, result, statement->sql, error);
     PQclear (result);
     return status;
 }

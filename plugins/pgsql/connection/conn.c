@@ -62,6 +62,12 @@ static bool s_may_be_wrong_password (const PGconn *pg)
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
                  txc_rm_error_t *error)
 {
+    pg_tls_t tls = pg_tls_choose (rm->conninfo, rm->accepts_plain_text);
+    if (tls.refusal) {
+        pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", tls.refusal);
+        return NULL;
+    }
+
     bool recovers = account == TXC_RM_RECOVERY;
     char password[SECRET_SIZE] = "";
     const char *user = recovers ? rm->recovery_user : NULL;
@@ -96,6 +102,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         {"host", hosts[PG_HOST]},
         {"hostaddr", hosts[PG_HOSTADDR]},
         {"port", hosts[PG_PORT]},
+        {"sslmode", tls.sslmode},
         {"user", user},
         {"password", password[0] ? password : NULL},
         {"application_name", rm->application},
@@ -224,6 +231,8 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     const char *text = PQerrorMessage (conn->pg);
     const char *refusal =
         PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
+    if (pg_tls_is_missing (conn->pg))
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: " PG_TLS_MISSING);
     if (!refusal) {
         pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL, "cannot connect: %.*s",
                  (int) strcspn (text, "\n"), text);
@@ -272,11 +281,8 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->cache = pg_cache_new (rm->statement_cache);
     PQsetNoticeReceiver (pg, s_notice, conn);
 
-    const char *weak = pg_tls_check (pg);
     txc_rm_status_t status;
-    if (weak)
-        status = pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", weak);
-    else if (PQstatus (pg) != CONNECTION_OK || PQsetnonblocking (pg, 1) != 0 || !PQenterPipelineMode (pg))
+    if (PQstatus (pg) != CONNECTION_OK || PQsetnonblocking (pg, 1) != 0 || !PQenterPipelineMode (pg))
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);

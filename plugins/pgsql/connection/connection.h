@@ -69,8 +69,9 @@ struct txc_rm {
     /* The application_name of all sessions: "txagent/", a digest of name, and a random number. */
     char application[PG_AGENT_NAME + 1];
     char *conninfo;
-    char *database; /* NULL: libpq finds its name */
-    char *address;  /* of the server; see txc_rm_server_t */
+    bool accepts_plain_text; /* see dialect/link.h */
+    char *database;          /* NULL: libpq finds its name */
+    char *address;           /* of the server; see txc_rm_server_t */
     char *recovery_user;
     char *standbys;                         /* the value of that key, or NULL */
     bool has_work_account;                  /* false: the configuration names only the recovery role */
@@ -256,6 +257,10 @@ bool pg_read_more (PGconn *pg, const txc_rm_sink_t *sink, pg_arrival_t *arrival)
 bool pg_flush (PGconn *pg);
 
 /* --- side_connection.c -------------------------------------------------- */
+
+/* Runs a query in a new session of conn's role.  Returns the rows, which the caller clears, or NULL. */
+PGresult *pg_ask_aside (const txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                        const char *const *params);
 
 void pg_cancel (txc_rm_conn_t *conn);
 void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);

@@ -31,30 +31,61 @@ static PGconn *s_connect (const char *const *keys, const char *const *values, in
 
 /* --- asking ------------------------------------------------------------------------- */
 
+/* Returns the rows, which the caller clears, or NULL if the server gives none of this shape in time. */
+static PGresult *s_query (const txc_rm_conn_t *conn, txc_rm_account_t account, const char *shape,
+                          const char *sql, int n, const char *const *params)
+{
+    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
+    txc_rm_error_t ignored;
+    PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
+
+    PGresult *result = NULL;
+    if (PQstatus (pg) == CONNECTION_OK && PQsendQueryParams (pg, sql, n, NULL, params, NULL, NULL, 0) &&
+        pg_answers (pg, until_ms))
+        result = PQgetResult (pg);
+    PQfinish (pg);
+
+    if (PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, shape))
+        return result;
+    PQclear (result);
+    return NULL;
+}
+
+typedef struct s_question {
+    const txc_rm_conn_t *conn;
+    const char *shape, *sql;
+    int n;
+    const char *const *params;
+    PGresult *answer;
+} s_question_t;
+
+static void s_answer (void *arg)
+{
+    s_question_t *self = arg;
+    self->answer = s_query (self->conn, self->conn->account, self->shape, self->sql, self->n, self->params);
+}
+
+PGresult *pg_ask_aside (const txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                        const char *const *params)
+{
+    s_question_t question = {.conn = conn, .shape = shape, .sql = sql, .n = n, .params = params};
+    waiting_block (s_answer, &question);
+    return question.answer;
+}
+
 /* Runs a query about conn's session, whose pid and start are $1 and $2.  *answer gets the first column: 't',
  * 'f', or 0 if the server has no such session.  Returns false if the server does not answer. */
 static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
 {
-    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
-    txc_rm_error_t ignored;
-    const char *params[] = {conn->pid, conn->started_us};
-
     /* A client must not escape a cancel by changing the password or the settings of its own role. */
     txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
-    PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
+    PGresult *result = s_query (conn, account, "?B", sql, 2, (const char *[]){conn->pid, conn->started_us});
+    if (!result)
+        return false;
 
-    PGresult *result = NULL;
-    if (PQstatus (pg) == CONNECTION_OK && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
-        pg_answers (pg, until_ms))
-        result = PQgetResult (pg);
-
-    bool told = PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, "?B");
-    if (told)
-        *answer = PQntuples (result) == 1 ? PQgetvalue (result, 0, 0)[0] : '\0';
-
+    *answer = PQntuples (result) == 1 ? PQgetvalue (result, 0, 0)[0] : '\0';
     PQclear (result);
-    PQfinish (pg);
-    return told;
+    return true;
 }
 
 #define S_SESSION " FROM pg_catalog.pg_stat_activity WHERE " PG_IS_SESSION

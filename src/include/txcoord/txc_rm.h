@@ -92,7 +92,8 @@ typedef struct txc_rm_xid {
     const char *traceparent;
 } txc_rm_xid_t;
 
-/* Returns a value from the resource manager's section of the configuration, or NULL if it is not set. */
+/* Returns a value from the resource manager's section of the configuration, or NULL if it is not set.  The
+ * key "plain_text" is set if the operator has accepted a link to another machine without TLS. */
 typedef const char *(txc_rm_config_fn) (void *arg, const char *key);
 
 /* --- connection -------------------------------------------------------------------------------- */
@@ -656,7 +657,10 @@ typedef struct txc_rm_setup {
     /* If `work` is taken by anybody but this database, the plugin appends a number to it, from 2 on.  The
      * work account also gets a recovery account of its own. */
     bool needs_own_accounts;
-    bool grants_tables; /* A new work account gets the application's tables, and `say` shows these grants. */
+    /* The next two name grants for `account`, or else for the work account.  `say` shows them. */
+    bool grants_tables; /* An account that is new in this database gets its present tables, but no views. */
+    const char *tables; /* TABLE or SCHEMA.TABLE, with commas between them; %HH stands for any byte */
+    bool accepts_plain_text; /* The link to another machine needs no TLS. */
     bool dry_run;
     txc_rm_script_t script; /* only with dry_run */
     bool remove;            /* undo the setup */

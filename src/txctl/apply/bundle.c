@@ -7,23 +7,47 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/output.h"
+#include "base/quote.h"
 #include "os/embed.h"
+#include "txctl/apply/gateways.h"
 #include "txctl/files.h"
 
 EMBED_FILE (bundle_install_script, "src/txctl/apply/install.sh");
+
+/* Returns the description's further names of the gateways, as txgate's option --host needs them. */
+static const char *s_further_hosts (const rendering_t *self)
+{
+    const char *list = gateways_further_names (self->description), *hosts = "";
+    for (const char *name; (name = names_next (&list, self->region)) != NULL;)
+        hosts = names_add (hosts, principal_url_host (&(layout_principal_t){.address = name}, self->region),
+                           self->region);
+    return hosts;
+}
+
+static void s_print_variable (FILE *out, const char *name, const char *value)
+{
+    char *word = quote_new (QUOTE_SHELL, value);
+    fprintf (out, "%s=%s\n", name, word);
+    free (word);
+}
 
 /* Adds a machine's script: install.sh, followed by the variables and the function `unpack` that it explains.
  */
 static void s_add_script (rendering_t *self, const layout_principal_t *host)
 {
+    region_t *region = self->region;
+    const char *options = region_printf (region, "--listen=*:%" PRIu64 " --host=%s", host->port,
+                                         principal_url_host (host, region));
+    for (const char *list = s_further_hosts (self), *name; (name = names_next (&list, region)) != NULL;)
+        options = region_printf (region, "%s --host=%s", options, name);
+
     text_t text;
     FILE *out = text_open (&text);
-    fprintf (out, "%s\nhost='%s of %016" PRIx64 "'\nrevision=%" PRIu64 "\n", bundle_install_script,
-             host->name, self->layout->id, self->layout->revision);
-    fprintf (out, "history=%s\n", self->layout->history);
-    fprintf (out, "gate_options='--listen=*:%" PRIu64 " --host=%s'\n\nunpack () {\n", host->port,
-             principal_url_host (host, self->region));
+    fprintf (out, "%s\n", bundle_install_script);
+    s_print_variable (out, "host", region_printf (region, "%s of %016" PRIx64, host->name, self->layout->id));
+    fprintf (out, "revision=%" PRIu64 "\nhistory=%s\n", self->layout->revision, self->layout->history);
+    s_print_variable (out, "gate_options", options);
+    fputs ("\nunpack () {\n", out);
     PRINCIPALS_EACH (self->layout, principal)
         if (principal_is_daemon (principal) && strcmp (principal->directory, host->directory) == 0)
             fprintf (out, "put .%s.start %s\n", principal_programs[principal->kind], principal->start_digest);
@@ -32,7 +56,8 @@ static void s_add_script (rendering_t *self, const layout_principal_t *host)
     json_t *content;
     json_object_foreach (json_object_get (self->directories, host->directory), name, content)
     {
-        char *path = tool_shell_word (name), *word = tool_shell_word (json_string_value (content));
+        char *path = quote_new (QUOTE_SHELL, name),
+             *word = quote_new (QUOTE_SHELL, json_string_value (content));
         fprintf (out, "put %s %s\n", path, word);
         free (path);
         free (word);
@@ -70,11 +95,13 @@ static void s_add_values (rendering_t *self)
 
     const config_t *config = self->description->config;
     s_put_json (self, "values.json",
-                json_pack ("{s:{s:s, s:s, s:s, s:s, s:s, s:o}}", "cluster", "name",
+                json_pack ("{s:{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:o}}", "cluster", "name",
                            config_string (config, "kubernetes/name"), "namespace",
                            config_string (config, "kubernetes/namespace"), "domain",
                            config_string (config, "kubernetes/domain"), "endpoints", self->endpoints,
-                           "keyring", self->replica_keys, "sets", sets));
+                           "keyring", self->replica_keys, "gateTransport", self->layout->gate_transport,
+                           "gateNames", s_further_hosts (self), "authority",
+                           gateways_trusted (self->layout, self->region), "sets", sets));
     s_put_json (self, "secrets.json", json_pack ("{s:o}", "secrets", secrets));
 }
 

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/accept.h"
+#include "dialect/link.h"
 #include "net/net.h"
 #include "plugin/url.h"
 #include "txctl/ctl.h"
@@ -29,7 +31,10 @@ static const config_key_t s_keys[] = {
     TEXT ("replicas", NULL),
     TEXT ("gates", NULL),
     TEXT ("cluster", NULL),
-    {"grant_tables", KEY_BOOL, 0, "1", 0, 0, NULL},
+    {"gate_transport", KEY_CHOICE, 0, GATE_TLS, 0, 0, GATE_TLS "|" GATE_PLAIN_TEXT},
+    TEXT ("gate_names", NULL),
+    VERSION_OF ("gate_authority"),
+    {"grant_tables", KEY_BOOL, 0, "0", 0, 0, "to name tables, write this key into the section of their database"},
     {"hosts/?/address", KEY_STRING, KEY_REQUIRED, NULL, 0, 0, "the host's name in DNS, or its IP address"},
     NUMBER ("hosts/?/replica_port", "7400", 1, 65535),
     NUMBER ("hosts/?/agent_port", "7410", 1, 65535),
@@ -52,7 +57,7 @@ static const config_key_t s_keys[] = {
     TEXT ("databases/?/url", NULL),
     TEXT ("databases/?/agents", NULL),
     TEXT ("databases/?/work", "txagent"),
-    {"databases/?/grant_tables", KEY_BOOL, 0, "1", 0, 0, NULL},
+    TEXT ("databases/?/grant_tables", NULL),
     {"databases/?/prepared", KEY_BOOL, 0, "0", 0, 0, NULL},
     VERSION_OF ("databases/?/password"),
     SETTINGS ("databases/?/settings/?"),
@@ -195,15 +200,36 @@ static void s_add_on_host (description_t *self, principal_kind_t kind, const cha
     layout_add_principal (&self->wanted, &principal, &self->region);
 }
 
+/* An address is checked as part of an endpoint.  It also becomes a word in commands and in units of systemd,
+ * and a name in certificates. */
+static bool s_check_address (description_t *self, const char *address)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:";
+    layout_principal_t probe = {.address = address, .port = 65535};
+    bool is_word = *address != '-' && !address[strspn (address, letters)];
+    if (is_word && net_check_endpoint (principal_endpoint (&probe, &self->region), false, NULL) == TXC_OK)
+        return true;
+    return ctl_refuse (
+        "\"%s\" cannot be a host: write its name or its IP address, without brackets or a port", address);
+}
+
+static bool s_check_gate_names (description_t *self)
+{
+    enum { NAMES_MAX = 8 }; /* txgate takes 16 names, of which the chart needs five */
+    const char *list = s_text (self, "gate_names"), *name;
+    for (unsigned n = 0; (name = names_next (&list, &self->region)) != NULL; n++) {
+        if (n == NAMES_MAX)
+            return ctl_refuse ("gate_names can have at most %d names", NAMES_MAX);
+        if (!s_check_address (self, name))
+            return false;
+    }
+    return true;
+}
+
 static bool s_read_host (description_t *self, const char *host)
 {
-    /* The address is checked as part of an endpoint.  It must not begin with a hyphen, because it also
-     * becomes a word in the commands that are printed. */
-    layout_principal_t probe = {.address = description_text (self, "hosts", host, "address"), .port = 65535};
-    if (*probe.address == '-' || net_check_endpoint (principal_endpoint (&probe, &self->region), false, NULL))
-        return ctl_refuse (
-            "\"%s\" cannot be a host: write its name or its IP address, without brackets or a port",
-            probe.address);
+    if (!s_check_address (self, description_text (self, "hosts", host, "address")))
+        return false;
 
     const char *log = description_text (self, "hosts", host, "log");
     if (*log && (*log != '/' || strpbrk (log, " \t\"'\\#$%")))
@@ -352,10 +378,36 @@ static bool s_choose_agents (description_t *self, described_database_t *database
     return true;
 }
 
-static bool s_grants_tables (description_t *self, const char *database)
+/* The value is 0, 1 for all tables, or a list of names. */
+static bool s_read_grants_of (description_t *self, described_database_t *database)
 {
-    const char *own = region_printf (&self->region, "databases/%s/grant_tables", database);
-    return config_int (self->config, config_line (self->config, own) > 0 ? own : "grant_tables") != 0;
+    const char *value = description_text (self, "databases", database->name, "grant_tables");
+    if (!*value)
+        value = s_text (self, "grant_tables");
+    database->grants_tables = strcmp (value, "1") == 0;
+    if (database->grants_tables || strcmp (value, "0") == 0)
+        return true;
+
+    database->tables = value;
+    if (!*database->url || description_is_prepared (self, database->name))
+        return ctl_refuse (
+            "txctl does not set %s up, so it cannot grant its tables: remove grant_tables, and let the "
+            "administrator grant them",
+            database->name);
+    return true;
+}
+
+/* The agent would refuse to start.  Its check on this machine does not cover the plugins that are missing
+ * here. */
+static bool s_check_service (description_t *self, const char *name)
+{
+    bool is_exposed = link_is_exposed_url (description_text (self, "databases", name, "settings/url"));
+    if (!is_exposed || accept_has (description_accepted (self, name), LINK_PLAIN_TEXT))
+        return true;
+    return ctl_refuse ("the url of %s begins with http://, and " LINK_REFUSAL
+                       ". Write https://, or add the line "
+                       "\"accept = " LINK_PLAIN_TEXT "\" to its settings",
+                       name);
 }
 
 static const char *s_url (description_t *self, const char *database)
@@ -370,7 +422,6 @@ static bool s_read_database (description_t *self, const char *name)
         .name = name,
         .url = s_url (self, name),
         .work = description_text (self, "databases", name, "work"),
-        .grants_tables = s_grants_tables (self, name),
         .agents = description_text (self, "databases", name, "agents"),
         .verified_agents = "",
         .section = "",
@@ -381,6 +432,8 @@ static bool s_read_database (description_t *self, const char *name)
     if (self->wanted.databases.n == RMS_MAX)
         return ctl_refuse ("a description can have at most %d databases", RMS_MAX);
     if (!s_check_url (self, &database) || !s_choose_agents (self, &database))
+        return false;
+    if (!s_read_grants_of (self, &database) || !s_check_service (self, name))
         return false;
     if (!*database.url && database.version != 1)
         return ctl_refuse (
@@ -484,6 +537,7 @@ bool description_read (description_t *self, const char *file)
         return ctl_refuse ("%s", error.text);
 
     self->wanted.is_kubernetes = config_line (self->config, "kubernetes") > 0;
+    self->wanted.gate_transport = s_text (self, "gate_transport");
     self->wanted.description = description_lines (self);
     const char *name, *id = s_text (self, "cluster");
     if (*id && (strlen (id) != 16 || id[strspn (id, "0123456789abcdef")]))
@@ -496,7 +550,7 @@ bool description_read (description_t *self, const char *file)
     bool is_valid = self->wanted.is_kubernetes ? s_read_pods (self) : s_read_machines (self);
     for (principal_kind_t kind = PRINCIPAL_APPLICATION; is_valid && kind <= PRINCIPAL_MONITOR; kind++)
         is_valid = s_read_programs (self, kind);
-    return is_valid && s_check_principals (self);
+    return is_valid && s_check_gate_names (self) && s_check_principals (self);
 }
 
 void description_fini (description_t *self)

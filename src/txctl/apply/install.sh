@@ -123,10 +123,20 @@ install_txagent () {
     replace root 0644 txagent.cfg
 }
 
-# The unit's user exists only while txgate runs, so systemd must hand the key over.
+# The unit's user exists only while txgate runs, so systemd must hand the keys over.  A gateway has no certificate only
+# if the description has chosen plain text.
 install_txgate () {
-    printf '[Service]\nLoadCredential=key:%s\nEnvironment=TXCOORD_KEY=%%d/key "CLUSTER_OPTIONS=%s"\n' \
-        $etc/monitor.key "$gate_options" | add_to_unit txgate
+    if [ -e txgate.pem ]; then
+        replace root 0400 txgate.key
+        replace root 0644 txgate.pem
+        gate_options="$gate_options --tls-cert=$etc/txgate.pem --tls-key=%d/tls-key"
+        transport=LoadCredential=tls-key:$etc/txgate.key
+    else
+        rm -f $etc/txgate.key $etc/txgate.pem
+        transport=Environment=TXCOORD_PLAIN_TEXT=1
+    fi
+    printf '[Service]\nLoadCredential=key:%s\n%s\nEnvironment=TXCOORD_KEY=%%d/key "CLUSTER_OPTIONS=%s"\n' \
+        $etc/monitor.key "$transport" "$gate_options" | add_to_unit txgate
 }
 
 # The keyring comes last, because txctl verify takes it as proof that the machine has all files.
@@ -145,7 +155,7 @@ install_files () {
 
 remove_unit () {
     systemctl --quiet disable --now "$1"
-    rm -f "$etc/$1.key" "$etc/$1.cfg" "$etc/.$1".* "/etc/systemd/system/$1.service.d/cluster.conf"
+    rm -f "$etc/$1.key" "$etc/$1.pem" "$etc/$1.cfg" "$etc/.$1".* "/etc/systemd/system/$1.service.d/cluster.conf"
     echo "$1: stopped for good"
 }
 

@@ -16,6 +16,7 @@ const char *const principal_programs[] = {
 const char *const principal_phase_names[] = {"new", "present", "leaving", "returning", NULL};
 const char *const database_phase_names[] = {"served", "retiring", "removed", "unused", NULL};
 
+FIELDS_DEFINE (layout_certificate, CERTIFICATE)
 FIELDS_DEFINE (layout_principal, PRINCIPAL)
 FIELDS_DEFINE (described_database, DATABASE)
 FIELDS_DEFINE (layout, LAYOUT)
@@ -107,6 +108,28 @@ bool principal_is_in_cluster (const layout_principal_t *self)
 bool principal_is_daemon (const layout_principal_t *self)
 {
     return self->port != 0 && self->phase != PRINCIPAL_LEAVING;
+}
+
+bool principal_is_gateway (const layout_principal_t *self)
+{
+    return self->kind == PRINCIPAL_HOST && principal_is_daemon (self);
+}
+
+bool layout_has_gateway (const layout_t *self)
+{
+    PRINCIPALS_EACH (self, principal)
+        if (principal_is_gateway (principal))
+            return true;
+    return false;
+}
+
+const char *database_tables_to_grant (const described_database_t *self, region_t *region)
+{
+    const char *list = self->tables && self->phase == DATABASE_SERVED ? self->tables : "", *missing = "";
+    for (const char *name; (name = names_next (&list, region)) != NULL;)
+        if (!self->granted_tables || !names_have (self->granted_tables, name))
+            missing = names_add (missing, name, region);
+    return *missing ? missing : NULL;
 }
 
 const char *principal_url_host (const layout_principal_t *self, region_t *region)

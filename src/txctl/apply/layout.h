@@ -4,6 +4,7 @@
  *
  *   description.c  reads cluster.cfg into the layout that the operator wants
  *   plan.c         makes the next layout from the present one and the wanted one
+ *   gateways.c     adds the certificates of its gateways
  *   preflight.c    has the daemons' programs check the settings and the logins of the next layout
  *   render.c       turns a layout into files, and bundle.c packs them for ssh or Helm
  *   steps.c        prints how to install these files
@@ -20,6 +21,10 @@
 #include "status/fields.h"
 
 #define LAYOUT_PASSWORDS "passwords"
+
+/* The values of gate_transport. */
+#define GATE_TLS        "tls"
+#define GATE_PLAIN_TEXT "plain_text"
 
 typedef enum principal_kind {
     PRINCIPAL_REPLICA,
@@ -49,6 +54,12 @@ extern const char *const principal_programs[]; /* for the kinds up to PRINCIPAL_
 extern const char *const principal_phase_names[];
 extern const char *const database_phase_names[];
 
+#define CERTIFICATE(X)                                                                                       \
+    X (TEXT, certificate, )                                                                                  \
+    X (TEXT, key, )                                                                                          \
+    X (HEX, purpose, ) /* the version of an authority, or a digest of what a gateway's was made for */
+FIELDS_DECLARE (layout_certificate, CERTIFICATE);
+
 /* The principal of a key.  The keyring also has its spare key, whose secret stays in state.json.  So
  * everybody accepts a new key before its principal gets it. */
 #define PRINCIPAL(X)                                                                                         \
@@ -69,10 +80,11 @@ extern const char *const database_phase_names[];
     X (COUNT, version, )       /* of `key`, as the description counts */                                     \
     X (TEXT, key, )                                                                                          \
     X (TEXT, spare_key, )                                                                                    \
-    X (TEXT_IF_ANY, undone_key, ) /* was handed out by a change that was taken back */                       \
-    X (FLAG, is_spare_known, )    /* a verified revision has had it */                                       \
-    X (TEXT, former_key, )        /* "" after the verification */                                            \
-    X (FLAG, keeps_former_key, )  /* in the keyring, for one revision */
+    X (TEXT_IF_ANY, undone_key, )            /* was handed out by a change that was taken back */            \
+    X (FLAG, is_spare_known, )               /* a verified revision has had it */                            \
+    X (PART_IF_ANY, tls, layout_certificate) /* of a gateway */                                              \
+    X (TEXT, former_key, )                   /* "" after the verification */                                 \
+    X (FLAG, keeps_former_key, )             /* in the keyring, for one revision */
 FIELDS_DECLARE (layout_principal, PRINCIPAL);
 
 #define DATABASE(X)                                                                                          \
@@ -80,6 +92,8 @@ FIELDS_DECLARE (layout_principal, PRINCIPAL);
     X (CHOICE, phase, database_phase)                                                                        \
     X (TEXT, url, ) /* "": txctl does not set it up */                                                       \
     X (TEXT, work, )                                                                                         \
+    X (TEXT_IF_ANY, tables, )         /* that the description names, as in txc_rm_setup_t */                 \
+    X (TEXT_IF_ANY, granted_tables, ) /* those of them that a setup has granted */                           \
     X (FLAG, grants_tables, )                                                                                \
     X (TEXT, agents, )                                                                                       \
     X (TEXT, verified_agents, )   /* those of the last verified revision */                                  \
@@ -100,9 +114,12 @@ FIELDS_DECLARE (described_database, DATABASE);
     X (TEXT, history, )     /* this digest for all revisions so far */                                       \
     X (HEX, replica_keys, ) /* the digest of the applications' keyring */                                    \
     X (HEX, verified_replica_keys, )                                                                         \
-    X (TEXT, paths, )              /* of the files that txctl has written */                                 \
-    X (COUNT, last_number, )       /* of a replica */                                                        \
-    X (TEXT_IF_ANY, description, ) /* from description_lines */                                              \
+    X (TEXT, paths, )                 /* of the files that txctl has written */                              \
+    X (COUNT, last_number, )          /* of a replica */                                                     \
+    X (TEXT_IF_ANY, description, )    /* from description_lines */                                           \
+    X (TEXT_IF_ANY, gate_transport, ) /* NULL: version 0.6 has written the layout */                         \
+    X (PART_IF_ANY, authority, layout_certificate)                                                           \
+    X (TEXT_IF_ANY, former_authority, ) /* the certificate of the last verified revision, if it differs */   \
     X (LIST, principals, layout_principal, "owners")                                                         \
     X (LIST, databases, described_database)
 FIELDS_DECLARE (layout, LAYOUT);
@@ -142,6 +159,13 @@ bool principal_is_in_cluster (const layout_principal_t *self);
 
 /* True if the principal has a daemon that runs in this revision. */
 bool principal_is_daemon (const layout_principal_t *self);
+
+/* True if the principal runs txgate in this revision. */
+bool principal_is_gateway (const layout_principal_t *self);
+bool layout_has_gateway (const layout_t *self);
+
+/* Returns the named tables that no setup has granted yet, or NULL. */
+const char *database_tables_to_grant (const described_database_t *self, region_t *region);
 
 /* Returns the address as a URL has it: that of IPv6 is in brackets. */
 const char *principal_url_host (const layout_principal_t *self, region_t *region);

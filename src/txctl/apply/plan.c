@@ -34,6 +34,7 @@ layout_t plan_verified (const layout_t *present, region_t *region)
     layout_t next = s_without_lists (present);
     next.is_verified = true;
     next.verified_replica_keys = present->replica_keys;
+    next.former_authority = NULL;
     PRINCIPALS_EACH (present, old) {
         layout_principal_t principal = *old;
         principal.phase = PRINCIPAL_PRESENT;
@@ -228,6 +229,20 @@ static bool s_plan_passwords (const planner_t *self, const described_database_t 
     return true;
 }
 
+/* A table is granted once, when its name is added, so that a later REVOKE of the administrator stays. */
+static const char *s_granted_tables (const described_database_t *old, const described_database_t *wanted,
+                                     region_t *region)
+{
+    if (!old->granted_tables || !wanted->tables || strcmp (old->work, wanted->work) != 0)
+        return NULL;
+
+    const char *list = old->granted_tables, *granted = "";
+    for (const char *name; (name = names_next (&list, region)) != NULL;)
+        if (names_have (wanted->tables, name))
+            granted = names_add (granted, name, region);
+    return granted;
+}
+
 /* Plans a database that is both present and wanted. */
 static bool s_plan_database (planner_t *self, described_database_t database)
 {
@@ -253,6 +268,7 @@ static bool s_plan_database (planner_t *self, described_database_t database)
     else if (verified && s_has_same_setup (verified, &database))
         database.section = verified->section;
     database.verified_agents = old->verified_agents;
+    database.granted_tables = s_granted_tables (old, &database, self->region);
 
     if (!s_plan_passwords (self, old, verified, &database))
         return false;

@@ -14,6 +14,7 @@
 
 #include "admin/doctor.h"
 #include "base/accept.h"
+#include "dialect/link.h"
 #include "os/program.h"
 #include "plugin/module.h"
 #include "plugin/url.h"
@@ -180,6 +181,20 @@ static bool s_report_unsafe (const preflight_options_t *options, const char *fin
     return true;
 }
 
+static bool s_report_link (const preflight_options_t *options, const char *output)
+{
+    fputs (output, stderr);
+    if (options->needs_safety)
+        return ctl_refuse ("the agents would not connect, so no revision was written. In %s/" DESCRIPTION_FILE
+                           ", write the options for TLS into the url of each database above, or the line "
+                           "\"accept = " LINK_PLAIN_TEXT
+                           "\" into its settings. Then run txctl apply. If another change cannot "
+                           "wait, add --force",
+                           options->directory);
+    fputs ("Warning: agents of this version do not connect to the databases above.\n", stderr);
+    return true;
+}
+
 /* True if the check of an earlier agent has covered this one. */
 static bool s_has_twin (const preflight_t *self, const layout_principal_t *agent)
 {
@@ -209,6 +224,8 @@ static bool s_check_agent (preflight_t *self, const layout_principal_t *agent)
 
     outcome_t outcome =
         s_run_on_files (self, agent, region_printf (self->region, "--check-logins=%s", logins));
+    if (outcome.status == EX_NOPERM && strstr (outcome.output, LINK_REFUSAL))
+        return s_report_link (self->options, outcome.output);
     if (outcome.status == EX_NOPERM)
         return s_report_logins (self, agent, outcome.output);
     if (outcome.status == EX_UNAVAILABLE)
@@ -278,6 +295,23 @@ preflight_result_t preflight_check (description_t *description, const layout_t *
 
 /* --- the running agents -------------------------------------------------------------------------- */
 
+/* True if the description has an option for the TLS of this database, or has turned it off by name. */
+static bool s_has_chosen_link (description_t *description, const described_database_t *database)
+{
+    const char *text = region_printf (&description->region, "%s %s", database->url, database->settings);
+    bool falls_back = strstr (text, "sslmode=prefer") || strstr (text, "sslmode=allow");
+    return (strstr (text, "sslmode=") && !falls_back) || strstr (text, "ssl_ca") ||
+           strstr (text, "ssl_verify");
+}
+
+static bool s_is_settled (description_t *description, const health_finding_t *refusal)
+{
+    const described_database_t *database = layout_database (&description->wanted, refusal->subject);
+    if (!database || accept_covers (description_accepted (description, refusal->subject), refusal->check))
+        return true;
+    return names_have ("tls," LINK_PLAIN_TEXT, refusal->check) && s_has_chosen_link (description, database);
+}
+
 /* Returns a line for each certain refusal, or for each possible one, that the description does not settle. */
 static const char *s_unsettled (description_t *description, health_finding_list_t refusals, bool is_certain)
 {
@@ -286,8 +320,7 @@ static const char *s_unsettled (description_t *description, health_finding_list_
         const health_finding_t *one = &refusals.items[i];
         if ((one->result != RESULT_WARNING) != is_certain)
             continue;
-        bool stays = layout_database (&description->wanted, one->subject) != NULL;
-        if (stays && !accept_covers (description_accepted (description, one->subject), one->check))
+        if (!s_is_settled (description, one))
             lines = region_printf (&description->region, "%s%s%s: %s\n  consequence: %s\n  remedy: %s\n",
                                    lines, is_certain ? "" : "Warning: ", one->subject, one->text,
                                    one->consequence, one->remedy);

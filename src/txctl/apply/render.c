@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "net/keyring.h"
+#include "txctl/apply/gateways.h"
 #include "txctl/files.h"
 
 #define HEADING "# txctl apply writes this file anew. Make your changes in " DESCRIPTION_FILE ".\n"
@@ -206,6 +207,10 @@ static const char *s_start_digest (const rendering_t *self, const layout_princip
     const char *settings = self->endpoints, *log = "";
     if (principal->kind == PRINCIPAL_AGENT)
         settings = s_agent (self, principal);
+    if (principal->kind == PRINCIPAL_HOST)
+        settings =
+            region_printf (self->region, "%s %s %s", settings, gateways_further_names (self->description),
+                           principal->tls ? principal->tls->certificate : GATE_PLAIN_TEXT);
     if (principal->kind == PRINCIPAL_REPLICA) {
         settings = description_settings (self->description, "txcoord", 0);
         log = description_text (self->description, "hosts", principal->name, "log");
@@ -260,10 +265,22 @@ static void s_put_client (rendering_t *self, const char *directory, const layout
                     self->endpoints, principal->stem));
 }
 
+/* The pods of a StatefulSet share their directory. */
+static void s_put_certificate (rendering_t *self, const layout_principal_t *gateway)
+{
+    const char *stem =
+        self->layout->is_kubernetes ? region_printf (self->region, "%s-tls", gateway->stem) : "txgate";
+    render_put (self, gateway->directory, region_printf (self->region, "%s.pem", stem),
+                gateway->tls->certificate);
+    render_put (self, gateway->directory, region_printf (self->region, "%s.key", stem), gateway->tls->key);
+}
+
 static void s_put_daemon (rendering_t *self, const layout_principal_t *principal)
 {
     if (principal->kind == PRINCIPAL_HOST) {
         s_put_client (self, principal->directory, principal);
+        if (principal->tls)
+            s_put_certificate (self, principal);
         return;
     }
 
@@ -323,6 +340,8 @@ static void s_put_keyrings_and_programs (rendering_t *self)
         }
         render_put (self, principal->directory, "keyring",
                     principal->kind == PRINCIPAL_APPLICATION ? self->replica_keys : for_tools);
+        render_put (self, principal->directory, GATEWAYS_AUTHORITY_FILE,
+                    gateways_trusted (self->layout, self->region));
         s_put_client (self, principal->directory, principal);
     }
 }

@@ -8,12 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/output.h"
+#include "base/quote.h"
+#include "txctl/apply/gateways.h"
 #include "txctl/files.h"
 
 typedef struct steps {
     const config_t *config;
     const layout_t *layout;
+    const layout_t *verified; /* the last verified one, or NULL */
     region_t *region;
     const char *directory; /* as a word of a shell */
     const char *kubectl;
@@ -53,6 +55,12 @@ static bool s_may_be_secret (const char *line)
     return false;
 }
 
+static const char *s_for_terminal (const char *text, region_t *region)
+{
+    size_t size = QUOTED_SIZE (strlen (text));
+    return quote_write (QUOTE_TERMINAL, text, region_alloc (region, 1, size), size);
+}
+
 /* Prints those of the lines that `others` lacks. */
 static void s_print_missing (FILE *out, char sign, const char *lines, const char *others, region_t *region)
 {
@@ -65,7 +73,7 @@ static void s_print_missing (FILE *out, char sign, const char *lines, const char
         if (s_may_be_secret (line))
             fprintf (out, "  %c %.*s = ...\n", sign, (int) strcspn (line, " "), line);
         else
-            fprintf (out, "  %c %s\n", sign, line);
+            fprintf (out, "  %c %s\n", sign, s_for_terminal (line, region));
     }
 }
 
@@ -180,6 +188,46 @@ static void s_print_programs_after (const steps_t *self)
                     "restart.\n",
                     self->directory, principal->directory);
     }
+}
+
+/* --- the clients of the gateways ----------------------------------------------------------------- */
+
+static bool s_uses_tls (const layout_t *layout)
+{
+    return layout_has_gateway (layout) && layout->gate_transport &&
+           strcmp (layout->gate_transport, GATE_TLS) == 0;
+}
+
+static bool s_changes_scheme (const steps_t *self)
+{
+    return self->verified && layout_has_gateway (self->verified) && layout_has_gateway (self->layout) &&
+           s_uses_tls (self->verified) != s_uses_tls (self->layout);
+}
+
+static void s_print_authority (const steps_t *self)
+{
+    if (!s_uses_tls (self->layout) || (!s_changes_scheme (self) && !self->layout->former_authority))
+        return;
+    PRINCIPALS_EACH (self->layout, principal)
+        if (!principal_is_in_cluster (principal) && principal->phase == PRINCIPAL_PRESENT)
+            printf ("    # Give the new " GATEWAYS_AUTHORITY_FILE
+                    " of %s/%s to all who use a gateway, and restart their programs.\n",
+                    self->directory, principal->directory);
+}
+
+static void s_print_gateway_changes (const steps_t *self)
+{
+    if (s_changes_scheme (self) && s_uses_tls (self->layout))
+        puts ("- The gateways get TLS. Each one refuses http:// from its restart on: change its URL in the "
+              "programs and in\n"
+              "  Prometheus to https:// then. Afterwards, replace the keys that have crossed the network in "
+              "plain text.");
+    else if (s_changes_scheme (self))
+        puts ("- The gateways lose their TLS. Their clients need http://, and TXCOORD_PLAIN_TEXT=1.");
+    if (self->layout->former_authority)
+        puts ("- The gateways' authority is replaced. " GATEWAYS_AUTHORITY_FILE
+              " has both until this revision is verified.\n"
+              "  Hand it out once more after that, so that nobody trusts the old one.");
 }
 
 /* --- members ------------------------------------------------------------------------------------- */
@@ -326,18 +374,25 @@ static void s_print_verification_in_pod (const steps_t *self)
     printf ("        txctl apply %s --verified %016" PRIx64 "\n", self->directory, digest);
 }
 
-void steps_print_changes (description_t *description, const layout_t *layout)
+void steps_print_changes (description_t *description, const layout_t *layout, const layout_t *verified)
 {
+    s_print_gateway_changes (&(steps_t){.layout = layout, .verified = verified});
     s_print_secrets_and_databases (layout, &description->wanted);
     if (layout->revision > 1 && !layout->is_kubernetes)
         s_print_daemon_changes (&(steps_t){.layout = layout, .region = &description->region});
 }
 
-void steps_print (description_t *description, const layout_t *layout, const char *directory)
+void steps_print (description_t *description, const layout_t *layout, const layout_t *verified,
+                  const char *directory)
 {
     region_t *region = &description->region;
-    char *word = tool_shell_word (directory);
-    steps_t self = {.config = description->config, .layout = layout, .region = region, .directory = word};
+    char *word =
+        quote_new (QUOTE_SHELL, *directory == '-' ? region_printf (region, "./%s", directory) : directory);
+    steps_t self = {.config = description->config,
+                    .layout = layout,
+                    .verified = verified,
+                    .region = region,
+                    .directory = word};
     self.kubectl =
         region_printf (region, "kubectl --namespace %s", config_string (self.config, "kubernetes/namespace"));
     if (layout->is_kubernetes)
@@ -347,12 +402,13 @@ void steps_print (description_t *description, const layout_t *layout, const char
         self.txctl = region_printf (region, "TXCOORD_CONFIG=%s/%s/client.cfg txctl", word,
                                     layout_operator (layout)->directory);
 
-    steps_print_changes (description, layout);
+    steps_print_changes (description, layout, verified);
     if (!layout->is_kubernetes)
         puts ("The steps need systemd. Otherwise see \"Without systemd\" in doc/operations/cluster.md.");
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
             layout->revision);
 
+    s_print_authority (&self);
     s_print_programs_before (&self);
     s_print_removals (&self);
     if (layout->is_kubernetes)

@@ -9,11 +9,12 @@
  * NULL. */
 void steps_print_difference (description_t *description, const layout_t *verified);
 
-/* Prints what the layout's revision means for keys, databases and daemons. */
-void steps_print_changes (description_t *description, const layout_t *layout);
+/* Prints what the layout's revision means for keys, databases and daemons.  `verified` may be NULL. */
+void steps_print_changes (description_t *description, const layout_t *layout, const layout_t *verified);
 
 /* Prints these changes, and the steps from the last verified revision to that of the layout.  Each command is
  * indented. */
-void steps_print (description_t *description, const layout_t *layout, const char *directory);
+void steps_print (description_t *description, const layout_t *layout, const layout_t *verified,
+                  const char *directory);
 
 #endif

@@ -14,8 +14,10 @@
 #include <unistd.h>
 
 #include "admin/endpoint.h"
+#include "base/quote.h"
 #include "os/system.h"
 #include "txctl/apply/bundle.h"
+#include "txctl/apply/gateways.h"
 #include "txctl/apply/preflight.h"
 
 #define STATE_FILE "state.json"
@@ -121,8 +123,12 @@ bool store_open (store_t *self, const char *directory)
                            strerror (errno));
     if (flock (self->lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
         return ctl_refuse ("another txctl is changing %s: wait for it", directory);
+
+    /* The daemons do not get this variable, so only the description can choose plain text for them. */
+    unsetenv ("TXCOORD_PLAIN_TEXT");
     return description_read (&self->description, files_path (&self->files, ".", DESCRIPTION_FILE)) &&
-           s_read_state (self) && s_read_edited_passwords (self);
+           s_read_state (self) && gateways_check_choice (&self->description, &self->layout, directory) &&
+           s_read_edited_passwords (self);
 }
 
 void store_close (store_t *self)
@@ -210,6 +216,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                      .work = database->work,
                      .needs_own_accounts = true,
                      .grants_tables = database->grants_tables,
+                     .tables = sets_passwords ? NULL : database_tables_to_grant (database, region),
                      .sets_passwords = sets_passwords,
                      .n_databases = s_count_in_server (self, database->url)},
         .plugins = options->setup.plugins,
@@ -227,10 +234,14 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
         fprintf (stderr, "%s %s\n",
                  sets_passwords ? "Setting the new passwords in" : "Preparing the database", database->name);
     ctl_status_t status = ctl_setup_database (&setup);
-    database->section = text_keep (&section, region);
+
+    /* A setup that only grants must not change the agents' files. */
+    const char *written = text_keep (&section, region);
+    if (!*database->section)
+        database->section = written;
     if (status != CTL_OK && status != CTL_FOUND) {
         if (is_prepared)
-            ctl_refuse ("then run txctl apply %s", self->files.directory);
+            ctl_refuse ("then run txctl apply %s", QUOTE (SHELL, self->files.directory));
         else
             ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply",
                         self->files.directory);
@@ -239,6 +250,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
 
     if (status == CTL_FOUND)
         self->has_tasks = true;
+    database->granted_tables = database->tables;
     database->passwords = s_read_passwords (self, below);
     return self->files.failed ? CTL_USAGE : CTL_OK;
 }
@@ -300,7 +312,8 @@ static json_t *s_render (store_t *self)
 static mode_t s_mode (const char *path)
 {
     const char *name = strrchr (path, '/') + 1;
-    bool is_public = strstr (name, ".cfg") || names_have ("keyring,values.json", name);
+    bool is_public =
+        strstr (name, ".cfg") || names_have ("keyring,values.json," GATEWAYS_AUTHORITY_FILE, name);
     return is_public ? 0644 : 0600;
 }
 
@@ -389,6 +402,7 @@ static bool s_plan (store_t *self, const ctl_options_t *options, layout_t *plann
     if (!plan_next (&self->layout, self->installed, &self->description.wanted, planned,
                     &self->description.region))
         return false;
+    gateways_plan (&self->description, &self->layout, self->installed.verified, planned);
     if (self->is_checked)
         return true;
 
@@ -414,6 +428,10 @@ ctl_status_t store_preview (store_t *self, const ctl_options_t *options)
                     database.name);
             database.section = region_printf (region, "    %s\n", database.name);
         }
+        const char *tables = database_tables_to_grant (&database, region);
+        if (tables)
+            printf ("txctl apply will grant these tables of %s: %s.\n", database.name,
+                    QUOTE (TERMINAL, tables));
         layout_add_database (&self->layout, &database, region);
     }
 
@@ -433,7 +451,8 @@ ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
     next.databases.n = 0;
     DATABASES_EACH (&planned, one) {
         described_database_t database = *one;
-        ctl_status_t status = *database.section ? CTL_OK : s_set_up (self, options, &database, false);
+        bool needs_setup = !*database.section || database_tables_to_grant (&database, region);
+        ctl_status_t status = needs_setup ? s_set_up (self, options, &database, false) : CTL_OK;
         if (status != CTL_OK)
             return status;
         has_set_up = has_set_up || !*one->section;

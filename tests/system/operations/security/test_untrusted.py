@@ -151,7 +151,7 @@ def test_each_database_of_a_server_has_its_own_accounts(site):
     site.create("bank2")
     urls = [f"{name}_{kind}={site.server(kind).url(database=name)}" for kind in KINDS for name in ("bank", "bank2")]
     code, _, said = site.tool("txctl", "init", site.path("cluster"), "--replicas=127.0.0.1", setup_command("")[2],
-                              *urls)
+                              "--grant=bank_my:acct,bank2_my:acct", *urls)
     assert code == 0, said
     for name, user, other in ("bank", "txagent", "bank2"), ("bank2", "txagent2", "bank"):
         password = pathlib.Path(site.path(f"cluster/host1/passwords/{name}_my/{user}.password")).read_text().strip()

@@ -13,7 +13,7 @@ COMMON = """databases
     pay
         settings
             plugin = http
-            url = http://pay.example/
+            url = https://pay.example/
             accept = fsync
             accept = clocks
 applications
@@ -135,7 +135,7 @@ def test_the_daemons_that_need_a_start_are_named(machines):
     machines.edit("anna", "berta")
     assert restarts(machines.apply()) == []
     machines.edit("    b\n", "    b\n        replica_key = 2\n")
-    machines.edit("url = http://pay.example/", "url = http://pay2.example/")
+    machines.edit("url = https://pay.example/", "url = https://pay2.example/")
     assert restarts(machines.apply()) == ["- txcoord must be started or restarted on b.", ALL_AGENTS]
     machines.verify()
     machines.edit("a, b, c", "a, b, d")

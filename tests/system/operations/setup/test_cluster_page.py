@@ -18,6 +18,7 @@ from processes import poll
 pytestmark = pytest.mark.slow
 
 SERVER = "postgres://postgres@10.77.0.254"
+METRICS = "curl -sf --cacert cluster/console/ca.pem https://10.77.0.3:7480/metrics"
 
 
 def files(site, directory):
@@ -44,11 +45,12 @@ def test_each_directory_has_only_its_own_secrets(site):
     pg, my = ({f"passwords/{rm}/txagent.password", f"passwords/{rm}/txagent_recovery.password"}
               for rm in ("bank_pg", "bank_my"))
     machine = {"txcoord.key", "txagent.key", "monitor.key", "install"}
+    gate = machine | {"txgate.key"}
     spare_keys = [owner["spare_key"] for owner in json.loads(files(site, "cluster")["state.json"])["owners"]]
-    for directory, expected in (("host1", machine | pg), ("host2", machine | my), ("host3", machine | pg | my),
+    for directory, expected in (("host1", machine | pg), ("host2", gate | my), ("host3", gate | pg | my),
                                 ("application", {"application.key"}), ("operator", {"operator.key"})):
         found = files(site, f"cluster/{directory}")
-        assert {name for name in found if not name.endswith((".cfg", "keyring"))} == expected
+        assert {name for name in found if not name.endswith((".cfg", "keyring", ".pem"))} == expected
         assert not any((site.home / "cluster" / directory / name).stat().st_mode & 0o077 for name in (".", *expected))
         assert not any(secret in text for text in found.values() for secret in (PASSWORD, str(site.home), *spare_keys))
     assert len(changes.secret_keys(site)) == 12
@@ -135,7 +137,7 @@ def test_a_key_has_only_its_role(site):
 
 def test_root_on_a_machine_and_a_remote_prometheus_see_the_cluster(site):
     poll(lambda: site.run("ssh root@10.77.0.1 txctl status").returncode == 0, PATIENCE, "root sees a healthy cluster")
-    poll(lambda: "\ntxcoord_healthy 1\n" in site.must("curl -sf 10.77.0.3:7480/metrics"), PATIENCE, "so does txgate")
+    poll(lambda: "\ntxcoord_healthy 1\n" in site.must(METRICS), PATIENCE, "so does txgate")
 
 
 def test_nothing_is_overwritten(site):
@@ -156,7 +158,7 @@ def test_a_refused_reload_fails_and_is_a_finding_until_it_is_mended(site, unit, 
     try:
         site.refused(f"ssh root@10.77.0.3 systemctl reload {unit}")
         poll(is_reported, PATIENCE, "txctl status names the daemon")
-        poll(lambda: 'check="reload"' in site.must("curl -sf 10.77.0.3:7480/metrics"), PATIENCE, "so do the metrics")
+        poll(lambda: 'check="reload"' in site.must(METRICS), PATIENCE, "so do the metrics")
         assert "reload has failed" in site.refused("txctl verify --timeout 3s")
     finally:
         site.must("ssh root@10.77.0.3 sh <cluster/host3/install")
@@ -319,7 +321,7 @@ def test_a_url_cannot_add_lines_to_a_configuration_and_printed_paths_are_quoted(
         [f"<{directory}/host1/install", directory]
 
 
-def test_no_grants_also_holds_for_a_database_that_is_added_later(site):
+def test_nothing_is_granted_by_default_in_a_database_that_is_added_later(site):
     def may_read(name):
         return site.postgres.psql("-c", f"SELECT has_table_privilege('{name}', 'own', 'SELECT')", database=name)
 
@@ -354,6 +356,10 @@ databases
     ("--replicas a 'postgres://u:secret@db/a?sslmode=require'", "NAME=URL"),
     ("--replicas a a=postgres://u:secret@db/a a=mysql://db/a", "two databases"),
     ("--replicas a,b,c a=postgres://localhost/a", "other machines"),
+    ("--replicas a --grant acct a=postgres://db/a", "RM:TABLE"),
+    ("--replicas a --grant a:acct,b:acct a=postgres://db/a", "RM:TABLE"),
+    ("--replicas a --grant a:acct --prepared a=postgres://db/a", "cannot grant"),
+    ("--replicas a --plain-text b a=postgres://db/a", "--plain-text takes"),
     ("--kubernetes Shop a=postgres://db/a", "cannot use the name")])
 def test_wrong_arguments_write_nothing(site, arguments, says):
     said = site.refused(f"txctl init wrong {arguments}")

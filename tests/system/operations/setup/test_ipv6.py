@@ -2,6 +2,7 @@
 """A cluster of txctl init on machines that have no IPv4 address, with other ports than the usual ones."""
 import pytest
 
+from installation import GRANTS
 from machines import Machines
 from network import HUB
 
@@ -17,9 +18,9 @@ def test_a_cluster_on_ipv6_alone_commits():
                       f"{ip} address add fd77::{number}/64 dev {device} nodad")
             (site.usr / f"hosts/fd77::{number}").symlink_to(site.network.address(where))
         site.take_steps(site.must(
-            "txctl init cluster --replicas [fd77::1]:7001,[fd77::2],fd77::3 --gates [fd77::3]:8080 "
+            f"txctl init cluster {GRANTS} --replicas [fd77::1]:7001,[fd77::2],fd77::3 --gates [fd77::3]:8080 "
             "bank_pg@[fd77::1]:7011=postgres://postgres@[fd77::254]/bank bank_my=mariadb://root@[fd77::254]/bank"))
-        site.gates = ["http://[fd77::3]:8080"]
+        site.gates = ["https://[fd77::3]:8080"]
         with site.under_load():
             site.await_health()
         assert "tcp://[fd77::1]:7011" in [rm["endpoint"] for rm in site.status()["rms"]]

@@ -73,7 +73,7 @@ def test_an_agent_needs_no_work_account(site, client):
 
 def init(site, url):
     code, _, said = site.tool("txctl", "init", site.path(f"cluster_{url[:5]}"), "--replicas=127.0.0.1", "--work=trial",
-                              setup_command("")[2], f"trial={url}")
+                              "--grant=trial:1", setup_command("")[2], f"trial={url}")
     assert code == 0, said
     return said
 
@@ -85,7 +85,7 @@ def test_a_partition_does_not_get_around_row_security(site):
     said = init(site, site.postgres.url(database="tenants"))
     with pytest.raises(Failure, match="permission denied for table others"):
         ask(site, "SET ROLE trial; TABLE notes; TABLE others", "tenants")
-    assert "ON public.notes TO trial" in said
+    assert 'ON "public"."notes" TO "trial"' in said
 
 
 def test_an_underscore_is_no_wildcard(site):

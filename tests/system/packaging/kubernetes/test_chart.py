@@ -23,7 +23,7 @@ databases
     a_b
         settings
             plugin = http
-            url = http://pay.example/
+            url = https://pay.example/
 operators
     anna
 """

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 import changes
-from installation import PATIENCE, TRANSFER, blocks, lines
+from installation import GRANTS, PATIENCE, TRANSFER, blocks, lines
 from kubernetes import Node
 from paths import TOP
 from processes import Process, poll
@@ -30,7 +30,7 @@ ONE_NODE = "pods: {spreadBy: ''}\n" + "".join(f"{kind}:\n  resources: {{requests
 
 
 class Site(Node):
-    gates = [f"http://txcoord-http.{DOMAIN}:7480"]
+    gates = [f"https://txcoord-http.{DOMAIN}:7480"]
     scraped = [f"txcoord-gate-{number}.txcoord-gate.{DOMAIN}:7480" for number in (0, 1)]
 
     def get(self, what):
@@ -65,7 +65,8 @@ def site():
         (site.home / "contrib").symlink_to(f"{TOP}/contrib")
         (site.home / "values.yaml").write_text(blocks(PAGE, "Install", "yaml")[0] + ONE_NODE)
         init, look = blocks(PAGE, "Install")
-        init = init.replace("txctl init", "txctl init --accept bank_my:asynchronous_failover")  # for the binary log
+        init = init.replace("txctl init", f"txctl init {GRANTS} --plain-text bank_my "  # Pods lack its authority.
+                            "--accept bank_my:asynchronous_failover")  # for the binary log
         site.installation = site.take_steps(site.must(init))
         site.await_health()
         site.must(look)
