@@ -47,8 +47,9 @@ static bool s_may_be_repeated (int code)
 static bool s_reports_rollback (const msg_t *message)
 {
     switch (message->type) {
-    case MSG_EXEC_REPLY:
-        return message->exec_reply.code != TXC_OK && !s_may_be_repeated (message->exec_reply.code);
+    case MSG_EXEC_REPLY: /* TXC_PENDING tells a client that its statement is still running. */
+        return message->exec_reply.code != TXC_OK && message->exec_reply.code != TXC_PENDING &&
+               !s_may_be_repeated (message->exec_reply.code);
     case MSG_BRANCH_ENDED:
         return message->branch_ended.code == TXC_ROLLED_BACK;
     case MSG_VOTE:
