@@ -187,6 +187,16 @@ static const char *s_why_uncertain (int code)
     }
 }
 
+/* True if all databases were asked, nothing is left of the transaction, and it could commit in one phase. */
+static bool s_has_left_no_trace (const inquiry_t *self)
+{
+    gtrid_t gtrid;
+    const cluster_ending_t *report = self->report;
+    if (report->branches.n > 0 || report->leader.transaction || report->is_questioned || self->unlisted)
+        return false;
+    return gtrid_parse (self->gtrid, strlen (self->gtrid), &gtrid) && !gtrid.recorded;
+}
+
 /* No database shows a commit, and the log has no outcome. */
 static void s_judge_unrecorded (inquiry_t *self)
 {
@@ -197,6 +207,10 @@ static void s_judge_unrecorded (inquiry_t *self)
         s_conclude (self, DECIDED_ROLLBACK, "the branch in %s is not prepared", open);
     else if (code == TXC_ENOTREADY && self->unread)
         s_conclude (self, DECIDED_NOTHING, "%s cannot be asked, and may have committed", self->unread);
+    else if ((code == TXC_ENOTREADY || code == TXC_ROLLED_BACK) && s_has_left_no_trace (self))
+        s_conclude (
+            self, DECIDED_NOTHING,
+            "no branch is left to end, and it may have committed in one phase, which leaves no record");
     else if (code == TXC_ENOTREADY || code == TXC_ROLLED_BACK)
         s_conclude (self, DECIDED_ROLLBACK, "no commit is recorded, and no database shows one");
     else

@@ -71,8 +71,16 @@ static void s_add_queue (cluster_waits_t *report, const answer_queue_t *queue, r
     cluster_queue_list_add (&report->queues, entry, region);
 }
 
-static void s_add_answer (cluster_waits_t *report, const answer_waits_t *answer, region_t *region)
+static void s_add_answer (cluster_waits_t *report, const char *agent, const answer_waits_t *answer,
+                          region_t *region)
 {
+    /* The agent answers with what it has read last, and does not say which database it still waits for. */
+    if (answer->looking) {
+        answer_rm_error_t late = {.rm = region_printf (region, "a database of %s", agent),
+                                  .error = "it has not answered in time, so its waits may be old or missing"};
+        answer_rm_error_list_add (&report->unable, late, region);
+    }
+
     for (size_t i = 0; i < answer->waits.n; i++)
         cluster_lock_wait_list_add (&report->waits, s_describe (&answer->waits.items[i], region), region);
     for (size_t i = 0; i < answer->queues.n; i++)
@@ -145,7 +153,7 @@ cluster_waits_t *cluster_list_waits (const cluster_t *self, errinfo_t *error)
     cluster_waits_t *report = region_alloc (self->region, 1, sizeof *report);
     for (size_t i = 0; i < directory->agents.n; i++) {
         if (replies[i].answer)
-            s_add_answer (report, replies[i].answer, self->region);
+            s_add_answer (report, directory->agents.items[i].agent, replies[i].answer, self->region);
         else
             status_known_agent_list_add (&report->silent, directory->agents.items[i], self->region);
     }

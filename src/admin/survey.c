@@ -29,8 +29,8 @@ static survey_condition_t s_condition (const survey_t *self, const status_rm_t *
     return rm->up ? CONDITION_UP : CONDITION_NOT_SERVED;
 }
 
-/* Formats a duration as " for 40 s, since 14:02:11", and 0 as "".  The local time helps to find the beginning
- * in logs. */
+/* Formats a duration as " for 40 s, since 14:02:11 UTC", and 0 as "".  The time helps to find the beginning
+ * in the logs, which use UTC, too. */
 static const char *s_since (region_t *region, uint64_t ms)
 {
     if (ms == 0)
@@ -38,8 +38,8 @@ static const char *s_since (region_t *region, uint64_t ms)
     char lasts[DURATION_SIZE], clock[32] = "?";
     time_t began = time (NULL) - (time_t) (ms / 1000);
     struct tm broken;
-    if (localtime_r (&began, &broken))
-        strftime (clock, sizeof clock, ms < 12 * 3600000 ? "%H:%M:%S" : "%Y-%m-%d %H:%M", &broken);
+    if (gmtime_r (&began, &broken))
+        strftime (clock, sizeof clock, ms < 12 * 3600000 ? "%H:%M:%S UTC" : "%Y-%m-%d %H:%M UTC", &broken);
     return region_printf (region, " for %s, since %s", duration_format (ms, lasts), clock);
 }
 

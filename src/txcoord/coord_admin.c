@@ -159,8 +159,8 @@ static json_t *s_show (const coord_t *self, const json_t *request)
 
     gtx_view_t view;
     if (!replica_find (self->replica, &gtrid, &view))
-        return coord_answer_error (TXC_ENOTA, "the coordinator does not know this transaction: its commit "
-                                              "was not requested yet, or its outcome is no longer kept");
+        return coord_answer_error (TXC_ENOTA, "the coordinator has no record of this transaction: it may be "
+                                              "open, have ended in one phase, or be forgotten");
 
     region_t region = {0};
     answer_transaction_t transaction = s_transaction (self, &view, &region);

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/lookup.h"
 #include "base/duration.h"
 #include "txctl/ctl.h"
+#include "cli/output.h"
 #include "cli/table.h"
 
 /* --- transactions ------------------------------------------------------------------- */
@@ -79,8 +81,8 @@ static void s_print_list (const answer_running_t *running, const cluster_open_t 
 
     for (size_t i = 0; i < open->silent.n; i++) {
         const status_known_agent_t *agent = &open->silent.items[i];
-        printf ("%s does not answer%s: its open transactions are not listed\n", agent->agent,
-                cluster_key_hint (agent->endpoint));
+        tool_print (stdout, "%s does not answer%s: its open transactions are not listed\n", agent->agent,
+                    cluster_key_hint (agent->endpoint));
     }
 }
 
@@ -125,9 +127,11 @@ static void s_print_in_doubt (const answer_in_doubt_t *leader, const cluster_bra
     ctl_print_branches (found);
 
     if (*leader->awaited_rms)
-        printf ("branches from before the last start of the coordinator or change of leader wait until the "
-                "log is accepted for %s\n",
-                leader->awaited_rms);
+        tool_print (
+            stdout,
+            "branches from before the last start of the coordinator or change of leader wait until the "
+            "log is accepted for %s\n",
+            leader->awaited_rms);
 }
 
 ctl_status_t ctl_in_doubt (const ctl_options_t *options)
@@ -175,18 +179,18 @@ static void s_print_terminators (const answer_transaction_t *transaction)
             transaction->majority);
     for (size_t i = 0; i < transaction->branches.n; i++)
         if (transaction->branches.items[i].reachable)
-            printf (", %s", transaction->branches.items[i].rm);
+            tool_print (stdout, ", %s", transaction->branches.items[i].rm);
     putchar ('\n');
 }
 
 static void s_print_transaction (const answer_transaction_t *transaction)
 {
     char age[DURATION_SIZE];
-    printf ("gtrid    %s\n", transaction->gtrid);
+    tool_print (stdout, "gtrid    %s\n", transaction->gtrid);
     if (*transaction->label)
-        printf ("name     %s\n", transaction->label);
-    printf ("mode     %s\n", transaction->mode);
-    printf ("state    %s\n", transaction->state);
+        tool_print (stdout, "name     %s\n", transaction->label);
+    tool_print (stdout, "mode     %s\n", transaction->mode);
+    tool_print (stdout, "state    %s\n", transaction->state);
     printf ("outcome  %s\n", answer_outcome_names[transaction->outcome]);
     printf ("age      %s\n\n", duration_format (transaction->age_ms, age));
 
@@ -220,28 +224,40 @@ static bool s_show_if_open (cluster_t *cluster, const char *gtrid)
     return false;
 }
 
+/* The coordinator has no record of the transaction, and no agent that answers has a branch of it. */
+static ctl_status_t s_show_unknown (const ctl_options_t *options, const lookup_t *lookup)
+{
+    const char *verdict = lookup->verdict == LOOKUP_NOT_COMMITTED
+                              ? "the transaction has not committed"
+                              : "cannot tell whether the transaction has committed";
+    ctl_status_t status =
+        ctl_fail (CTL_REFUSED, "%s: %s [%s]", verdict, lookup->why, txc_code_name (TXC_ENOTA));
+    ctl_tell_branches (options, options->words[0]); /* says what to do about silent agents */
+    return status;
+}
+
 ctl_status_t ctl_show (const ctl_options_t *options)
 {
     errinfo_t error;
+    const char *gtrid = options->words[0];
     cluster_t cluster = ctl_cluster (options);
-    const answer_show_t *answer =
-        cluster_ask (&cluster, "show", options->words[0], answer_show_fields(), &error);
-    if (!answer) {
-        if (!options->json && s_show_if_open (&cluster, options->words[0])) {
-            ctl_tell_branches (options, options->words[0]);
-            return CTL_OK;
-        }
+    const lookup_t *lookup = lookup_transaction (&cluster, gtrid, &error);
+    if (!lookup)
+        return ctl_told (error.code, &error);
 
-        /* The transaction may be known only to agents. */
-        ctl_status_t status = ctl_told (error.code, &error);
-        bool may_have_branches = status == CTL_REFUSED && error.code != TXC_EPROTO;
-        return may_have_branches && ctl_tell_branches (options, options->words[0]) ? CTL_OK : status;
+    if (lookup->verdict == LOOKUP_AT_AGENTS) {
+        if (!options->json && !s_show_if_open (&cluster, gtrid))
+            puts ("The coordinator has no record of this transaction, but agents have branches of it.\n");
+        return ctl_tell_branches (options, gtrid) ? CTL_OK : CTL_REFUSED;
     }
+    if (lookup->verdict != LOOKUP_KNOWN)
+        return s_show_unknown (options, lookup);
 
     if (options->json)
-        ctl_print_struct (answer_show_fields(), answer);
-    for (size_t i = 0; !options->json && i < answer->transactions.n; i++)
-        s_print_transaction (&answer->transactions.items[i]);
+        ctl_print_struct (answer_show_fields(),
+                          &(answer_show_t){.ok = true, .transactions = lookup->transactions});
+    else
+        s_print_transaction (&lookup->transactions.items[0]);
     return CTL_OK;
 }
 
