@@ -221,7 +221,7 @@ def open_shell(cluster):
     cluster.agents += ("payment",)
     cluster.start_agent("payment")
     cluster.wait_ready()
-    gate = Gateway(cluster, "--local-console").start()
+    gate = Gateway(cluster, token=True).start()
     environment = cluster.environment() | gate.environment() | {
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",
@@ -230,7 +230,11 @@ def open_shell(cluster):
         "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={cluster.mariadb.socket}",
         "PGHOST": cluster.postgres.folder, "PGUSER": "postgres", "PGDATABASE": "bank"}
     print(f"""
-Everything is running until you leave this shell (exit).  The console is {gate.url}/.  Try:
+Everything is running until you leave this shell (exit).  The console is
+
+  {gate.link()}
+
+Try:
 
   txsql                      # \\help
   txctl status

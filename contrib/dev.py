@@ -46,6 +46,7 @@ def start_databases(stack, directory):
 
 
 def main(txcoord):
+    os.umask(0o077)  # The servers' logs quote statements and rows.
     # The handlers only record a signal.  An exception could interrupt the start of a server, or the cleanup.
     stops = []
     for number in STOP:

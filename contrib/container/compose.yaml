@@ -5,6 +5,7 @@
 #     docker compose up -d
 #     docker compose run --rm shell txctl status
 #     docker compose run --rm shell    # txsql
+#     docker compose exec gate cat /run/txagent/console.token    # the console's login
 #
 # The daemons reach each other through Unix sockets on shared volumes, so they need no keys. On several machines, use
 # TCP and keys: doc/operations/cluster.md, or doc/operations/kubernetes.md.
@@ -130,11 +131,12 @@ services:
 
   agent-my2: {<<: *agent-my, environment: {AGENT: my2, MYSQL_PWD: *password}}
 
-  # For transactions over HTTP, mount a keyring at /etc/txcoord/keyring (doc/guide/http.md).
+  # For transactions over HTTP, mount a keyring at /etc/txcoord/keyring (doc/guide/http.md). The port is published
+  # only on 127.0.0.1, so the plain text stays on this machine.
   gate:
     <<: *txcoord
     user: txagent
-    command: [txgate, --listen, "0.0.0.0:7480", --plain-text, --remote-console]
+    command: [txgate, --listen, "0.0.0.0:7480", --plain-text, --token-file, /run/txagent/console.token]
     restart: on-failure
     environment: *environment
     ports: ["127.0.0.1:7480:7480"]

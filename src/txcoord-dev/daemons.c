@@ -93,16 +93,19 @@ static void s_start_gateway (instance_t *self)
     if (!program)
         return;
 
+    const char *token_file = directory_forget_console (self);
     for (int i = 0; i < PORT_TRIES; i++) {
         self->port = i == 0 && !self->is_temporary ? USUAL_PORT : s_free_port();
         const char *argv[] = {program,
                               text_of ("--listen=127.0.0.1:%u", self->port),
                               text_of ("--coordinator=%s", self->endpoint),
                               text_of ("--keyring=%s", directory_path (self, "keyring")),
-                              "--local-console",
+                              text_of ("--token-file=%s", token_file),
                               NULL};
-        if (children_start ("txgate", s_log (self, "txgate"), argv))
+        if (children_start ("txgate", s_log (self, "txgate"), argv)) {
+            directory_keep_console (self);
             return;
+        }
     }
     children_fail_start();
 }
@@ -130,7 +133,8 @@ static void s_refuse_unsafe_setting (const survey_rm_t *rm)
                 DEV_FAILED,
                 "%s: %s\n  consequence: %s\n  remedy: %s\n"
                 "If this risk does not matter, add --accept %s, or put that name into TXCOORD_DEV_ACCEPT.",
-                rm->entry.rm, finding->text, finding->consequence, finding->remedy, finding->check);
+                rm->entry.rm, text_for_terminal (finding->text), text_for_terminal (finding->consequence),
+                text_for_terminal (finding->remedy), finding->check);
     }
 }
 
@@ -245,11 +249,11 @@ static void s_await (const instance_t *self, const database_t *database)
         if (!database->url && !progress.is_locked_out && now_ms - fine_ms > PROGRESS_MS)
             return;
         if (now_ms - fine_ms > ERROR_MS)
-            dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, why);
+            dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, text_for_terminal (why));
 
         if (!has_told && now_ms - began_ms > PROGRESS_MS) {
             dev_say ("waiting for %s: %s", database->name,
-                     *why ? why : text_of ("see %s", s_log (self, "txagent")));
+                     *why ? text_for_terminal (why) : text_of ("see %s", s_log (self, "txagent")));
             has_told = true;
         }
 
@@ -286,8 +290,10 @@ static bool s_print_problems (health_finding_list_t checks)
             has_failed = true;
         if (n_problems++ == 0)
             putchar ('\n');
-        printf ("%s: %s: %s\n", status_result_names[check->result], check->subject, check->text);
-        printf ("  consequence: %s\n  remedy: %s\n", check->consequence, check->remedy);
+        printf ("%s: %s: %s\n", status_result_names[check->result], text_for_terminal (check->subject),
+                text_for_terminal (check->text));
+        printf ("  consequence: %s\n  remedy: %s\n", text_for_terminal (check->consequence),
+                text_for_terminal (check->remedy));
     }
 
     if (n_problems == 0)

@@ -138,9 +138,10 @@ const char *database_describe (const database_t *database)
     const char *host =
         s_option (database, "socket",
                   s_option (database, "hostaddr", s_option (database, "host", "the default socket")));
-    return text_of ("%s, %s at %s%s", is_postgresql ? "PostgreSQL" : "MariaDB or MySQL",
-                    s_own_name (database), strcmp (host, "localhost") == 0 ? "127.0.0.1" : host,
-                    strcmp (port, usual_port) == 0 ? "" : text_of (" port %s", port));
+    return text_for_terminal (text_of ("%s, %s at %s%s", is_postgresql ? "PostgreSQL" : "MariaDB or MySQL",
+                                       s_own_name (database),
+                                       strcmp (host, "localhost") == 0 ? "127.0.0.1" : host,
+                                       strcmp (port, usual_port) == 0 ? "" : text_of (" port %s", port)));
 }
 
 /* Returns "&NAME=VALUE" with the value of the option `key`, or "" if the database lacks this option. */
@@ -488,7 +489,7 @@ static bool s_print_plan (const instance_t *self)
             "  - a role (txcoord_DATABASE), whose members may use txcoord on their own connections.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
             self->tutorial ? "  - the table acct with 1,000 rows for the examples, unless it exists;\n" : "",
-            self->shown);
+            text_for_terminal (self->shown));
     return true;
 }
 

@@ -50,6 +50,7 @@ typedef struct instance {
     const char *plugins;      /* their directories in a build tree; NULL: the default */
     key_pair_t key;           /* for HTTP */
     unsigned port;            /* of txgate; 0: it is not installed */
+    const char *console;      /* the link that logs in to txgate's console; NULL: there is none */
     database_t databases[RMS_MAX];
     size_t n_databases;
 } instance_t;
@@ -75,9 +76,12 @@ char *text_keep (char *text);
 /* Returns a formatted text that is valid until the program ends.  Do not call it in an endless loop. */
 char *text_of (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
-/* Returns the text in percent-encoding, or as one word of a shell.  Both are valid as long as text_of's. */
+/* Return the text in percent-encoding, as one word of a shell, as a part of a line on a terminal, or as a
+ * string of Python.  The results are valid as long as text_of's. */
 const char *text_for_url (const char *text);
 const char *text_for_shell (const char *text);
+const char *text_for_terminal (const char *text);
+const char *text_for_python (const char *text);
 
 /* --- directory.c --- */
 
@@ -95,6 +99,12 @@ void directory_write (const instance_t *self, const char *name, const char *text
 
 /* Writes the configuration files, the keyring, and the file with the endpoint. */
 void directory_configure (const instance_t *self);
+
+/* Deletes the console's token and its links.  Returns the path at which txgate is to write a new token. */
+const char *directory_forget_console (const instance_t *self);
+
+/* Makes the link from the port and from txgate's token, and keeps it in the directory. */
+void directory_keep_console (instance_t *self);
 
 bool directory_is_deleted (const instance_t *self);
 

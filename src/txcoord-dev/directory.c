@@ -99,9 +99,9 @@ static void s_claim (instance_t *self)
 
     if (status.st_uid != geteuid())
         dev_fail (DEV_FAILED, "%s belongs to another user: choose another --directory", absolute);
-    /* The example for Python has the path in a string, too. */
     if (!setup_can_write (absolute) || strpbrk (absolute, "\"\\"))
-        dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory", absolute);
+        dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory",
+                  text_for_terminal (absolute));
 
     if (flock (self->directory_fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK)
@@ -235,6 +235,38 @@ void directory_open (instance_t *self)
     s_choose_endpoints (self);
 }
 
+/* --- the console ---------------------------------------------------------------------------- */
+
+/* Each start has a new token.  Between two starts, another user can listen on the port, and an open tab would
+ * send the token there. */
+const char *directory_forget_console (const instance_t *self)
+{
+    const char *token = directory_path (self, "console.token");
+    unlink (directory_path (self, "console.url"));
+    unlink (directory_path (self, "console.html"));
+    unlink (token);
+    return token;
+}
+
+/* A browser that is started with the link shows it to all users in its command line.  The page that leads to
+ * the link avoids that.  txgate has checked that the token needs no escape. */
+void directory_keep_console (instance_t *self)
+{
+    char token[SECRET_SIZE];
+    const char *path = directory_path (self, "console.token"), *why = secret_read_line (path, token);
+    if (why)
+        dev_fail (DEV_FAILED, "cannot read %s: %s", path, why);
+
+    self->console = text_of ("http://127.0.0.1:%u/#token=%s", self->port, token);
+    directory_write (self, "console.url", text_of ("%s\n", self->console));
+    directory_write (self, "console.html",
+                     text_of ("<!doctype html>\n<title>txcoord</title>\n"
+                              "<meta http-equiv=\"refresh\" content=\"0; url=%s\">\n",
+                              self->console));
+}
+
+/* --- closing -------------------------------------------------------------------------------- */
+
 bool directory_is_deleted (const instance_t *self)
 {
     struct stat status;
@@ -252,6 +284,7 @@ void directory_close (const instance_t *self)
     unlink (self->endpoint + strlen ("ipc://"));
     unlink (self->agent_endpoint + strlen ("ipc://"));
     unlink (self->ready_socket);
+    directory_forget_console (self);
     if (!s_can_hold_sockets (self->directory))
         rmdir (s_spare_directory (self));
     if (self->is_temporary && nftw (self->directory, s_remove_entry, 4, FTW_DEPTH | FTW_PHYS) != 0)

@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/output.h"
+#include "base/quote.h"
 #include "txcoord-dev/dev.h"
 #include "base/buffer.h"
 
@@ -21,12 +21,23 @@ static buffer_t s_texts;
 
 static dev_cleanup_fn *s_cleanup;
 
+/* A message can have several lines of advice, also from a plugin.  So its newlines stay, and a caller passes
+ * a text that must stay in one line through text_for_terminal. */
 __attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)
 {
+    char *text;
+    int size = vasprintf (&text, format, args);
+    ASSERT (size >= 0);
+
     fflush (stdout);
     fputs ("txcoord dev: ", stderr);
-    vfprintf (stderr, format, args);
-    fputc ('\n', stderr);
+    for (char *rest = text, *line; (line = strsep (&rest, "\n"));) {
+        size_t indent = strspn (line, "\t"); /* libpq begins its hints with a tab */
+        char *shown = quote_new (QUOTE_TERMINAL, line + indent);
+        fprintf (stderr, "%.*s%s\n", (int) indent, line, shown);
+        free (shown);
+    }
+    free (text);
 }
 
 void dev_say (const char *format, ...)
@@ -89,5 +100,26 @@ const char *text_for_url (const char *text)
 
 const char *text_for_shell (const char *text)
 {
-    return text_keep (tool_shell_word (text));
+    return text_keep (quote_new (QUOTE_SHELL, text));
+}
+
+const char *text_for_terminal (const char *text)
+{
+    return text_keep (quote_new (QUOTE_TERMINAL, text));
+}
+
+/* Bytes that are not ASCII get no escape, because Python would take it for a character. */
+const char *text_for_python (const char *text)
+{
+    char *string = text_keep (mem_alloc (strlen ("\\xFF") * strlen (text) + sizeof "\"\""));
+    char *at = stpcpy (string, "\"");
+    for (; *text; text++) {
+        unsigned char byte = (unsigned char) *text;
+        if (byte < ' ' || byte == 0x7f || byte == '"' || byte == '\\')
+            at += sprintf (at, "\\x%02x", byte);
+        else
+            *at++ = *text;
+    }
+    strcpy (at, "\"");
+    return string;
 }

@@ -101,12 +101,11 @@ static void s_print_databases (const instance_t *self)
         printf ("  %-9s  %s: %s\n", i == 0 ? "Databases" : "", database->name, database_describe (database));
         if (!s_is_in_example (self, i))
             printf ("               (from an earlier start; to forget it, delete %s/databases/%s.json)\n",
-                    self->shown, database->name);
+                    text_for_terminal (self->shown), database->name);
     }
 }
 
-/* Python's prompt needs the empty line that ends the block.  No path has a double quote or a backslash,
- * because directory_open refuses them. */
+/* Python's prompt needs the empty line that ends the block. */
 static void s_print_example (const instance_t *self)
 {
     printf ("Paste this into Python. It runs one transaction in all databases:\n\n"
@@ -114,21 +113,21 @@ static void s_print_example (const instance_t *self)
             "from pathlib import Path\n"
             "from sqlalchemy import create_engine, text\n"
             "from txcoord.sqlalchemy import GlobalSession\n"
-            "urls = Path(\"%s/databases\")\n"
+            "urls = Path(%s)\n"
             "names = {create_engine((urls / f\"{name}.url\").read_text()): name for name in [",
-            self->directory);
+            text_for_python (directory_path (self, "databases")));
     for (size_t i = 0; s_is_in_example (self, i); i++)
         printf ("%s\"%s\"", i ? ", " : "", self->databases[i].name);
 
     printf (
         "]}\n"
-        "with txcoord.Client(\"%s\") as client, GlobalSession(engines=names, client=client) as session:\n"
+        "with txcoord.Client(%s) as client, GlobalSession(engines=names, client=client) as session:\n"
         "    with session.begin():\n"
         "        for engine, name in names.items():\n"
         "            rows = session.execute(text(\"SELECT version()\"), bind_arguments={\"bind\": engine})\n"
         "            print(name, rows.scalar())\n"
         "    print(\"committed\")\n\n",
-        self->endpoint);
+        text_for_python (self->endpoint));
 }
 
 /* With only one database, the examples move the money from its account to the same account. */
@@ -150,11 +149,13 @@ void welcome_print (const instance_t *self, bool is_healthy)
     printf ("\n%s\n\n",
             is_healthy ? "txcoord is ready." : "txcoord runs, but a check has failed: see above.");
     s_print_databases (self);
-    printf ("  Endpoint   %s\n", self->endpoint);
+    printf ("  Endpoint   %s\n", text_for_terminal (self->endpoint));
     if (self->port)
-        printf ("  Console    http://127.0.0.1:%u/\n"
+        printf ("  Console    %s\n"
+                "             (the link is a secret; to see it again: cat %s)\n"
                 "  HTTP API   http://127.0.0.1:%u/v1 with the header 'Authorization: Bearer %s'\n",
-                self->port, self->port, self->key.secret_key);
+                self->console, text_for_shell (text_of ("%s/console.url", self->shown)), self->port,
+                self->key.secret_key);
     else
         puts ("  Console    none, because txgate is not installed (Debian: txcoord-gate)");
 
@@ -171,13 +172,14 @@ void welcome_print (const instance_t *self, bool is_healthy)
         s_print_tutorial (self);
     else
         s_print_example (self);
-    printf ("The state and the logs are in %s. Press Ctrl-C to stop.\n", self->shown);
+    printf ("The state and the logs are in %s. Press Ctrl-C to stop.\n", text_for_terminal (self->shown));
 }
 
 void welcome_print_variables (const instance_t *self)
 {
     if (self->port)
-        printf ("TXGATE=http://127.0.0.1:%u\nTXGATE_KEY=%s\n", self->port, self->key.secret_key);
+        printf ("TXGATE=http://127.0.0.1:%u\nTXGATE_KEY=%s\nTXGATE_CONSOLE=%s\n", self->port,
+                self->key.secret_key, self->console);
     printf ("TXCOORD=%s\n", self->endpoint);
 }
 

@@ -153,8 +153,19 @@ uint64_t keys_digest (errinfo_t *refusal);
 /* Returns the token in a header Authorization, which may be NULL; "" if it has no bearer token. */
 const char *key_of_bearer (const char *authorization);
 
-/* True if the keyring, as it is now, has a monitor or an operator with this secret key. */
-bool key_may_monitor (const char *secret);
+/* Returns the rm= of the monitor or operator with this secret key, which the caller frees, and which can be
+ * "". NULL: the keyring, as it is now, has no such monitor or operator. */
+char *key_console_rms (const char *secret);
+
+/* The paths of a secret key and of the keyring, for code that reads both from files. */
+typedef struct key_files {
+    int fd; /* of the key, in memory; -1: there is none */
+    char key[32], keyring[32];
+} key_files_t;
+
+/* False: txgate has too many open files.  key_files_close must follow in both cases. */
+bool key_files_open (key_files_t *self, const char *secret);
+void key_files_close (key_files_t *self);
 
 /* Finds the principal of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must
  * follow. */

@@ -38,7 +38,7 @@ struct gateway_client {
     list_t link;
     key_pair_t key;
     client_use_t use;
-    int key_fd; /* the library reads keys from files */
+    key_files_t files;
     txc_client_t *library;
     unsigned users;
     bool retired; /* the session is older than the last reload, and takes no new work */
@@ -186,18 +186,34 @@ const char *key_of_bearer (const char *authorization)
     return authorization + strlen (scheme);
 }
 
-bool key_may_monitor (const char *secret)
+char *key_console_rms (const char *secret)
 {
     key_pair_t key;
     if (strlen (secret) != KEY_TEXT || !s_make_pair (secret, &key))
-        return false;
+        return NULL;
 
     pthread_mutex_lock (&s.lock);
     const principal_t *principal = s_find_principal (&key);
     bool may = principal && (principal->role == ROLE_MONITOR || principal->role == ROLE_OPERATOR);
+    char *rms = may ? mem_strdup (principal->rms) : NULL;
     pthread_mutex_unlock (&s.lock);
     explicit_bzero (&key, sizeof key);
-    return may;
+    return rms;
+}
+
+bool key_files_open (key_files_t *self, const char *secret)
+{
+    self->fd = memfd_create ("key", MFD_CLOEXEC);
+    snprintf (self->key, sizeof self->key, "/proc/self/fd/%d", self->fd);
+    snprintf (self->keyring, sizeof self->keyring, "/proc/self/fd/%d", s.copy_fd);
+    return fchmod (self->fd, 0600) == 0 && write (self->fd, secret, KEY_TEXT) == KEY_TEXT;
+}
+
+void key_files_close (key_files_t *self)
+{
+    if (self->fd >= 0)
+        close (self->fd);
+    self->fd = -1;
 }
 
 answer_t caller_find (const char *authorization, caller_t *caller)
@@ -246,8 +262,7 @@ void caller_clear (caller_t *caller)
 static void s_destroy (gateway_client_t *self)
 {
     txc_client_destroy (&self->library);
-    if (self->key_fd >= 0)
-        close (self->key_fd);
+    key_files_close (&self->files);
     explicit_bzero (self, sizeof *self);
     free (self);
 }
@@ -261,23 +276,19 @@ static answer_t s_problem (const txc_error_info_t *error)
 
 static gateway_client_t *s_new (const caller_t *caller, client_use_t use, answer_t *problem)
 {
-    char file[32], keyring[32];
     gateway_client_t *self = mem_alloc (sizeof *self);
-    *self = (gateway_client_t){
-        .key = caller->key, .use = use, .key_fd = memfd_create ("key", MFD_CLOEXEC), .users = 1};
-    snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
-    snprintf (keyring, sizeof keyring, "/proc/self/fd/%d", s.copy_fd);
-
-    if (fchmod (self->key_fd, 0600) != 0 ||
-        write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT) {
+    *self = (gateway_client_t){.key = caller->key, .use = use, .users = 1};
+    if (!key_files_open (&self->files, self->key.secret_key)) {
         *problem = api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "txgate has too many open files");
         s_destroy (self);
         return NULL;
     }
 
     /* txgate keeps each result whole for its answer, so the agents must limit that. */
-    txc_client_options_t options = {
-        .key = file, .keyring = keyring, .max_transactions = HANDLES_MAX, .whole_results = 1};
+    txc_client_options_t options = {.key = self->files.key,
+                                    .keyring = self->files.keyring,
+                                    .max_transactions = HANDLES_MAX,
+                                    .whole_results = 1};
     self->library = txc_client_new (s.config.endpoints, &options);
     if (!self->library) {
         txc_error_info_t error = txc_last_error();

@@ -9,12 +9,14 @@
 #include "admin/cluster.h"
 #include "admin/doctor.h"
 #include "admin/health.h"
+#include "admin/lookup.h"
 #include "os/embed.h"
+#include "os/system.h"
 #include "status/any_text.h"
 
 enum {
     ASK_MS = 3000,      /* how long txgate looks for a coordinator */
-    WAITS_MS = 500,     /* how long the agents may take to ask their databases about lock waits */
+    WAITS_MS = 1500,    /* how long the agents may take to ask their databases about lock waits */
     IN_DOUBT_MS = 3000, /* a prepared branch is in doubt after this time, as in txctl */
     EXAMINE_MS = 300000 /* the console lets a database be examined at most once in this time */
 };
@@ -24,14 +26,35 @@ enum {
 EMBED_FILE (console_html, "src/txgate/console/index.html");
 EMBED_FILE (console_css, "src/txgate/console/console.css");
 EMBED_FILE (console_js, "src/txgate/console/console.js");
+EMBED_FILE (dom_js, "src/txgate/console/dom.js");
+EMBED_FILE (format_js, "src/txgate/console/format.js");
+EMBED_FILE (pages_js, "src/txgate/console/pages.js");
+EMBED_FILE (plots_js, "src/txgate/console/plots.js");
+EMBED_FILE (problems_js, "src/txgate/console/problems.js");
+EMBED_FILE (session_js, "src/txgate/console/session.js");
+EMBED_FILE (transaction_js, "src/txgate/console/transaction.js");
+EMBED_FILE (waits_js, "src/txgate/console/waits.js");
 EMBED_FILE (console_openapi, "src/txgate/openapi.json");
+
+#define SCRIPT(name)                                                                                         \
+    {                                                                                                        \
+        "/" #name ".js", "text/javascript; charset=utf-8", name##_js, name##_js_end                          \
+    }
 
 const console_file_t *console_file (const char *path)
 {
     static const console_file_t files[] = {
         {"/", "text/html; charset=utf-8", console_html, console_html_end},
         {"/console.css", "text/css; charset=utf-8", console_css, console_css_end},
-        {"/console.js", "text/javascript; charset=utf-8", console_js, console_js_end},
+        SCRIPT (console),
+        SCRIPT (dom),
+        SCRIPT (format),
+        SCRIPT (pages),
+        SCRIPT (plots),
+        SCRIPT (problems),
+        SCRIPT (session),
+        SCRIPT (transaction),
+        SCRIPT (waits),
         {"/v1/openapi.json", "application/json", console_openapi, console_openapi_end}};
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)
         if (strcmp (files[i].path, path) == 0)
@@ -41,9 +64,13 @@ const console_file_t *console_file (const char *path)
 
 /* --- the state ------------------------------------------------------------------------------ */
 
-/* Returns the answer as text, and frees the answer and the region that its parts came from. */
+static const admin_viewer_t s_no_values = {.rms = ""};
+
+/* Adds txgate's time, because the browser's clock may be wrong.  Returns the answer as text, and frees the
+ * answer and the region that its parts came from. */
 static char *s_finish (json_t *answer, region_t *region)
 {
+    json_object_set_new (answer, "now_ms", json_integer ((json_int_t) clock_wall_ms()));
     char *text = json_dumps (answer, JSON_COMPACT);
     json_decref (answer);
     region_clear (region);
@@ -82,6 +109,13 @@ static int s_name_clients (const cluster_t *leader, survey_rollback_list_t rollb
     return TXC_OK;
 }
 
+/* Each report has its own list of silent agents.  A page needs the one of the report that it shows. */
+static void s_add_silent (json_t *answer, const char *key, status_known_agent_list_t silent)
+{
+    json_object_set_new (answer, key,
+                         fields_write_list (status_known_agent_fields(), silent.items, silent.n));
+}
+
 /* Adds the transactions, waits and branches, for which a leader is needed.  After a failure, the answer keeps
  * the parts before it. */
 static int s_add_work (const cluster_t *leader, survey_rollback_list_t rollbacks, json_t *answer,
@@ -93,11 +127,13 @@ static int s_add_work (const cluster_t *leader, survey_rollback_list_t rollbacks
     json_object_set_new (answer, "transactions",
                          fields_write_list (answer_transaction_fields(), running->transactions.items,
                                             running->transactions.n));
+    json_object_set_new (answer, "truncated", json_boolean (running->truncated));
 
     const cluster_open_t *open = cluster_list_open (leader, error);
     if (!open)
         return error->code;
     fields_add (answer, cluster_open_fields(), open);
+    s_add_silent (answer, "silent_about_open", open->silent);
 
     cluster_t looking = *leader;
     looking.look_ms = WAITS_MS;
@@ -105,6 +141,7 @@ static int s_add_work (const cluster_t *leader, survey_rollback_list_t rollbacks
     if (!waits)
         return error->code;
     fields_add (answer, cluster_waits_fields(), waits);
+    s_add_silent (answer, "silent_about_waits", waits->silent);
 
     if (s_name_clients (leader, rollbacks, error) != TXC_OK)
         return error->code;
@@ -142,16 +179,36 @@ static int s_add_cluster (const cluster_t *cluster, survey_t *survey, json_t *an
     return rc;
 }
 
-char *console_state (const char *endpoints)
+char *console_state_without_values (const char *endpoints)
+{
+    return console_state (endpoints, &s_no_values);
+}
+
+char *console_state (const char *endpoints, const admin_viewer_t *viewer)
 {
     /* The pages expect all lists, also after a failure. */
-    json_t *answer = json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:{}}",
-                                "transactions", "open", "waits", "unable", "branches", "silent", "rejected",
-                                "foreign", "unserved", "rollbacks", "findings", "status");
+    static const char *const lists[] = {"transactions",
+                                        "open",
+                                        "waits",
+                                        "queues",
+                                        "unable",
+                                        "branches",
+                                        "silent",
+                                        "silent_about_open",
+                                        "silent_about_waits",
+                                        "rejected",
+                                        "foreign",
+                                        "unserved",
+                                        "rollbacks",
+                                        "findings"};
+    json_t *answer = json_pack ("{s:{}, s:b}", "status", "hides_values", viewer == &s_no_values);
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+        json_object_set_new (answer, lists[i], json_array());
 
     errinfo_t error;
     region_t region = {0};
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
+    const cluster_t cluster = {
+        .endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region, .viewer = viewer};
     survey_t *survey = survey_new (&cluster, &error);
     bool has_failed = !survey || s_add_cluster (&cluster, survey, answer, &error) != TXC_OK;
     if (has_failed)
@@ -166,22 +223,34 @@ char *console_state (const char *endpoints)
 char *console_doctor (const char *endpoints)
 {
     region_t region = {0};
-    const doctor_options_t options = {
-        .cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .look_ms = ASK_MS, .region = &region},
-        .program = "txgate",
-        .older_ms = IN_DOUBT_MS,
-        .reuse_ms = EXAMINE_MS};
+    const doctor_options_t options = {.cluster = {.endpoints = endpoints,
+                                                  .timeout_ms = ASK_MS,
+                                                  .look_ms = ASK_MS,
+                                                  .region = &region,
+                                                  .viewer = &s_no_values},
+                                      .program = "txgate",
+                                      .older_ms = IN_DOUBT_MS,
+                                      .reuse_ms = EXAMINE_MS};
 
     errinfo_t error;
     const doctor_report_t *report = doctor_run (&options, &error);
     return s_finish (report ? fields_write (doctor_report_fields(), report) : s_error (&error), &region);
 }
 
-char *console_transaction (const char *endpoints, const char *gtrid)
+char *console_transaction (const char *endpoints, const admin_viewer_t *viewer, const char *gtrid)
 {
     errinfo_t error;
+    gtrid_t parsed;
     region_t region = {0};
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
-    const answer_show_t *answer = cluster_ask (&cluster, "show", gtrid, answer_show_fields(), &error);
-    return s_finish (answer ? fields_write (answer_show_fields(), answer) : s_error (&error), &region);
+    if (!gtrid_parse (gtrid, strlen (gtrid), &parsed)) {
+        error_set (&error, TXC_EINVAL, "this is not the id of a transaction");
+        return s_finish (s_error (&error), &region);
+    }
+
+    const cluster_t cluster = {.endpoints = endpoints,
+                               .timeout_ms = ASK_MS,
+                               .region = &region,
+                               .viewer = viewer ? viewer : &s_no_values};
+    const lookup_t *lookup = lookup_transaction (&cluster, gtrid, &error);
+    return s_finish (lookup ? fields_write (lookup_fields(), lookup) : s_error (&error), &region);
 }

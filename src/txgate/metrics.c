@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
 #include "admin/cluster.h"
 #include "admin/health.h"
 
@@ -17,8 +18,10 @@ enum {
     ASK_MS = 2000,      /* how long txgate looks for a coordinator */
     OTHERS_MS = 2000,   /* how long it waits for all replicas, and then for all agents */
     IN_DOUBT_MS = 3000, /* a branch that has waited for so long is in doubt, as for txctl in-doubt */
-    LABEL_SIZE = 512
 };
+
+/* Metrics and readiness need no login. */
+static const admin_viewer_t s_nobody = {.rms = ""};
 
 /* --- the format ----------------------------------------------------------------------- */
 
@@ -29,17 +32,18 @@ typedef struct family {
     bool begun;
 } family_t;
 
-/* Escapes the value of a label into `text`, and returns that. */
-static const char *s_escape (const char *value, char text[LABEL_SIZE])
+/* Prints NAME="VALUE".  One byte that is not UTF-8 would make Prometheus refuse all metrics. */
+static void s_print_label (FILE *out, const char *name, const char *value)
 {
-    size_t size = 0;
-    for (; *value && size + 3 < LABEL_SIZE; value++) {
-        if (*value == '\\' || *value == '"' || *value == '\n')
-            text[size++] = '\\';
-        text[size++] = *value == '\n' ? 'n' : *value;
+    char *text = quote_new (QUOTE_TERMINAL, value);
+    fprintf (out, "%s=\"", name);
+    for (const char *at = text; *at; at++) {
+        if (*at == '\\' || *at == '"')
+            fputc ('\\', out);
+        fputc (*at, out);
     }
-    text[size] = '\0';
-    return text;
+    fputc ('"', out);
+    free (text);
 }
 
 /* Prints one sample with up to two labels.  A label whose name is NULL is left out. */
@@ -50,12 +54,15 @@ static void s_sample (family_t *self, const char *label, const char *value, cons
         fprintf (self->out, "# HELP %s %s\n# TYPE %s %s\n", self->name, self->help, self->name, self->type);
     self->begun = true;
 
-    char text[LABEL_SIZE];
     fputs (self->name, self->out);
-    if (label)
-        fprintf (self->out, "{%s=\"%s\"", label, s_escape (value, text));
-    if (second_label)
-        fprintf (self->out, ",%s=\"%s\"", second_label, s_escape (second_value, text));
+    if (label) {
+        fputc ('{', self->out);
+        s_print_label (self->out, label, value);
+    }
+    if (second_label) {
+        fputc (',', self->out);
+        s_print_label (self->out, second_label, second_value);
+    }
     fprintf (self->out, "%s %.17g\n", label ? "}" : "", number);
 }
 
@@ -211,6 +218,13 @@ static void s_print_transactions (FILE *out, const status_replica_t *leader)
     s_columns (out, NULL, &(row_t){"", leader}, 1, COLUMNS (columns));
 }
 
+/* Prints the beginning of a histogram's sample, up to the end of its first label. */
+static void s_print_part (FILE *out, const char *name, const char *part, const status_latency_t *latency)
+{
+    fprintf (out, "%s_%s{", name, part);
+    s_print_label (out, "phase", latency->phase);
+}
+
 static void s_print_histogram (FILE *out, const char *name, const status_latency_t *latency)
 {
     uint64_t sum = 0;
@@ -219,10 +233,14 @@ static void s_print_histogram (FILE *out, const char *name, const status_latency
         if (i < latency->bounds_ms.n)
             snprintf (bound, sizeof bound, "%g", (double) latency->bounds_ms.items[i] / 1000);
         sum += latency->counts.items[i];
-        fprintf (out, "%s_bucket{phase=\"%s\",le=\"%s\"} %" PRIu64 "\n", name, latency->phase, bound, sum);
+        s_print_part (out, name, "bucket", latency);
+        fprintf (out, ",le=\"%s\"} %" PRIu64 "\n", bound, sum);
     }
-    fprintf (out, "%s_sum{phase=\"%s\"} %g\n", name, latency->phase, (double) latency->sum_ms / 1000);
-    fprintf (out, "%s_count{phase=\"%s\"} %" PRIu64 "\n", name, latency->phase, sum);
+
+    s_print_part (out, name, "sum", latency);
+    fprintf (out, "} %g\n", (double) latency->sum_ms / 1000);
+    s_print_part (out, name, "count", latency);
+    fprintf (out, "} %" PRIu64 "\n", sum);
 }
 
 static void s_print_latencies (FILE *out, const status_replica_t *leader)
@@ -528,7 +546,8 @@ static void s_print_branches (FILE *out, const cluster_t *cluster, const survey_
 char *metrics_text (const char *endpoints)
 {
     region_t region = {0};
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
+    const cluster_t cluster = {
+        .endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region, .viewer = &s_nobody};
     errinfo_t error;
     char *text;
     size_t size;
@@ -568,7 +587,8 @@ char *metrics_text (const char *endpoints)
 char *metrics_readiness (const char *endpoints)
 {
     region_t region = {0};
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
+    const cluster_t cluster = {
+        .endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region, .viewer = &s_nobody};
     errinfo_t error;
     char text[TEXT_MAX + 64] = "";
 

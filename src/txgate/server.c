@@ -7,6 +7,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -21,6 +22,7 @@
 #include "txgate/api.h"
 #include "txgate/console.h"
 #include "txgate/framing.h"
+#include "txgate/login.h"
 #include "txgate/metrics.h"
 
 /* A balancer usually keeps an idle connection for 60 s, and Go's client for 90 s.  If txgate closed it first,
@@ -215,60 +217,12 @@ static bool s_is_own_host (const char *host)
     return inet_pton (AF_INET, name, &address) == 1;
 }
 
-/* True if the request comes from this machine, and its Host names the loopback interface. */
-static bool s_is_local (struct MHD_Connection *connection)
-{
-    const void *peer = s_address (connection);
-    const char *host = s_header (connection, MHD_HTTP_HEADER_HOST);
-    if (!host || !(s_is_named (host, "localhost") || s_is_named (host, "127.0.0.1") ||
-                   strncmp (host, "[::1]", 5) == 0))
-        return false;
-    if (s_config->address.ss_family == AF_INET6) {
-        static const struct in6_addr mapped = {.s6_addr = {[10] = 0xff, 0xff, 127, 0, 0, 1}};
-        const struct in6_addr *address = &((const struct sockaddr_in6 *) peer)->sin6_addr;
-        return IN6_IS_ADDR_LOOPBACK (address) || IN6_ARE_ADDR_EQUAL (address, &mapped);
-    }
-    return ((const struct sockaddr_in *) peer)->sin_addr.s_addr == htonl (INADDR_LOOPBACK);
-}
-
-static enum MHD_Result s_find_proxy_header (void *found, enum MHD_ValueKind kind, const char *name,
-                                            const char *value)
-{
-    static const char *const prefixes[] = {"Forwarded", "X-Forwarded", "X-Real-IP", "Via"};
-    (void) kind, (void) value;
-    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
-        if (strncasecmp (name, prefixes[i], strlen (prefixes[i])) == 0)
-            *(bool *) found = true;
-    return MHD_YES;
-}
-
-/* No browser sends HTTP/1.0, but nginx does by default, and adds no header. */
-static bool s_is_proxied (struct MHD_Connection *connection, const char *version)
-{
-    bool has_header = false;
-    MHD_get_connection_values (connection, MHD_HEADER_KIND, s_find_proxy_header, &has_header);
-    return has_header || s_config->url || strcmp (version, MHD_HTTP_VERSION_1_0) == 0;
-}
-
-static bool s_console_needs_key (struct MHD_Connection *connection, const char *version)
-{
-    if (s_config->console == CONSOLE_KEY || s_is_proxied (connection, version))
-        return true;
-    if (s_config->console == CONSOLE_REMOTE)
-        return false;
-
-    /* A proxy on this machine need not show itself.  So a site that has keys uses them here, too. */
-    if (s_config->console == CONSOLE_DEFAULT && keys_are_used())
-        return true;
-    return !s_is_local (connection);
-}
-
-/* The key is a bearer token, or the password of Basic authentication. */
-static bool s_has_console_key (struct MHD_Connection *connection)
+/* The secret is a bearer token, or the password of Basic authentication. */
+static bool s_log_in (struct MHD_Connection *connection, login_t *login)
 {
     char *password = NULL, *user = MHD_basic_auth_get_username_password (connection, &password);
-    bool may = key_may_monitor (
-        password ? password : key_of_bearer (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION)));
+    bool may = login_begin (
+        login, password ? password : key_of_bearer (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION)));
     if (password)
         explicit_bzero (password, strlen (password));
     MHD_free (password);
@@ -276,9 +230,9 @@ static bool s_has_console_key (struct MHD_Connection *connection)
     return may;
 }
 
-static const char s_no_console_key[] =
-    "The console needs the key of a monitor or an operator.\n"
-    "Make one with \"txctl key new monitor NAME\", and add the printed line to txgate's keyring.\n"
+static const char s_no_login[] =
+    "The console needs a login: the key of a monitor or an operator, or txgate's token.\n"
+    "Make a key with \"txctl key new monitor NAME\", and add the printed line to txgate's keyring.\n"
     "Then log in with the last line of NAME.key, or send it in the header Authorization: Bearer KEY.\n";
 
 static const char s_other_host[] = "txgate answers to an address, to localhost, to this machine's name, and "
@@ -293,7 +247,8 @@ static answer_t s_malformed (struct MHD_Connection *connection, const char *faul
 
 /* --- the state of the cluster ------------------------------------------------------------ */
 
-/* An answer of the cluster.  Requests that come while it is being asked share the next one. */
+/* An answer of the cluster.  Requests that come while it is being asked share the next one.  So it must have
+ * no values from a database. */
 typedef struct shared {
     char *(*ask) (const char *endpoints);
     uint32_t keep_ms; /* later requests get the same answer for so long */
@@ -305,9 +260,13 @@ typedef struct shared {
 
 static shared_t s_metrics = {.ask = metrics_text, .asking = PTHREAD_MUTEX_INITIALIZER};
 static shared_t s_readiness = {.ask = metrics_readiness, .asking = PTHREAD_MUTEX_INITIALIZER};
-static shared_t s_state = {.ask = console_state, .asking = PTHREAD_MUTEX_INITIALIZER};
+static shared_t s_state = {.ask = console_state_without_values, .asking = PTHREAD_MUTEX_INITIALIZER};
 /* The checks let the agents list the prepared branches in their databases. */
 static shared_t s_doctor = {.ask = console_doctor, .keep_ms = 15000, .asking = PTHREAD_MUTEX_INITIALIZER};
+
+/* Each query that is not shared needs descriptors, so only a few run at a time. */
+enum { OWN_QUERIES_MAX = 4 };
+static sem_t s_own_queries;
 
 /* Returns a copy of the answer, which the caller frees.  Asks the cluster, unless another thread has begun to
  * do so after this call, or the latest answer may still be used. */
@@ -352,43 +311,64 @@ static enum MHD_Result s_serve_metrics (struct MHD_Connection *connection)
     return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
 }
 
-static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url,
-                                        const char *version)
+/* Returns the JSON for a path of the console, which the caller frees, or NULL if there is no such path. */
+static char *s_console_data (const char *url, const login_t *login)
 {
     static const char one[] = "/api/transactions/";
+    bool is_state = strcmp (url, "/api/cluster") == 0;
+    if (strcmp (url, "/api/doctor") == 0)
+        return s_share (&s_doctor);
+    if (is_state && !login->reader)
+        return s_share (&s_state);
+    if (!is_state && strncmp (url, one, strlen (one)) != 0)
+        return NULL;
+
+    while (sem_wait (&s_own_queries) != 0)
+        continue;
+    char *text = is_state ? console_state (s_config->endpoints, login->reader)
+                          : console_transaction (s_config->endpoints, login->reader, url + strlen (one));
+    sem_post (&s_own_queries);
+    return text;
+}
+
+/* Tells the page how to log in, before it sends a secret. */
+static enum MHD_Result s_serve_login_rules (struct MHD_Connection *connection)
+{
+    json_t *rules = json_pack ("{s:b, s:b}", "has_token", login_token() != NULL, "allows_plain_text",
+                               s_config->allows_plain_text);
+    return s_give_json (connection, (answer_t){MHD_HTTP_OK, rules});
+}
+
+static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url)
+{
     static const char kind[] = "a request for the console";
     static report_limit_t limit;
-    const console_file_t *file = console_file (url);
-
     if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST))) {
         s_report_refusal (&limit, connection, kind, s_other_host);
         return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
     }
 
     /* The files are the same everywhere, and the page needs them to ask for the key. */
-    if (!file && s_console_needs_key (connection, version) && !s_has_console_key (connection)) {
-        s_report_refusal (&limit, connection, kind, "it has no key of a monitor or an operator");
-        return s_say (connection, MHD_HTTP_UNAUTHORIZED, s_no_console_key);
-    }
-
+    const console_file_t *file = console_file (url);
     if (file)
         return s_answer (connection, MHD_HTTP_OK, file->type,
                          MHD_create_response_from_buffer ((size_t) (file->end - file->begin),
                                                           (void *) (uintptr_t) file->begin,
                                                           MHD_RESPMEM_PERSISTENT));
+    if (strcmp (url, "/login.json") == 0)
+        return s_serve_login_rules (connection);
 
-    if (strcmp (url, "/api/cluster") == 0)
-        return s_give (connection, MHD_HTTP_OK, s_json, s_share (&s_state));
-    if (strcmp (url, "/api/doctor") == 0)
-        return s_give (connection, MHD_HTTP_OK, s_json, s_share (&s_doctor));
-    if (strncmp (url, one, strlen (one)) == 0) {
-        static pthread_mutex_t asking = PTHREAD_MUTEX_INITIALIZER; /* each query needs descriptors */
-        pthread_mutex_lock (&asking);
-        char *text = console_transaction (s_config->endpoints, url + strlen (one));
-        pthread_mutex_unlock (&asking);
-        return s_give (connection, MHD_HTTP_OK, s_json, text);
+    login_t login;
+    if (!s_log_in (connection, &login)) {
+        s_report_refusal (&limit, connection, kind,
+                          "it has no key of a monitor or an operator, and no token");
+        return s_say (connection, MHD_HTTP_UNAUTHORIZED, s_no_login);
     }
 
+    char *text = s_console_data (url, &login);
+    login_end (&login);
+    if (text)
+        return s_give (connection, MHD_HTTP_OK, s_json, text);
     return s_say (connection, MHD_HTTP_NOT_FOUND,
                   "there are / (the console), /metrics, /healthz, /readyz and /v1/openapi.json\n");
 }
@@ -555,7 +535,7 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
         return s_serve_readiness (connection);
     if (strcmp (url, "/metrics") == 0)
         return s_serve_metrics (connection);
-    return s_serve_console (connection, url, version);
+    return s_serve_console (connection, url);
 }
 
 /* Each connection has a thread, so a commit never waits behind the statements that wait for its locks. */
@@ -574,6 +554,7 @@ server_t *server_start (const server_config_t *config)
 
     s_config = config;
     list_init (&s_strangers);
+    sem_init (&s_own_queries, 0, OWN_QUERIES_MAX);
     server_replace_tls (config->tls ? tls_ref (config->tls) : NULL);
     return MHD_start_daemon (
         flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,

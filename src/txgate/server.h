@@ -11,22 +11,13 @@
 
 enum { SERVER_HOSTS_MAX = 16 };
 
-/* The clients that may see the console without a key.  A request that shows signs of a proxy always needs a
- * key. */
-typedef enum console_access {
-    CONSOLE_DEFAULT, /* as CONSOLE_KEY if there is a keyring, otherwise as CONSOLE_LOCAL */
-    CONSOLE_KEY,     /* nobody */
-    CONSOLE_LOCAL,   /* this machine */
-    CONSOLE_REMOTE   /* every machine */
-} console_access_t;
-
 typedef struct server_config {
     struct sockaddr_storage address;
     const char *endpoints;                   /* of the coordinator */
     const char *url;                         /* at which programs reach it; NULL: as each request says */
     const char *hosts[SERVER_HOSTS_MAX + 1]; /* further names of this machine; ends with NULL */
     tls_t *tls;                              /* the first certificate; NULL: no TLS */
-    console_access_t console;
+    bool allows_plain_text;                  /* keys may cross a network without TLS */
     unsigned max_connections;
 } server_config_t;
 

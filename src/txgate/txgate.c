@@ -28,6 +28,7 @@
 #include "cli/usage.h"
 #include "admin/endpoint.h"
 #include "txgate/api.h"
+#include "txgate/login.h"
 #include "txgate/server.h"
 
 enum { USAGE = 2, FAILED = 1, CONNECTIONS_MAX = 2048, URL_MAX = 256 };
@@ -49,10 +50,9 @@ static const char s_usage[] =
     "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
     "      --url URL                  where programs reach this txgate, if it is behind a proxy\n"
     "      --host NAME                a further name to which it answers; can be repeated\n"
-    "      --console-key              the console always needs the key of a monitor or an operator\n"
-    "                                 [if there is a keyring, behind a proxy, and from other machines]\n"
-    "      --local-console            the console needs no key from this machine\n"
-    "      --remote-console           the console needs no key from any machine\n"
+    "      --token-file FILE          the console also accepts the token in this file, which is made if\n"
+    "                                 it is missing [without a keyring: a new token at each start]\n"
+    "      --console-key              the console accepts only the keys of monitors and operators\n"
     "      --tls-cert FILE            serve HTTPS with this certificate\n"
     "      --tls-key FILE             and this key\n"
     "      --plain-text               let keys cross a network without TLS [$TXCOORD_PLAIN_TEXT=1]\n"
@@ -67,7 +67,9 @@ typedef struct options {
     const char *listen, *coordinator;
     const char *tls_cert, *tls_key; /* files; NULL: no TLS */
     errinfo_t tls_refusal;          /* why the last reload has not taken these files, or empty */
-    bool allows_plain_text;
+    const char *token_file;         /* NULL: none was given */
+    bool accepts_only_keys;
+    bool asks_for_open_console;
     size_t n_hosts;
     server_config_t server;
     api_config_t api;
@@ -136,14 +138,6 @@ static bool s_set_url (options_t *self, const char *url)
     return s_add_host (self, host);
 }
 
-static bool s_set_console (options_t *self, console_access_t access)
-{
-    if (self->server.console != CONSOLE_DEFAULT)
-        return s_refuse ("give only one of --console-key, --local-console and --remote-console");
-    self->server.console = access;
-    return true;
-}
-
 static bool s_take_option (options_t *self, int option, const char *value)
 {
     switch (option) {
@@ -162,12 +156,15 @@ static bool s_take_option (options_t *self, int option, const char *value)
         return s_set_url (self, value);
     case 'H':
         return s_add_host (self, value);
-    case 'r':
-        return s_set_console (self, CONSOLE_REMOTE);
-    case 'L':
-        return s_set_console (self, CONSOLE_LOCAL);
+    case 'T':
+        self->token_file = value;
+        return true;
     case 'y':
-        return s_set_console (self, CONSOLE_KEY);
+        self->accepts_only_keys = true;
+        return true;
+    case 'L': /* A refusal would also stop the transactions of a txgate that is being upgraded. */
+        self->asks_for_open_console = true;
+        return true;
     case 'c':
         self->tls_cert = value;
         return true;
@@ -175,7 +172,7 @@ static bool s_take_option (options_t *self, int option, const char *value)
         self->tls_key = value;
         return true;
     case 'P':
-        self->allows_plain_text = true;
+        self->server.allows_plain_text = true;
         return true;
     case 'R':
         exit (reload_request ("txgate", value));
@@ -195,6 +192,13 @@ static bool s_is_loopback (const struct sockaddr_storage *address)
 
     const struct in6_addr *v6 = &((const struct sockaddr_in6 *) address)->sin6_addr;
     return IN6_IS_ADDR_LOOPBACK (v6) || (IN6_IS_ADDR_V4MAPPED (v6) && v6->s6_addr[12] == IN_LOOPBACKNET);
+}
+
+static bool s_is_wildcard (const struct sockaddr_storage *address)
+{
+    if (address->ss_family == AF_INET)
+        return ((const struct sockaddr_in *) address)->sin_addr.s_addr == htonl (INADDR_ANY);
+    return IN6_IS_ADDR_UNSPECIFIED (&((const struct sockaddr_in6 *) address)->sin6_addr);
 }
 
 /* True if programs that follow this URL send their keys over a network without TLS. */
@@ -221,8 +225,7 @@ static bool s_is_exposed_url (const char *url)
  * https:// in --url is no excuse. */
 static bool s_check_plain_text (const options_t *self)
 {
-    const char *variable = getenv ("TXCOORD_PLAIN_TEXT");
-    if (self->allows_plain_text || (variable && strcmp (variable, "1") == 0))
+    if (self->server.allows_plain_text)
         return true;
 
     if (!self->tls_cert && !s_is_loopback (&self->server.address))
@@ -240,15 +243,25 @@ static bool s_check_plain_text (const options_t *self)
 
 static bool s_read_options (options_t *self, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"listen", required_argument, NULL, 'l'},   {"coordinator", required_argument, NULL, 'C'},
-        {"keyring", required_argument, NULL, 'k'},  {"log-format", required_argument, NULL, 'F'},
-        {"url", required_argument, NULL, 'u'},      {"host", required_argument, NULL, 'H'},
-        {"console-key", no_argument, NULL, 'y'},    {"local-console", no_argument, NULL, 'L'},
-        {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
-        {"tls-key", required_argument, NULL, 'K'},  {"plain-text", no_argument, NULL, 'P'},
-        {"help", no_argument, NULL, 'h'},           {"version", no_argument, NULL, 'V'},
-        {"reload", required_argument, NULL, 'R'},   {0}};
+    static const struct option options[] = {{"listen", required_argument, NULL, 'l'},
+                                            {"coordinator", required_argument, NULL, 'C'},
+                                            {"keyring", required_argument, NULL, 'k'},
+                                            {"log-format", required_argument, NULL, 'F'},
+                                            {"url", required_argument, NULL, 'u'},
+                                            {"host", required_argument, NULL, 'H'},
+                                            {"console-key", no_argument, NULL, 'y'},
+                                            {"local-console", no_argument, NULL, 'L'},
+                                            {"remote-console", no_argument, NULL, 'L'},
+                                            {"token-file", required_argument, NULL, 'T'},
+                                            {"tls-cert", required_argument, NULL, 'c'},
+                                            {"tls-key", required_argument, NULL, 'K'},
+                                            {"plain-text", no_argument, NULL, 'P'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"version", no_argument, NULL, 'V'},
+                                            {"reload", required_argument, NULL, 'R'},
+                                            {0}};
+    const char *plain_text = getenv ("TXCOORD_PLAIN_TEXT");
+    self->server.allows_plain_text = plain_text && strcmp (plain_text, "1") == 0;
     for (int option; (option = usage_next_option ("txgate", argc, argv, "l:C:hV", options)) >= 0;)
         if (!s_take_option (self, option, optarg))
             return false;
@@ -257,6 +270,8 @@ static bool s_read_options (options_t *self, int argc, char **argv)
         return s_refuse ("it takes no arguments, only options; see --help");
     if ((self->tls_cert == NULL) != (self->tls_key == NULL))
         return s_refuse ("--tls-cert and --tls-key must be given together");
+    if (self->token_file && self->accepts_only_keys)
+        return s_refuse ("give only one of --console-key and --token-file");
     if (!s_parse_address (self->listen, &self->server.address))
         return s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
     return s_check_plain_text (self);
@@ -374,6 +389,43 @@ static void s_drain (const sigset_t *signals)
     }
 }
 
+/* A log is kept, and has more readers than a terminal.  So it gets only the path of the token's file. */
+static void s_tell_token (const options_t *self, const char *file)
+{
+    report_line (REPORT_NOTICE, NULL, "the console's token is in %s", file);
+    if (!isatty (STDOUT_FILENO))
+        return;
+
+    if (self->server.url)
+        printf ("The console is at %s", self->server.url);
+    else if (!s_is_wildcard (&self->server.address))
+        printf ("The console is at http%s://%s", self->server.tls ? "s" : "", self->listen);
+    else
+        printf ("The console is at http%s://localhost%s", self->server.tls ? "s" : "",
+                strrchr (self->listen, ':'));
+    printf ("/#token=%s\n", login_token());
+    fflush (stdout);
+}
+
+/* Returns the file with the console's token, or NULL.  Transactions need no token, so a failure is no reason
+ * to stop. */
+static const char *s_choose_token (const options_t *self)
+{
+    if (self->asks_for_open_console)
+        report_line (
+            REPORT_WARNING, NULL,
+            "--local-console and --remote-console have no effect, because the console always needs a "
+            "login: remove them, and log in with the key of a monitor, or give --token-file");
+    if (self->token_file || self->accepts_only_keys || keys_are_used())
+        return self->token_file;
+
+    errinfo_t error;
+    const char *file = login_make_token (&error);
+    if (!file)
+        report_line (REPORT_WARNING, NULL, "%s; for the console, give --token-file or a keyring", error.text);
+    return file;
+}
+
 static int s_run (options_t *self)
 {
     sigset_t signals;
@@ -382,6 +434,7 @@ static int s_run (options_t *self)
 
     self->server.max_connections = self->api.max_connections = s_max_connections();
     api_start (&self->api);
+    const char *token_file = s_choose_token (self);
     server_t *server = server_start (&self->server);
     if (!server) {
         report_line (REPORT_ERROR, NULL,
@@ -396,6 +449,8 @@ static int s_run (options_t *self)
     if (!self->server.tls && !s_is_loopback (&self->server.address))
         report_line (REPORT_NOTICE, NULL,
                      "plain text was asked for: the network can read the keys in requests");
+    if (token_file && login_token())
+        s_tell_token (self, token_file);
 
     s_serve_until_stopped (self, &signals);
     notify ("STOPPING=1");
@@ -419,6 +474,11 @@ int main (int argc, char **argv)
         return USAGE;
     }
 
+    if (options.token_file && login_load_token (options.token_file, &error) != TXC_OK) {
+        s_refuse (error.text);
+        return USAGE;
+    }
+
     char *endpoints =
         tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (options.coordinator, &error) : NULL;
     if (!endpoints) {
@@ -435,6 +495,7 @@ int main (int argc, char **argv)
 
     report_init ("txgate");
     int status = s_run (&options);
+    login_remove_token();
     tls_unref (&options.server.tls);
     free (endpoints);
     free (usual);

@@ -53,9 +53,12 @@ def listens(port):
 class Gateway:
     """txgate, with a keyring of its own."""
 
-    def __init__(self, cluster, *options, name="txgate", keys=None):
-        """keys: another Gateway, whose keyring it uses."""
+    def __init__(self, cluster, *options, name="txgate", keys=None, token=False):
+        """keys: another Gateway, whose keyring it uses.  token: its console also has a token."""
         self.cluster, self.options, self.name = cluster, options, name
+        self.token_file = cluster.path(f"{name}.token")
+        if token:
+            self.options += ("--token-file", self.token_file)
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.keyring = keys.keyring if keys else cluster.path(f"{name}.keyring")
@@ -78,6 +81,16 @@ class Gateway:
 
     def kill(self):
         self.cluster.processes[self.name].kill()
+
+    def token(self):
+        return read(self.token_file).strip()
+
+    def link(self):
+        return f"{self.url}/#token={self.token()}"
+
+    def console(self, path, secret=None):
+        """The console's data at this path, for the holder of the secret or else of the token."""
+        return send(self.port, "GET", path, headers={"Authorization": f"Bearer {secret or self.token()}"}).body
 
     def environment(self):
         return {"TXGATE": self.url, "TXGATE_KEY": self.key}

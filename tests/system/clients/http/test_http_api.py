@@ -126,7 +126,7 @@ def waiting(shop):
 @pytest.fixture(scope="module")
 def shop():
     with Shop() as shop:
-        shop.start("--host", "gate.example", "--local-console")
+        shop.start("--host", "gate.example")
         yield shop
 
 

@@ -3,8 +3,10 @@
 import base64
 import contextlib
 import os
+import pty
 import re
 import socket
+import subprocess
 import time
 
 import pytest
@@ -16,7 +18,6 @@ HIDDEN = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 LENGTH = f"Content-Length: {len(HIDDEN)}"
 CHUNKED, NO_CHUNKS = "Transfer-Encoding: chunked", "0\r\n\r\n"
 CONSOLE = ("/api/cluster", "/api/doctor", "/api/transactions/1")
-PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "x-forwarded-proto", "X-Forwarded-Host", "Via", "X-Real-IP")
 
 
 def statuses(gate, *pieces):
@@ -165,25 +166,57 @@ def test_with_a_keyring_the_console_needs_a_key(gate):
         assert send(gate.port, "GET", path).status == 200, f"{path} needs no key"
 
 
-def test_a_proxied_request_needs_a_key(gate):
-    for options, keyring in (((), False), (("--local-console",), True), (("--remote-console",), True)):
-        with other_gate(gate, "--host", "gate.example", *options, keyring=keyring) as other:
-            console_answers(other, 200)
-            for name in PROXY_HEADERS:
-                console_answers(other, 401, {name: "127.0.0.1"})
-            assert statuses(other, "GET /api/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n") == [401], \
-                "HTTP/1.0, as nginx sends it"
-            elsewhere = 200 if "--remote-console" in options else 401
-            console_answers(other, elsewhere, source="127.0.0.2")
-            for host in ("gate.example", "192.0.2.1:80", "[2001:db8::1]"):
-                console_answers(other, elsewhere, {"Host": host})
-
-
-def test_an_option_requires_the_key(gate):
-    for options in (("--console-key",), ("--url", "https://gate.example"),
-                    ("--url", "https://gate.example", "--remote-console")):
-        with other_gate(gate, *options, keyring=False) as other:
+def test_the_options_of_an_open_console_open_nothing(gate):
+    for option in "--local-console", "--remote-console":
+        with other_gate(gate, option) as other:
             console_answers(other, 401)
+            assert "have no effect" in gate.cluster.tail("other", 6)
+
+
+def test_without_a_keyring_the_console_has_a_private_token_until_a_keyring_appears(gate, monkeypatch):
+    monkeypatch.setitem(gate.cluster.variables, "RUNTIME_DIRECTORY", gate.cluster.folder)
+    file, tokens = gate.cluster.path("console.token"), set()
+    for _ in range(2):
+        with other_gate(gate, keyring=False) as other:
+            poll(lambda: f"token is in {file}" in gate.cluster.tail("other", 1), 30, "the log names the file")
+            token = read(file).strip()
+            assert os.stat(file).st_mode & 0o077 == 0 and token not in read(gate.cluster.path("other.log"))
+            console_answers(other, 200, basic(token))
+            for wrong in "", token[:-1], token + "0", *tokens:
+                console_answers(other, 401, basic(wrong))
+            assert send(other.port, "POST", "/v1/transactions", {}, {"Authorization": f"Bearer {token}"}).status == 401
+            tokens.add(token)
+
+            gate.cluster.write("other.keyring", read(gate.keyring))
+            console_answers(other, 401, basic(token))
+            os.remove(other.keyring)
+
+    with other_gate(gate, "--console-key", keyring=False) as other:
+        console_answers(other, 401, basic(read(file).strip()))
+
+
+def test_a_terminal_gets_the_link_and_a_stop_removes_the_token(gate, tmp_path):
+    terminal, output = pty.openpty()
+    port = Gateway(gate.cluster, keys=gate).port
+    command = [gate.cluster.program("txgate"), f"--listen=127.0.0.1:{port}", f"--keyring={tmp_path}/none",
+               f"--coordinator={gate.cluster.endpoint}"]
+    with subprocess.Popen(command, stdout=output, env=os.environ | {"TMPDIR": str(tmp_path)}) as process, \
+            open(terminal, encoding="ascii") as screen:
+        os.close(output)
+        try:
+            printed, (file,) = screen.readline(), tmp_path.iterdir()
+            assert printed == f"The console is at http://127.0.0.1:{port}/#token={file.read_text()}"
+        finally:
+            process.terminate()
+    assert not file.exists()
+
+
+@pytest.mark.parametrize("text, mode, refusal", [("short", 0o600, "a token has 32"), ("a" * 40, 0o644, "cannot read"),
+                                                 ("a" * 40 + "&", 0o600, "a token has 32")])
+def test_a_weak_token_is_refused(gate, text, mode, refusal):
+    os.chmod(file := gate.cluster.write("weak.token", text + "\n"), mode)
+    status, _, errors = gate.cluster.tool("txgate", "--token-file", file)
+    assert status == 2 and refusal in errors
 
 
 def test_a_broken_or_lost_keyring_does_not_open_the_console(gate):

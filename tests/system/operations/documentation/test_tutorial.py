@@ -133,11 +133,11 @@ def test_the_tutorial_shows_the_code_of_the_example():
 def watch_a_lock_wait(reader, function):
     section = "Watch a lock wait in the console"
     (shell, transfer), (lock, unlock) = blocks(section, "sh"), blocks(section, "txsql")
-    console = reader.dev.field(r"^  Console +(\S+)")
+    console, token = reader.dev.field(r"^  Console +(\S+)").split("#token=")
 
     def shown(key):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{console}api/cluster",
-                                                                               timeout=120) as answer:
+        request = urllib.request.Request(f"{console}api/cluster", headers={"Authorization": f"Bearer {token}"})
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=120) as answer:
             return json.load(answer)[key]
 
     def waits():

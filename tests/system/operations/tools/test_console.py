@@ -4,82 +4,34 @@ transaction in doubt, and with a replica down.
 
 The pictures of all pages are left in tests/system/operations/tools/console.png/ there.
 """
-import html
 import json
-import os
 import re
-import shutil
-import subprocess
 import threading
-import urllib.parse
-import urllib.request
 
 import pytest
 
 import txcoord
-from cluster import Cluster, Failure, Process, poll
-from databases import free_port
-from shop import Gateway, listens
+from browser import PHONE, WIDE, chromium, key_link, open_tab  # noqa: F401
+from cluster import Cluster, poll
+from shop import Gateway
 from transfer import Transfer
+
+# flake8 takes the use of an imported fixture for a second definition.
+# flake8: noqa: F811
 
 pytestmark = pytest.mark.slow
 
-PICTURES = os.path.abspath("tests/system/operations/tools/console.png")
 PAGES = ("cluster", "transactions", "doubt", "waits")
-WIDE, PHONE = (1280, 1000), (420, 1400)
 UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = {}"
-AGE = r"for [\w. ]+, since [\d:]+"
+AGE = r"for [\w. ]+, since [\d:]+ UTC"
 
 
-class Browser:
-    def __init__(self, cluster, address, login=""):
-        """login: the beginning of each address's fragment."""
-        self.program = shutil.which("chromium") or shutil.which("chromium-browser")
-        self.folder = cluster.path("browser")
-        self.address, self.login = address, login
-
-    def _show(self, picture, *arguments):
-        """Chromium sometimes hangs after a slow page has got all its answers.  It gets another try if txgate answers.
-
-        It was seen to hang only when it was asked for a picture.  The tests judge the text, so further tries take
-        none."""
-        for screenshot in ([f"--screenshot={picture}"], [], []):
-            try:
-                return subprocess.run(
-                    [self.program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                     "--no-first-run",
-                     "--disable-background-networking", "--disable-component-update", "--disable-sync",
-                     "--hide-scrollbars",
-                     f"--user-data-dir={self.folder}", "--virtual-time-budget=3000", *screenshot, *arguments],
-                    capture_output=True, text=True, timeout=60, check=False)
-            except subprocess.TimeoutExpired:
-                urllib.request.urlopen(f"http://{self.address}/healthz", timeout=10).close()
-                self.folder += "x"  # what is left of the last one may have locked its folder
-        raise Failure(f"the browser does not end: {arguments[-1]}")
-
-    def see(self, page, name, size=WIDE, dark=False):
-        """What a page says, as text; its picture is kept."""
-        picture = os.path.join(PICTURES, f"{name}.png")
-        done = self._show(picture, f"--window-size={size[0]},{size[1]}",
-                          f"--blink-settings=preferredColorScheme={0 if dark else 1}",
-                          "--dump-dom", f"http://{self.address}/#{self.login}{page}")
-        main = re.search(r'<main id="page" tabindex="-1">.*</main>|<form id="login" class="card">.*</form>',
-                         done.stdout, re.DOTALL)
-        assert main, f"{page} is shown: {done.stderr[-500:] + done.stdout[-500:]}"
-        return re.sub(r"\s+", " ", html.unescape(re.sub("<[^>]*>", " ", main.group(0))))
-
-
-def says(browser, page, name, *texts, **more):
-    """A page shows what the daemons have answered within a second or two.  So it may take another look."""
-    def has_all():
-        seen.append(browser.see(page, name, **more))
-        return all(re.search(text, seen[-1]) for text in texts)
-
-    seen = []
-    try:
-        poll(has_all, 60, f"{name} says {texts}")
-    except Failure as failure:
-        raise Failure(f"{failure}: {seen[-1:]}") from None
+def says(browser, page, name, *texts, size=WIDE, dark=False):
+    """Waits until the page has these regular expressions, and keeps its picture."""
+    browser.resize(size)
+    browser.page.emulate_media(color_scheme="dark" if dark else "light")
+    browser.go(page).says(*texts, within="main")
+    browser.picture(name)
 
 
 @pytest.fixture(scope="module")
@@ -92,18 +44,13 @@ def cluster():
 
 
 @pytest.fixture(scope="module")
-def browser(cluster):
-    port = free_port()
-    address = f"127.0.0.1:{port}"
-    program = cluster.program("src/txgate/txgate")
-    cluster.processes["txgate"] = Process([program, "--listen", address, "--coordinator", cluster.endpoint],
-                                          cluster.path("txgate.log"))
-    poll(lambda: listens(port), 30, "txgate listens")
-    os.makedirs(PICTURES, exist_ok=True)
-    browser = Browser(cluster, address)
-    if not browser.program:
-        pytest.skip("there is no chromium")
-    return browser
+def gate(cluster):
+    return Gateway(cluster, token=True).start()
+
+
+@pytest.fixture
+def browser(open_tab, gate):
+    return open_tab(gate.link())
 
 
 def test_a_healthy_cluster(browser):
@@ -125,12 +72,11 @@ def test_a_setting_that_is_a_warning(cluster, browser):
     poll(lambda: cluster.txctl("doctor")[0] == 0, 60, "the warning is gone")
 
 
-def test_a_browser_logs_in_with_a_monitor_key(cluster):
-    gate = Gateway(cluster, name="locked").start()
-    for name, key, text in (("login-refused", gate.key, "Log in"),
-                            ("login-cluster", gate.new_key("monitor", "anna"), "bank_pg up agent_pg")):
-        login = f"key={urllib.parse.quote(key, safe='')}&page="
-        says(Browser(cluster, f"127.0.0.1:{gate.port}", login), "cluster", name, text)
+def test_a_browser_logs_in_with_a_monitor_key(open_tab, gate):
+    refused = open_tab(key_link(gate.url, gate.key))
+    refused.says("Log in", "neither")
+    refused.picture("login-refused")
+    open_tab(key_link(gate.url, gate.new_key("monitor", "anna"))).says("bank_pg up agent_pg")
 
 
 def test_commits_and_rollbacks_are_shown_and_found_and_markup_stays_text(cluster, browser):
@@ -141,8 +87,8 @@ def test_commits_and_rollbacks_are_shown_and_found_and_markup_stays_text(cluster
                 tx.execute("bank_my", UPDATE.format(3))
         with pytest.raises(txcoord.Error), client.begin(name="<b>import</b>") as failed:
             failed.execute("bank_pg", "SELECT '<img src=x>'::int")
-    texts = "<b>import</b>", 'invalid input syntax for type integer: "<img src=x>"'  # see() removes real elements
-    says(browser, "cluster", "activity-cluster", r"Commits 6 in \d+ min", r"Rollbacks 1 in \d+ min", *texts)
+    texts = "<b>import</b>", 'invalid input syntax for type integer: "<img src=x>"'
+    says(browser, "cluster", "activity-cluster", r"Commits 6 in \d+", r"Rollbacks 1 in \d+", *texts)
     says(browser, "search/IMPORT", "activity-search", "1 result", *texts)
     says(browser, f"search/{tx.gtrid}", "activity-committed", f"{tx.gtrid} committed")
     says(browser, "checks", "activity-checks", "ok cluster leader", "What a failover can lose")

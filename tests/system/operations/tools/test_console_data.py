@@ -26,6 +26,7 @@ def cluster():
     keys = Keyed(3, {"both": "bank_pg,bank_my"})
     keys.new("monitor", "txgate")
     keys.new("client", "app", "--rm", "bank_pg,bank_my")
+    keys.new("operator", "anna", "--rm", "bank_pg,bank_my")
     keys.new("monitor", "stranger")
     del keys.lines["stranger"]
     keys.write()
@@ -41,7 +42,9 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def gate(cluster):
-    return Gateway(cluster, "--local-console").start()
+    gate = Gateway(cluster, token=True)
+    gate.keyring = cluster.network.keyring
+    return gate.start()
 
 
 @pytest.fixture(scope="module")
@@ -58,7 +61,7 @@ def connection(cluster):
 
 
 def state(gate):
-    return send(gate.port, "GET", "/api/cluster").body
+    return gate.console("/api/cluster")
 
 
 def commit(client, count, rms=("bank_pg", "bank_my")):
@@ -91,8 +94,10 @@ def await_total(gate, key, since_ms, expected):
 
 
 def await_rollback(gate, gtrid, reason):
-    return poll(lambda: next((one for one in state(gate)["rollbacks"] if one["gtrid"] == gtrid and
-                              reason in one["reason"]), None),
+    """Asks as an operator who may read both databases."""
+    secret = gate.cluster.network.secret("anna")
+    return poll(lambda: next((one for one in gate.console("/api/cluster", secret)["rollbacks"]
+                              if one["gtrid"] == gtrid and reason in one["reason"]), None),
                 60, f"the rollback is listed with '{reason}'")
 
 
@@ -201,6 +206,15 @@ def test_a_failed_flush_of_sqlalchemy_is_listed_with_the_error_of_the_database(c
     assert found["label"] == "open account" and "DETAIL" not in found["reason"], "the details can quote a row"
 
 
+def test_txgate_asks_with_the_key_of_a_reader_because_its_own_key_gets_no_values(gate, client):
+    with pytest.raises(txcoord.Error), client.begin() as tx:
+        tx.execute("bank_pg", "SELECT 'card 4111'::int")
+    await_rollback(gate, tx.gtrid, "card 4111")
+    for secret in gate.token(), gate.cluster.network.secret("txgate"):
+        shown = json.dumps(gate.console("/api/cluster", secret))
+        assert tx.gtrid in shown and "card 4111" not in shown
+
+
 def test_only_the_newest_rollbacks_are_listed_but_all_are_counted(gate, client):
     since = next_step(gate)
     for _ in range(230):
@@ -218,7 +232,7 @@ def test_the_checks_are_those_of_txctl_doctor(cluster, gate):
 
     def agree():
         printed = json.loads(cluster.txctl("--json", "doctor")[1] or "{}")
-        return results(printed) and results(send(gate.port, "GET", "/api/doctor").body) == results(printed)
+        return results(printed) and results(gate.console("/api/doctor")) == results(printed)
 
     poll(agree, 120, "both have the same checks")
 
@@ -227,7 +241,7 @@ def test_the_checks_are_those_of_txctl_doctor(cluster, gate):
                                         ("app", "only the keys of operators and monitors")])
 def test_a_txgate_without_a_monitor_key_says_so(cluster, gate, monkeypatch, key, cause):
     monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", cluster.network.key(key) if key else "")
-    blind = Gateway(cluster, "--local-console", name="blind", keys=gate).start()
+    blind = Gateway(cluster, name="blind", keys=gate, token=True).start()
     poll(lambda: cause in state(blind).get("key_problem", ""), 60, f"the console says '{cause}'")
     poll(lambda: b"no valid monitor key" in send(blind.port, "GET", "/readyz").body, 60, "/readyz names the key")
     blind.kill()
@@ -236,7 +250,7 @@ def test_a_txgate_without_a_monitor_key_says_so(cluster, gate, monkeypatch, key,
 def test_a_txgate_without_a_key_beside_a_follower_does_not_claim_that_nobody_leads(cluster, gate, monkeypatch):
     monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", "")
     monkeypatch.setattr(cluster, "endpoint", cluster.group.socket(cluster.group.followers()[0]))
-    local = Gateway(cluster, "--local-console", name="local", keys=gate).start()
+    local = Gateway(cluster, name="local", keys=gate, token=True).start()
     poll(lambda: "the cluster uses keys" in state(local).get("key_problem", ""), 60, "the console names the key")
     local.kill()
 
@@ -246,7 +260,7 @@ def test_a_single_coordinator_counts_again_from_its_log_after_a_crash():
     with Cluster(agents=(), settings={"lease": "60s"}) as single:
         single.start_daemons()
         single.group.leader()
-        gate = Gateway(single, "--local-console").start()
+        gate = Gateway(single, token=True).start()
         since = next_step(gate)
         with txcoord.Client(single.endpoint) as client:
             for _ in range(3):

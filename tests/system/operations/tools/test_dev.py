@@ -135,7 +135,7 @@ def test_first_and_second_start(servers, start, tmp_path):
                 text="\\begin\n@shop INSERT INTO later VALUES (1);\n@billing INSERT INTO later VALUES (1);\n\\commit\n")
     assert done.returncode == 0, done
 
-    console, key = dev.field(r"Console +(\S+)"), dev.field(r"'Authorization: Bearer (\S+)'")
+    console, key = dev.field(r"Console +(\S+)#token="), dev.field(r"'Authorization: Bearer (\S+)'")
     http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     assert b"<html" in http.open(console).read()
     request = urllib.request.Request(f"{console}v1/transactions", b"{}",
@@ -156,6 +156,7 @@ def test_first_and_second_start(servers, start, tmp_path):
 
     second = start(servers.pg_url, servers.my_url).ready()
     assert "set up" not in second.said()
+    assert second.field(r"#token=(\S+)") not in dev.said(), "each start has a new token"
     assert second.stop(signal.SIGTERM) == 0 and second.has_left_nothing()
 
     third = start().ready()
