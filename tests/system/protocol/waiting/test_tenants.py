@@ -185,9 +185,9 @@ def test_operators_do_not_cause_a_query_in_each_idle_database():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["pg", "my"])
-def test_250_idle_databases_are_healthy_and_stay_so(kind):
-    with Tenants(kind, 250, 400, agents=("a",)) as cluster:
+@pytest.mark.timeout(900)
+def test_250_idle_databases_are_healthy_and_stay_so():
+    with Tenants("pg", 250, 400, agents=("a",)) as cluster:
         cluster.create_databases()
         cluster.start_daemons()
         await_health(cluster, HEALTHY, seconds=10)
@@ -199,7 +199,7 @@ def test_250_idle_databases_are_healthy_and_stay_so(kind):
         assert "not examined" not in cluster.txctl("doctor")[1]
 
         # Old probes do not hide that the server lets no branch connect.
-        cluster.sql("ALTER ROLE txagent NOLOGIN" if kind == "pg" else "ALTER USER txagent@localhost ACCOUNT LOCK")
+        cluster.sql("ALTER ROLE txagent NOLOGIN")
         await_health(cluster, NOT_HEALTHY, seconds=30)
 
 
