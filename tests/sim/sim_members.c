@@ -90,6 +90,7 @@ static uint32_t s_joiner (sim_t *sim)
     if (sim->n_replicas < SIM_REPLICAS_MAX) {
         uint32_t index = sim->n_replicas++;
         sim_coordinator_new (sim, index);
+        sim->coordinators[index]->keyring = sim->keyring; /* A new machine gets the latest files. */
         sim_coordinator_start (sim, sim->coordinators[index]);
         if (sim_percent (sim, 25))
             sim_after (sim, sim_between (sim, 200, 4000), NULL, 0, s_on_first_moments)->a = index;
