@@ -27,7 +27,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/shell.c src/libtxcoord/shell.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
 	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
-	src/libtxcoord/enlist/script_step.c src/dialect/group_name.h \
+	src/libtxcoord/enlist/script_step.c src/libtxcoord/enlist/offers.c src/dialect/group_name.h \
 	src/dialect/sql_tokens.c src/libtxcoord/savepoints.c src/libtxcoord/savepoints.h \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \

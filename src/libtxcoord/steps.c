@@ -51,17 +51,7 @@ static client_event_t s_event (const txc_tx_t *self)
         return (client_event_t){.op = OP_ROLLBACK,
                                 .flags = self->rollback_flags,
                                 .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
-
-    const script_t *script = &self->enlisted->script;
-    bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
-
-    /* In MariaDB and MySQL, only a branch without a marker calls a procedure to keep the order. */
-    bool calls_routine = is_postgresql || script->is_read_only_root;
-    return (client_event_t){.op = OP_ENLIST,
-                            .rm = script->rm,
-                            .lock = script->lock,
-                            .needs_validation = is_postgresql && script->keeps_order,
-                            .needs_schema_0_6 = calls_routine && script->keeps_order};
+    return enlist_event (&self->enlisted->script, OP_ENLIST);
 }
 
 /* Makes or continues the operation's call of the core, which keeps the limit by itself. */

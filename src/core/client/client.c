@@ -403,6 +403,13 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
     case OP_ENLIST:
         s_advance (self, exec_enlist (self, event));
         break;
+    case OP_OFFER:
+        s_advance (self, enlisted_offer (self, event));
+        break;
+    case OP_OFFER_BEGUN:
+    case OP_OFFER_UNUSED:
+        s_advance (self, enlisted_end_offer (self, event));
+        break;
     case OP_WORK_DONE:
         operations_work_done (self, event);
         break;

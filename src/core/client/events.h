@@ -148,6 +148,14 @@ typedef enum op {
      * reported by WORK_DONE. */
     OP_ENLIST,
 
+    /* Does the same if the branch can begin now, and otherwise fails without any effect.  The caller may then
+     * also prepare the branch before its COMMIT, and report that as the work which COMMIT or ROLLBACK
+     * requests. It sends OFFER_BEGUN if it has not done so, and OFFER_UNUSED if the branch has not even
+     * begun.  All three complete at once. */
+    OP_OFFER,
+    OP_OFFER_BEGUN,
+    OP_OFFER_UNUSED,
+
     /* Reports in `done` the result of the work that client_work has listed for tx at rm.  If done.op is
      * WORK_EXEC, the branch could not begin.  Completes at once. */
     OP_WORK_DONE,

@@ -134,6 +134,7 @@ typedef struct txc_step {
     const char *const *sqls;
     const char *rm;
     struct txc_step *next; /* for another connection; the steps of a list may run at the same time */
+    int is_pipeline; /* 1: the statements must not be joined.  Only for a connection with `pipelines`. */
 } txc_step_t;
 
 /* Each of these three starts an operation, and does not block.  After TXC_OK, the binding must call
@@ -167,6 +168,35 @@ int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
  * TXC_PHASE_ONE_PHASE has run or will run.  A missing record then proves a rollback, even if the transaction
  * is not `recorded`. */
 int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t wait_ms);
+
+/* --- offers: for a binding whose calls of the library cross a network ---
+ *
+ * With an offer, a binding begins and prepares a branch without a call in between.  It need not know yet
+ * which connection its pool will choose, or whether the program will use that database at all. */
+
+/* Returns the kind of the connection for rm, once the last step of its enlist is known.  The same steps are
+ * right for all connections of one kind.  Keep the kind with its connection for at most 30 s, and then enlist
+ * that as usual, which checks the session again.  0: the connection has no kind. */
+uint64_t txc_tx_connection_kind (txc_tx_t *tx, const char *rm);
+
+/* Offers a branch in rm for a connection of this kind, without waiting.  Returns the step that begins the
+ * branch.  Its `next` is the first step of the prepare, or NULL if that cannot be told in advance.  The
+ * library owns both until txc_tx_offer_end.  The binding must obey `is_pipeline` in later steps.
+ *
+ * NULL: no offer is possible now, and nothing has changed.  Enlist as usual, which waits or tells the reason.
+ */
+const txc_step_t *txc_tx_offer (txc_tx_t *tx, const char *rm, uint64_t kind, int read_only);
+
+/* Tells the replies to the offered steps; NULL stands for a step that has not run, and never will.  Run the
+ * prepare only when the program's work in all databases is done.  It rules out a commit in one phase.
+ *
+ *   TXC_OK        the branch is enlisted, or is dropped because it has not begun
+ *   TXC_PENDING   its beginning has failed: continue this enlist with txc_tx_step
+ *   TXC_EPROTO    these steps were not offered; the transaction can only roll back
+ *
+ * An offer without this call counts as a lost connection when the transaction ends. */
+int txc_tx_offer_end (txc_tx_t *tx, const char *rm, const txc_sql_reply_t *begin,
+                      const txc_sql_reply_t *prepare);
 
 /* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
 

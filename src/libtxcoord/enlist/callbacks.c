@@ -11,7 +11,7 @@ enum { JOINED_SIZE = SCRIPT_TEXT_SIZE + SCRIPT_SQLS };
 
 static bool s_joins (const enlisted_t *self)
 {
-    return (self->driver.several || self->script.is_pipeline) &&
+    return (self->driver.several || self->script.step.is_pipeline) &&
            self->driver.dialect == TXC_DIALECT_POSTGRESQL;
 }
 
@@ -37,14 +37,14 @@ static int s_exchange (enlisted_t *self)
             return 0;
         }
         const txc_step_t *step = &self->script.step;
-        int events = self->script.is_pipeline
+        int events = self->script.step.is_pipeline
                          ? self->driver.send_pipeline (self->arg, step->n_sqls, step->sqls)
                          : self->driver.send (self->arg, s_next_text (self, joined));
         if (events)
             return events;
         self->state = CONNECTION_RECEIVING;
     }
-    if (self->script.is_pipeline)
+    if (self->script.step.is_pipeline)
         return self->driver.receive_pipeline (self->arg, &self->reply);
     return self->driver.receive (self->arg, &self->reply);
 }

@@ -15,7 +15,7 @@
 #include "base/version.h"
 #include "libtxcoord/transaction.h"
 
-static enlisted_t *s_find (const txc_tx_t *tx, const char *rm)
+enlisted_t *enlist_find (const txc_tx_t *tx, const char *rm)
 {
     enlisted_t *one = rm ? tx->enlisted : NULL;
     while (one && strcmp (one->script.rm, rm) != 0)
@@ -63,7 +63,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     if (!rm || !name_is_valid (rm))
         return tx_fail (tx, TXC_EINVAL,
                         "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
-    if (s_is_held (s_find (tx, rm)))
+    if (s_is_held (enlist_find (tx, rm)))
         return tx_fail (
             tx, TXC_EPROTO,
             "a connection is already enlisted for this resource manager: run the statements on it");
@@ -101,6 +101,53 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     self->next = tx->enlisted;
     tx->enlisted = self;
     return TXC_OK;
+}
+
+static void s_unlink (txc_tx_t *tx, const enlisted_t *one)
+{
+    enlisted_t **at = &tx->enlisted;
+    while (*at != one)
+        at = &(*at)->next;
+    *at = one->next;
+}
+
+void enlist_remove (txc_tx_t *tx, enlisted_t *one)
+{
+    s_unlink (tx, one);
+    free (one->foreseen);
+    free (one);
+}
+
+void enlist_resume (txc_tx_t *tx, enlisted_t *one)
+{
+    s_unlink (tx, one);
+    one->next = tx->enlisted;
+    one->state = CONNECTION_HOSTED;
+    tx->enlisted = one;
+}
+
+void enlist_abandon_offers (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (one->state != CONNECTION_OFFERED)
+            continue;
+        script_next (&one->script); /* A step without a reply counts as lost. */
+        s_report (tx, &one->script);
+        s_release (one);
+    }
+}
+
+client_event_t enlist_event (const script_t *script, op_t op)
+{
+    bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
+
+    /* In MariaDB and MySQL, only a branch without a marker calls a procedure to keep the order. */
+    bool calls_routine = is_postgresql || script->is_read_only_root;
+    return (client_event_t){.op = op,
+                            .rm = script->rm,
+                            .lock = script->lock,
+                            .needs_validation = is_postgresql && script->keeps_order,
+                            .needs_schema_0_6 = calls_routine && script->keeps_order};
 }
 
 void enlist_start_begin (txc_tx_t *tx)
@@ -179,8 +226,16 @@ void enlist_start_work (txc_tx_t *tx)
     uint32_t n = client_work (loop_lock (&tx->engine->loop), tx->handle, work);
     loop_unlock (&tx->engine->loop);
     for (uint32_t i = 0; i < n; i++) {
-        enlisted_t *one = s_find (tx, work[i].rm);
-        ASSERT (one != NULL && one->state == CONNECTION_IDLE);
+        enlisted_t *one = enlist_find (tx, work[i].rm);
+        ASSERT (one != NULL);
+        if (one->state == CONNECTION_VOTED) { /* Also a rollback must first learn whether it is prepared. */
+            script_start (&one->script, WORK_PREPARE, false);
+            one->script.step.reply = one->reply;
+            one->state = CONNECTION_HOSTED;
+            continue;
+        }
+
+        ASSERT (one->state == CONNECTION_IDLE);
         one->script.lock = work[i].lock;
         s_start_script (one, work[i].op, work[i].prepared);
     }
@@ -415,11 +470,8 @@ void enlist_release (txc_tx_t *tx)
 void enlist_destroy (txc_tx_t *tx)
 {
     enlist_release (tx);
-    while (tx->enlisted) {
-        enlisted_t *one = tx->enlisted;
-        tx->enlisted = one->next;
-        free (one);
-    }
+    while (tx->enlisted)
+        enlist_remove (tx, tx->enlisted);
 }
 
 /* --- the application's calls --------------------------------------------------------- */
@@ -436,7 +488,7 @@ int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text)
 int txc_tx_enlist_wrote (txc_tx_t *tx, const char *rm)
 {
     int rc = tx_enter (tx);
-    enlisted_t *one = rc == TXC_OK ? s_find (tx, rm) : NULL;
+    enlisted_t *one = rc == TXC_OK ? enlist_find (tx, rm) : NULL;
     if (s_is_held (one) && !one->script.connection.read_only) /* There the count finds a forbidden write. */
         one->script.my.changes = 0;
     return rc;
@@ -447,7 +499,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
         return rc;
-    if (!s_is_held (s_find (tx, rm))) {
+    if (!s_is_held (enlist_find (tx, rm))) {
         tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
         return tx_set_rollback_only (tx);
     }

@@ -13,6 +13,7 @@
 
 #include <txcoord/txc_enlist.h>
 
+#include "core/client/events.h"
 #include "libtxcoord/enlist/script.h"
 
 typedef enum connection_state {
@@ -21,6 +22,8 @@ typedef enum connection_state {
     CONNECTION_SENDING,   /* the driver sends a statement of the step */
     CONNECTION_RECEIVING, /* the driver reads its reply */
     CONNECTION_HOSTED,    /* the step was handed to the binding */
+    CONNECTION_OFFERED,   /* the binding has got steps in advance, and may have run any of them */
+    CONNECTION_VOTED,     /* it has run the first step of the prepare, whose reply waits for the script */
     CONNECTION_RELEASED   /* the connection is the application's again */
 } connection_state_t;
 
@@ -32,15 +35,31 @@ typedef struct enlisted {
     void *arg;
     /* SENDING and RECEIVING */
     int answered;          /* so many statements of the step have a reply */
-    txc_sql_reply_t reply; /* to the next one */
+    txc_sql_reply_t reply; /* to the next one; VOTED: to the prepare */
     struct pollfd awaited;
     /* A duplicate of the socket while a commit is suspended, because the application may then close the
      * connection.  -1: none */
     int spare_socket;
+    script_t *foreseen; /* has the step of a prepare that was offered, or is NULL */
 } enlisted_t;
 
 /* Adds a connection at the front of tx->enlisted.  Returns TXC_OK, or sets the transaction's error. */
 int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection);
+
+/* Returns the connection of this resource manager, or NULL. */
+enlisted_t *enlist_find (const txc_tx_t *tx, const char *rm);
+
+/* Frees a connection whose branch has never begun. */
+void enlist_remove (txc_tx_t *tx, enlisted_t *one);
+
+/* Makes an offered connection the newest one, whose step the binding has answered. */
+void enlist_resume (txc_tx_t *tx, enlisted_t *one);
+
+/* Gives up the offers of which the binding has told nothing.  The transaction can then only roll back. */
+void enlist_abandon_offers (txc_tx_t *tx);
+
+/* Returns OP_ENLIST, or an event of an offer, for this connection. */
+client_event_t enlist_event (const script_t *script, op_t op);
 
 /* Starts the script that begins the newest connection's branch.  OP_ENLIST must have completed. */
 void enlist_start_begin (txc_tx_t *tx);

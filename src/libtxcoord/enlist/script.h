@@ -104,7 +104,6 @@ typedef struct script {
     bool gone;           /* the script has found that the branch is no longer the connection's transaction */
     int state, tries;    /* each dialect has its own states; 0: no step was made yet */
     txc_step_t step;
-    bool is_pipeline; /* the step needs `pipelines` of txc_connection_t */
     const char *sqls[SCRIPT_SQLS];
     char text[SCRIPT_TEXT_SIZE]; /* holds the statements of sqls */
     bool over;

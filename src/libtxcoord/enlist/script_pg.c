@@ -191,9 +191,9 @@ static void s_send (script_t *self, state_t state)
     s_list (self, state, &branch, &sql);
 
     script_step (self, (int) state);
-    self->is_pipeline = state == STEP_FINISH_AND_RESTORE;
+    self->step.is_pipeline = state == STEP_FINISH_AND_RESTORE;
     self->step.needs_autocommit = kinds[state].needs_autocommit;
-    self->step.is_last = kinds[state].is_last && !self->must_restore_role;
+    self->step.is_last = self->step.is_pipeline || (kinds[state].is_last && !self->must_restore_role);
     for (int i = 0; i < sql.n; i++)
         script_add (self, "%s", sql.statements[i]);
 }

@@ -67,10 +67,16 @@ void session_cache_destroy (session_cache_t **self_p)
     free (self);
 }
 
+static s_key_t s_key (const char *rm, uint64_t session)
+{
+    s_key_t key = {.session = session};
+    copy_text (key.rm, sizeof key.rm, rm);
+    return key;
+}
+
 static bool s_make_key (const script_t *script, s_key_t *key)
 {
-    *key = (s_key_t){.session = script->connection.session};
-    copy_text (key->rm, sizeof key->rm, script->rm);
+    *key = s_key (script->rm, script->connection.session);
     return key->session != 0 && script->connection.dialect == TXC_DIALECT_POSTGRESQL;
 }
 
@@ -111,6 +117,31 @@ static s_entry_t *s_add (session_cache_t *self, const s_key_t *key)
     return one;
 }
 
+/* Returns the entry as the most recently used one, or NULL without memory.  The caller holds the mutex. */
+static s_entry_t *s_use (session_cache_t *self, const s_key_t *key)
+{
+    s_entry_t *one = s_find (self, key);
+    if (!one)
+        one = s_add (self, key);
+    if (one) {
+        list_remove (&one->list);
+        list_append (&self->by_age, &one->list);
+    }
+    return one;
+}
+
+void session_cache_save_kind (session_cache_t *self, const char *rm, uint64_t kind, const pg_session_t *facts)
+{
+    s_key_t key = s_key (rm, kind);
+    pthread_mutex_lock (&self->mutex);
+    s_entry_t *one = s_use (self, &key);
+    if (one && one->session.checked_lock == 0)
+        one->session = *facts;
+    else if (one && one->session.checked_ms < facts->checked_ms) /* The kind keeps what it has learnt. */
+        one->session.checked_ms = facts->checked_ms;
+    pthread_mutex_unlock (&self->mutex);
+}
+
 void session_cache_save (session_cache_t *self, const script_t *script)
 {
     s_key_t key;
@@ -118,13 +149,8 @@ void session_cache_save (session_cache_t *self, const script_t *script)
         return;
 
     pthread_mutex_lock (&self->mutex);
-    s_entry_t *one = s_find (self, &key);
-    if (!one)
-        one = s_add (self, &key);
-    if (one) {
+    s_entry_t *one = s_use (self, &key);
+    if (one)
         one->session = script->pg;
-        list_remove (&one->list);
-        list_append (&self->by_age, &one->list);
-    }
     pthread_mutex_unlock (&self->mutex);
 }

@@ -19,4 +19,8 @@ void session_cache_destroy (session_cache_t **self_p);
 void session_cache_recall (session_cache_t *self, script_t *script);
 void session_cache_save (session_cache_t *self, const script_t *script);
 
+/* Keeps the facts of a checked session under its kind (offers.c), which then serves as a session's number. */
+void session_cache_save_kind (session_cache_t *self, const char *rm, uint64_t kind,
+                              const pg_session_t *facts);
+
 #endif

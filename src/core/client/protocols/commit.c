@@ -400,7 +400,7 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
         tx->rollback_only = true;
 
     /* The rollback goes through the log if a branch may be prepared, also by a callee. */
-    tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING;
+    tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING || enlisted_may_vote_early (tx);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         branch->phase = (uint8_t) s_rollback_phase (branch);
@@ -424,7 +424,7 @@ static bool s_needs_record (const client_tx_t *tx)
 
 static bool s_fits_one_phase (const client_tx_t *tx)
 {
-    if (s_needs_record (tx) || tx->n_branches != 1)
+    if (s_needs_record (tx) || tx->n_branches != 1 || enlisted_may_vote_early (tx))
         return false;
     return !tx->branches[0].last && !tx->branches[0].needs_prepare;
 }
@@ -453,7 +453,7 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
          * prepare, the new one may have had the branch rolled back.  With its own epoch on the vote, it would
          * believe that vote, and commit without the branch. */
         for (uint32_t i = 0; i < tx->n_branches; i++)
-            if (tx->branches[i].enlisted.state == ENLISTED_OPEN)
+            if (tx->branches[i].enlisted.state == ENLISTED_OPEN && !tx->branches[i].enlisted.may_vote_early)
                 tx->branches[i].ref.vote_epoch = client_directory_epoch (self->directory);
         if (writer && !s_needs_record (tx))
             enlisted_defer_vote (tx, writer);

@@ -77,6 +77,14 @@ bool enlisted_holds (const client_tx_t *tx)
     return false;
 }
 
+bool enlisted_may_vote_early (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].enlisted.may_vote_early)
+            return true;
+    return false;
+}
+
 bool enlisted_needs_leader (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
@@ -264,7 +272,7 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
 void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                      const client_event_t *event)
 {
-    ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
+    ASSERT ((event->op == OP_ENLIST || event->op == OP_OFFER) && tx->state == CLIENT_TX_ACTIVE);
     if (branch->enlisted.state == ENLISTED_NONE && !tx->joined) {
         uint64_t random = proof_pad (self->context->config.secret, random_next (&self->context->random));
         branch->ref.token = token_make (&tx->gtrid, random);
@@ -477,9 +485,68 @@ void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         bool may_commit = tx->state == CLIENT_TX_ONE_PHASE && branch == client_tx_writer (tx);
+        bool is_in_doubt =
+            may_commit || (branch->enlisted.may_vote_early && branch->enlisted.state == ENLISTED_OPEN);
         if (s_is_held (branch))
-            s_release (self, tx, branch, may_commit ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
+            s_release (self, tx, branch, is_in_doubt ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
     }
+}
+
+/* --- offers ------------------------------------------------------------------------------ */
+
+static bool s_can_offer (client_tx_t *tx, const char *rm)
+{
+    bool is_plain = !tx->joined && !tx->snapshot && tx->gtrid.mode == MODE_2PC;
+    bool is_open = tx->state == CLIENT_TX_ACTIVE && !tx->rollback_only && !tx->operation;
+    return is_plain && is_open && !client_tx_branch (tx, rm) &&
+           client_tx_check_new_branch (tx, rm, NULL) == TXC_OK;
+}
+
+static void s_remove (client_tx_t *tx, client_branch_t *branch)
+{
+    size_t n_later = (size_t) (&tx->branches[--tx->n_branches] - branch);
+    memmove (branch, branch + 1, n_later * sizeof *branch);
+}
+
+client_tx_t *enlisted_offer (client_parts_t *self, const client_event_t *event)
+{
+    ASSERT (event->op == OP_OFFER);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    client_branch_t *branch = tx && s_can_offer (tx, event->rm) ? client_tx_branch_add (tx, event->rm) : NULL;
+    if (branch)
+        enlisted_begin (self, tx, branch, event);
+
+    if (branch && branch->enlisted.state == ENLISTED_OPEN) {
+        /* The vote can be cast at any time from now on, so it gets the epoch that is known now. */
+        branch->enlisted.may_vote_early = true;
+        branch->ref.vote_epoch = client_directory_epoch (self->directory);
+        return tx;
+    }
+
+    if (branch)
+        s_remove (tx, branch);
+    context_complete (self->context, event->operation, TXC_ENOTREADY, NULL);
+    return tx;
+}
+
+client_tx_t *enlisted_end_offer (client_parts_t *self, const client_event_t *event)
+{
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    bool is_offered = branch && branch->enlisted.may_vote_early && branch->enlisted.state == ENLISTED_OPEN;
+    context_complete (self->context, event->operation, is_offered ? TXC_OK : TXC_EPROTO, NULL);
+    if (!is_offered)
+        return tx;
+
+    branch->enlisted.may_vote_early = false;
+    if (event->op == OP_OFFER_BEGUN)
+        return tx;
+
+    if (tx->state == CLIENT_TX_ACTIVE)
+        s_remove (tx, branch);
+    else /* A request for the rollback may have listed the branch. */
+        s_release (self, tx, branch, ENLISTED_ROLLED_BACK);
+    return tx;
 }
 
 /* --- the caller's work ------------------------------------------------------------------- */
@@ -490,7 +557,7 @@ void enlisted_defer_vote (client_tx_t *tx, const char *rm)
 {
     client_branch_t *branch = client_tx_branch (tx, rm);
 
-    if (!branch || branch->needs_prepare)
+    if (!branch || branch->needs_prepare || enlisted_may_vote_early (tx))
         return;
     if (branch->enlisted.markers && !client_tx_has_enlisted (tx, ENLISTED_NONE))
         branch->enlisted.votes_last = true;
@@ -691,6 +758,9 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
 
     enlisted_state_t to =
         branch->enlisted.state == ENLISTED_OPEN ? s_after_open (done) : s_after_vote (branch, done);
+    if (done->op == WORK_EXEC &&
+        branch->enlisted.may_vote_early) /* The caller has told nothing of the offer. */
+        to = ENLISTED_IN_DOUBT;
     s_keep_reason (tx, done, to);
 
     if (to == ENLISTED_HEURISTIC)

@@ -50,6 +50,13 @@
 /* True if the library holds a branch of the transaction. */
 bool enlisted_holds (const client_tx_t *tx);
 
+/* True if the caller may have prepared an offered branch. */
+bool enlisted_may_vote_early (const client_tx_t *tx);
+
+/* These two serve the events of offers.  They return the transaction, or NULL if there is none. */
+client_tx_t *enlisted_offer (client_parts_t *self, const client_event_t *event);
+client_tx_t *enlisted_end_offer (client_parts_t *self, const client_event_t *event);
+
 /* True if this branch is left to its agent. */
 bool enlisted_is_left (const client_branch_t *branch);
 

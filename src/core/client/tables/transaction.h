@@ -48,6 +48,7 @@ typedef struct enlistment {
 
     /* The other branches vote first.  If all of them have only read, this one commits in one phase. */
     bool votes_last;
+    bool may_vote_early; /* The branch is offered, so the caller may have prepared it without being asked. */
     bool needs_validation; /* the library checks the branch after its prepare, so it needs one */
     bool has_only_read;    /* PREPARED, DETACHED: see work_done_t */
 } enlistment_t;
