@@ -147,11 +147,17 @@ static answer_t s_operate (const struct route *route, const api_request_t *reque
 {
     answer_t answer = s_read_body (request, &operation.body);
     operation.done = json_incref (json_object_get (operation.body, "done"));
+    operation.ran = json_incref (json_object_get (operation.body, "ran"));
     json_object_del (operation.body, "done");
+    json_object_del (operation.body, "ran");
     if (!answer.status && operation.done)
         answer = binding_check_done (operation.done);
+    if (!answer.status && operation.ran)
+        answer = plans_check_ran (operation.ran);
     if (!answer.status)
         answer = route->serve (&operation);
+
+    json_decref (operation.ran);
     json_decref (operation.done);
     json_decref (operation.body);
     return answer;
@@ -218,7 +224,8 @@ static answer_t s_serve (const api_request_t *request)
         return s_unknown (request);
 
     const struct route *route = s_find_route (request->method, rest);
-    operation_t operation = {request->caller, id, route ? rest + strlen (route->path) : "", NULL, NULL};
+    operation_t operation = {
+        .caller = request->caller, .gtrid = id, .name = route ? rest + strlen (route->path) : ""};
     answer_t answer = route ? s_operate (route, request, operation) : s_unknown (request);
     if (s_is_fatal (request, rest, answer))
         transaction_refuse (&operation, &answer);

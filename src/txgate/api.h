@@ -5,7 +5,9 @@
  *   api.c           routes each request to an operation
  *   problem.c       the answers for requests that have failed
  *   clients.c       keys, and the sessions that txgate opens with them
- *   transactions.c  the table of transactions, and the operations
+ *   transactions.c  the table of transactions; transaction.c has the answers of one
+ *   begin.c         the request that begins a transaction; work.c and end.c serve the later ones
+ *   plans.c         the steps that a program gets in advance
  *   oneshot.c       a whole transaction in one request
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     the statements of a request, and their answer
@@ -192,7 +194,7 @@ void client_give_back (gateway_client_t **self_p);
 /* Closes the sessions that nobody needs any more. */
 void clients_sweep (void);
 
-/* --- transactions.c */
+/* --- transactions.c, begin.c, work.c and end.c */
 
 /* A called service works in a "part" of its caller's transaction.  One txgate can have the caller and several
  * parts, so each part gets an id of its own: this prefix and random digits.  No other txgate knows that id.
@@ -250,6 +252,7 @@ typedef struct operation {
         *name; /* the last part of the path: a statement's number, a resource manager, or a call's name */
     json_t *body;
     json_t *done; /* the member "done" of the body, with the replies to steps; NULL: none */
+    json_t *ran;  /* the member "ran", with the replies to plans; NULL: none */
 } operation_t;
 
 answer_t transaction_begin (const api_request_t *request, json_t *body);
@@ -282,6 +285,11 @@ void transaction_expect_connection (const operation_t *operation);
 
 /* Rolls the transaction back, because a request was refused.  Adds the state to the refusal. */
 void transaction_refuse (const operation_t *operation, answer_t *refusal);
+
+/* --- plans.c */
+
+/* Checks the member "ran" of a request.  Status 0: it is valid. */
+answer_t plans_check_ran (json_t *ran);
 
 /* --- oneshot.c */
 
@@ -400,8 +408,8 @@ answer_t binding_read_connection (json_t *body, txc_connection_t *connection);
 answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply);
 answer_t binding_check_done (json_t *done);
 
-/* True if the program has run steps, but no commit in one phase.  done was checked, or is NULL. */
-bool binding_is_two_phase (const json_t *done);
+/* True if the program has run steps, but no commit in one phase.  Each was checked, or is NULL. */
+bool binding_is_two_phase (const json_t *done, const json_t *ran);
 
 /* Takes the replies, if they are for the present steps.  done was checked, or is NULL. */
 void binding_take_replies (binding_t *self, const json_t *done);
@@ -411,6 +419,9 @@ int binding_advance (binding_t *self, txc_tx_t *tx);
 
 /* Ends the task without the program, and returns its result. */
 int binding_finish (binding_t *self, txc_tx_t *tx);
+
+/* Returns the statements of a step as an array. */
+json_t *binding_statements (const txc_step_t *step);
 
 /* Hands out the present steps.  must_report: the program must send the replies even to the last ones. */
 answer_t binding_answer (const binding_t *self, bool must_report);

@@ -81,8 +81,9 @@ answer_t binding_read_connection (json_t *body, txc_connection_t *connection)
     json_int_t pid = 0;
     json_error_t error;
     *connection = (txc_connection_t){0};
-    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?I s?b}", "dialect", &dialect, "session",
-                        &session, "pid", &pid, "read_only", &connection->read_only))
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?I s?b s?b}", "dialect", &dialect, "session",
+                        &session, "pid", &pid, "read_only", &connection->read_only, "unjoined",
+                        &connection->pipelines))
         return api_invalid (&error);
 
     if (strcmp (dialect, "postgresql") == 0)
@@ -128,8 +129,10 @@ static const char *s_round_of (const json_t *done)
     return done ? json_string_value (json_object_get (done, "round")) : "";
 }
 
-bool binding_is_two_phase (const json_t *done)
+bool binding_is_two_phase (const json_t *done, const json_t *ran)
 {
+    if (!done) /* No plan has a commit in one phase. */
+        return json_object_size (ran) > 0;
     return strstr (s_round_of (done), TWO_PHASE_SUFFIX) != NULL;
 }
 
@@ -177,6 +180,14 @@ int binding_advance (binding_t *self, txc_tx_t *tx)
     return TXC_PENDING;
 }
 
+json_t *binding_statements (const txc_step_t *step)
+{
+    json_t *sqls = json_array();
+    for (int i = 0; i < step->n_sqls; i++)
+        json_array_append_new (sqls, json_string (step->sqls[i]));
+    return sqls;
+}
+
 answer_t binding_answer (const binding_t *self, bool must_report)
 {
     static const char *const phases[] = {[TXC_PHASE_BEGIN] = "begin",
@@ -184,15 +195,16 @@ answer_t binding_answer (const binding_t *self, bool must_report)
                                          [TXC_PHASE_COMMIT] = "commit",
                                          [TXC_PHASE_ONE_PHASE] = "one_phase",
                                          [TXC_PHASE_ROLLBACK] = "rollback"};
-    json_t *steps = json_object();
+    json_t *steps = json_object(), *unjoined = NULL;
     for (const txc_step_t *step = self->steps; step; step = step->next) {
-        json_t *sqls = json_array();
-        for (int i = 0; i < step->n_sqls; i++)
-            json_array_append_new (sqls, json_string (step->sqls[i]));
-        json_object_set_new (steps, step->rm, sqls);
+        json_object_set_new (steps, step->rm, binding_statements (step));
+        if (step->is_pipeline && !unjoined)
+            unjoined = json_array();
+        if (step->is_pipeline)
+            json_array_append_new (unjoined, json_string (step->rm));
     }
 
-    return (answer_t){202,
-                      json_pack ("{ss ss so sb}", "round", self->round, "phase", phases[self->steps->phase],
-                                 "steps", steps, "last", self->steps->is_last && !must_report)};
+    return (answer_t){202, json_pack ("{ss ss so so* sb}", "round", self->round, "phase",
+                                      phases[self->steps->phase], "steps", steps, "unjoined", unjoined,
+                                      "last", self->steps->is_last && !must_report)};
 }

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* transaction.c - the answers that one transaction gives, and keeps for repeated requests. */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_propagation.h>
+
+#include "base/check.h"
+#include "txgate/transaction.h"
+
+enum { KEPT_MAX = 32 << 20 }; /* bytes of the results that are kept for repeated requests */
+
+pthread_mutex_t transactions_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static _Atomic size_t s_kept; /* the sum of all result_size */
+
+bool transaction_is_active (const transaction_t *self)
+{
+    return self->tx && !self->committing;
+}
+
+retry_t retry_of (int code)
+{
+    return txc_error_is_retryable (&(txc_error_info_t){.code = code}) ? RETRY_TRANSACTION : RETRY_NO;
+}
+
+void transaction_keep_result (transaction_t *self, json_t *request, answer_t answer, size_t size)
+{
+    json_decref (self->statement);
+    self->statement = json_incref (request);
+
+    json_decref (self->result);
+    self->result_status = answer.status;
+    s_kept -= self->result_size;
+    bool fits = size < API_LARGE_RESULT || s_kept + size <= KEPT_MAX;
+    self->result = fits ? json_incref (answer.body) : NULL;
+    self->result_size = fits ? size : 0;
+    s_kept += self->result_size;
+}
+
+void transaction_drop_tx (transaction_t *self)
+{
+    pthread_mutex_lock (&transactions_lock);
+    txc_tx_t *tx = self->tx;
+    self->tx = NULL;
+    pthread_mutex_unlock (&transactions_lock);
+    self->binding = (binding_t){0};
+    txc_tx_destroy (&tx);
+    client_give_back (&self->client);
+    transaction_keep_result (self, NULL, (answer_t){0}, 0);
+}
+
+void transaction_destroy (transaction_t *self)
+{
+    transaction_drop_tx (self);
+    json_decref (self->expected_connections);
+    json_decref (self->plans);
+    json_decref (self->rms);
+    json_decref (self->calls.by_name);
+    json_decref (self->end.body);
+    pthread_cond_destroy (&self->released);
+    free (self);
+}
+
+/* --- answers -------------------------------------------------------------------------------- */
+
+answer_t answer_commit_was_requested (void)
+{
+    return api_problem (409, TXC_EPROTO, RETRY_NO, "the commit of this transaction was already requested");
+}
+
+answer_t transaction_kept_answer (const transaction_t *self)
+{
+    return (answer_t){self->end.status, json_deep_copy (self->end.body)};
+}
+
+bool transaction_uses_as (const transaction_t *self, const char *rm, const char *kind)
+{
+    const char *found = json_string_value (json_object_get (self->rms, rm));
+    return found && strcmp (found, kind) == 0;
+}
+
+/* Lists the program's connections that it must discard, or those that it can use again. */
+static json_t *s_connections (const transaction_t *self, bool must_discard)
+{
+    json_t *list = json_array();
+    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at)) {
+        const char *rm = json_object_iter_key (at);
+        if (transaction_uses_as (self, rm, "connection") &&
+            txc_tx_must_discard (self->tx, rm) == must_discard)
+            json_array_append_new (list, json_string (rm));
+    }
+    return list;
+}
+
+bool transaction_has_open_or_lost_connection (const transaction_t *self)
+{
+    json_t *list = s_connections (self, true);
+    bool has = json_array_size (list) > 0;
+    json_decref (list);
+    return has;
+}
+
+answer_t transaction_steps (const transaction_t *self)
+{
+    bool crosses_services = self->is_part || json_object_size (self->calls.by_name) > 0;
+    return binding_answer (&self->binding, crosses_services && self->binding.task != BINDING_ENLIST);
+}
+
+/* A part that has ended has a receipt, whether it is prepared or rolled back. */
+static void s_add_receipt (const transaction_t *self, answer_t answer)
+{
+    char *receipt;
+    txc_tx_detach (self->tx, &receipt);
+    if (receipt)
+        json_object_set_new (answer.body, "receipt", json_string (receipt));
+    free (receipt);
+}
+
+answer_t transaction_keep_answer (transaction_t *self, int outcome, answer_t answer)
+{
+    ASSERT (self->outcome == TXC_PENDING && outcome != TXC_PENDING);
+    self->outcome = outcome;
+    self->end = answer;
+    if (self->binding.rounds > 0)
+        json_object_set_new (answer.body, "reusable", s_connections (self, false));
+    if (self->is_part)
+        s_add_receipt (self, answer);
+    if (self->committing)
+        json_object_set_new (answer.body, "timings", answer_timings (self->tx));
+    transaction_drop_tx (self);
+    return transaction_kept_answer (self);
+}
+
+answer_t transaction_keep_rollback (transaction_t *self, int rc, answer_t problem)
+{
+    ASSERT (!self->committing);
+    if (rc != TXC_MIXED && rc != TXC_HAZARD)
+        return transaction_keep_answer (self, TXC_ROLLED_BACK, answer_with_state (problem, TXC_ROLLED_BACK));
+    txc_error_info_t error = txc_tx_error (self->tx);
+    json_decref (problem.body);
+    return transaction_keep_answer (self, rc, answer_not_committed (rc, &error));
+}
+
+answer_t transaction_abort (transaction_t *self, answer_t problem)
+{
+    if (self->is_part) /* The receipt tells the caller the first reason. */
+        txc_tx_set_rollback_only (self->tx, json_string_value (json_object_get (problem.body, "detail")));
+    return transaction_keep_rollback (self, txc_tx_rollback (self->tx), problem);
+}
+
+void transaction_give_up (transaction_t *self, int code, const char *why)
+{
+    json_decref (transaction_abort (self, api_problem (409, code, retry_of (code), "%s", why)).body);
+}
+
+int operation_ask_outcome (const operation_t *operation, uint32_t wait_ms)
+{
+    if (transaction_id_is_part (operation->gtrid))
+        return TXC_FORGOTTEN;
+
+    answer_t problem = {0};
+    gateway_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
+    int outcome = TXC_UNKNOWN;
+    if (client && binding_is_two_phase (operation->done, operation->ran))
+        outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
+    else if (client)
+        outcome = txc_client_outcome (client_library (client), operation->gtrid, wait_ms);
+
+    client_give_back (&client);
+    json_decref (problem.body);
+    return outcome;
+}
