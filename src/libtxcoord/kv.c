@@ -148,7 +148,7 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
 {
     kv_item_t item = {.kind = flags ? KV_ITEM_EPHEMERAL : KV_ITEM_ENTRY, .number = expected};
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
-    engine_answer_t answer;
+    engine_answer_t answer = {};
     errinfo_t error;
     int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error);
     if (rc == TXC_OK)

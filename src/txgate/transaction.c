@@ -17,6 +17,14 @@ pthread_mutex_t transactions_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static _Atomic size_t s_kept; /* the sum of all result_size */
 
+bool transaction_id_is_part (const char *id)
+{
+    if (strncmp (id, PART_PREFIX, strlen (PART_PREFIX)) != 0)
+        return false;
+    const char *digits = id + strlen (PART_PREFIX);
+    return digits[0] && !digits[strspn (digits, "0123456789abcdef")];
+}
+
 bool transaction_is_active (const transaction_t *self)
 {
     return self->tx && !self->committing;

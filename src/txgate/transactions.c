@@ -48,14 +48,6 @@ static struct {
 
 /* --- the table ---------------------------------------------------------------------------- */
 
-bool transaction_id_is_part (const char *id)
-{
-    if (strncmp (id, PART_PREFIX, strlen (PART_PREFIX)) != 0)
-        return false;
-    const char *digits = id + strlen (PART_PREFIX);
-    return digits[0] && !digits[strspn (digits, "0123456789abcdef")];
-}
-
 static uint64_t s_hash (const char *gtrid)
 {
     return digest64 (0, gtrid, strlen (gtrid));

@@ -24,8 +24,9 @@ static const char *s_op_name (op_t op)
     static const char *const names[] = {
         "none", "open", "close", "begin", "await-window", "exec", "commit", "stop-waiting", "rollback", "cancel",
         "set-rollback-only", "outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
-        "response", "savepoint", "forbid-writes", "enlist", "owned", "change", "get", "list", "watch", "release",
-        "await", "interrupt", "item", "snapshot", "pause", "refused", "link", "message", "tick"};
+        "response", "savepoint", "forbid-writes", "enlist", "offer", "offer-begun", "offer-unused", "owned",
+        "change", "get", "list", "watch", "release", "await", "interrupt", "item", "snapshot", "pause", "refused",
+        "link", "message", "tick"};
     /* clang-format on */
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];

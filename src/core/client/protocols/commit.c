@@ -424,7 +424,9 @@ static bool s_needs_record (const client_tx_t *tx)
 
 static bool s_fits_one_phase (const client_tx_t *tx)
 {
-    if (s_needs_record (tx) || tx->n_branches != 1 || enlisted_may_vote_early (tx))
+    if (s_needs_record (tx) || tx->n_branches != 1)
+        return false;
+    if (enlisted_may_vote_early (tx))
         return false;
     return !tx->branches[0].last && !tx->branches[0].needs_prepare;
 }
