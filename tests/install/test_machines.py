@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 import changes
-from installation import PATIENCE, blocks
+from installation import GRANTS, PATIENCE, blocks
 from machines import Machines, child_of
 from processes import Process, poll
 from systems import ENVIRONMENT, NSPAWN, call, control_groups, joining
@@ -20,6 +20,8 @@ class RealMachines(Machines):
     """Unlike those of the base class, these machines keep their disks."""
 
     remote_variables = f"PATH={ENVIRONMENT['PATH']} DEBIAN_FRONTEND=noninteractive"
+
+    init_options = f"{GRANTS} --plain-text bank_my"  # These systems do not trust the test's certificate.
 
     def __init__(self, systems):
         super().__init__()

@@ -38,6 +38,7 @@ def child_of(process):
 class Machines(Installation):
     scraped = ("10.77.0.2:7480", "10.77.0.3:7480")
     gates = tuple(f"https://{gate}" for gate in scraped)
+    init_options = GRANTS
     remote_variables = ('PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" SSL_CERT_FILE="$SSL_CERT_FILE" '
                         'TXCOORD_CONFIG=/etc/txcoord/client.cfg')
 
@@ -80,6 +81,6 @@ class Machines(Installation):
             if command.startswith("export "):
                 self.variables["TXCOORD_CONFIG"] = self.must(f"{command}; printf %s $TXCOORD_CONFIG")
                 self.await_health()
-            said[command] = self.must(command.replace("txctl init", f"txctl init {GRANTS}"))
+            said[command] = self.must(command.replace("txctl init", f"txctl init {self.init_options}"))
         self.give("application")
         return said

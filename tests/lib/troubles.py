@@ -64,6 +64,7 @@ class Site(Cluster):
     def __init__(self):
         super().__init__(replicas=len(REPLICAS), network=RelayedNetwork(), settings={"lease": "10s"})
         self.servers = {}
+        self.variables["TXCOORD_PLAIN_TEXT"] = "1"  # The test's databases have no TLS.
 
     def start(self, template, small_disks=False):
         self.servers = give_small_servers(template, self)

@@ -19,6 +19,7 @@ from shop import EXAMPLES
 pytestmark = pytest.mark.slow
 
 CARDS = {"card_in_pg": "4111111111111111", "card_in_my": "5500005555555559"}
+PG, MY = "postgres://postgres@10.77.0.254/bank", "mariadb://root@10.77.0.254/bank"
 CLIENT = "export TXGATE_KEY=$(tail -n 1 given/application/application.key) TXCOORD_CA=$PWD/given/application/ca.pem"
 
 
@@ -46,16 +47,59 @@ class Site(Machines):
         return self.totals()[1]
 
 
-def test_the_control_with_plain_text_shows_them_all():
-    """This test comes first, because a process can have only one network."""
-    with Site() as plain:
-        plain.start()
+class TestPlainText:
+    """These tests come first, because a process can have only one network."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def plain(cls):
+        with Site() as plain:
+            plain.has_tls = False
+            plain.start(1)
+            with Capture(plain.network) as plain.capture:
+                plain.must("txctl init cluster --replicas 10.77.0.1 --gates 10.77.0.1 --plain-text gates,bank_my "
+                           f"bank_pg={PG}?sslmode=disable bank_my={MY}")
+                plain.edit("     operator\n+        databases = *")  # for txctl dump
+                plain.take_steps(plain.must("txctl apply cluster"))
+                plain.use("http://10.77.0.1:7480")
+            yield plain
+
+    def test_the_control_shows_all_secrets(self, plain):
+        assert plain.capture.found(**plain.secrets()) == set(plain.secrets())
+
+    @pytest.mark.parametrize("variables, word", [
+        ("", f"bank_pg={PG}"), ("", f"bank_pg={PG}?sslmode=prefer"), ("PGSSLMODE=allow", f"bank_pg={PG}"),
+        ("PGHOST=10.77.0.254", "bank_pg=postgres://postgres@/bank"),
+        ("", "bank_pg=postgres://postgres@localhost/bank?hostaddr=10.77.0.254"), ("", f"bank_my={MY}")])
+    def test_the_programs_of_a_dump_need_the_choice_too(self, plain, variables, word):
+        dump = (f"rm -rf dump; {variables} TXCOORD_CONFIG=cluster/operator/client.cfg "
+                f"txctl dump dump --rm {word[:7]} '{word}")
         with Capture(plain.network) as capture:
-            plain.take_steps(plain.must(
-                "txctl init cluster --replicas 10.77.0.1 --gates 10.77.0.1 --plain-text gates,bank_my "
-                "bank_pg=postgres://postgres@10.77.0.254/bank?sslmode=disable bank_my=mariadb://root@10.77.0.254/bank"))
-            plain.use("http://10.77.0.1:7480")
-        assert capture.found(**plain.secrets()) == set(plain.secrets())
+            assert "sslmode=disable" in plain.refused(dump + "'")
+        assert not capture.found(postgresql=PASSWORD, mariadb="root\0")
+        plain.must(f"{dump}{'&' if '?' in word else '?'}sslmode=disable'")
+
+    @pytest.mark.parametrize("remote", ["pg", "my"])
+    def test_so_does_the_tx_library(self, plain, remote):
+        conninfo = PG if remote == "pg" else plain.postgres.conninfo()
+        host = "host = 10.77.0.254" if remote == "my" else f"socket = {plain.mariadb.socket}"
+        (plain.home / "tx.cfg").write_text(f"""coordinator = tcp://10.77.0.1:7400
+rm
+    bank_pg
+        kind = pgsql
+        conninfo = "{conninfo}"
+    bank_my
+        kind = mysql
+        user = root
+        {host}
+""")
+        program = ("TXCOORD_TX_CONFIG=tx.cfg TXCOORD_KEY=given/application/application.key "
+                   f"TXCOORD_KEYRING=given/application/keyring {os.path.abspath('doc/examples/tx_connections')}")
+        for choice, sends_login in ("", False), ("TXCOORD_PLAIN_TEXT=1", True):
+            with Capture(plain.network) as capture:
+                said = plain.run(f"{choice} {program}").stdout
+            assert bool(capture.found(postgresql=PASSWORD, mariadb="root\0")) == sends_login, said
+            assert ("needs TLS" in said) != sends_login, said
 
 
 @pytest.fixture(scope="module")

@@ -206,6 +206,7 @@ def replace_in_agent(cluster, kind, old, new):
 
 def start_daemons(cluster, topology, may_lose=False):
     """may_lose: the operator accepts asynchronous failovers."""
+    cluster.variables["TXCOORD_PLAIN_TEXT"] = "1"  # The test's databases have no TLS.
     kind = topology.rm.removeprefix("bank_")
     if may_lose or kind == "my":
         cluster.settings[f"accept_{kind}"] = ["asynchronous_failover" if may_lose else "synchronous_failover"]

@@ -165,6 +165,7 @@ class Site(Cluster):
         # With this variable, glibc fills each new block at once.  Without it, a page of a block counts only from its
         # first use: a leaked buffer would hardly show, and an old buffer would seem to grow.
         self.extra_environment["MALLOC_PERTURB_"] = "165"
+        self.variables["TXCOORD_PLAIN_TEXT"] = "1"  # The test's databases have no TLS.
         self.pg, self.my, self.gate = PostgresPair(self), MariaDbPair(self), None
         self.daemons = [*map(self.group.name, REPLICAS), *(f"agent_{kind}" for kind in AGENTS), "txgate"]
 
