@@ -63,6 +63,7 @@ services:
         txctl setup --work txagent --passwords $$files mariadb://root@mariadb/bank
         rm -r $$files
     environment:
+      TXCOORD_PLAIN_TEXT: "1"    # Only the containers share this network.
       BANK_PASSWORD: *password
       PGPASSWORD: *root-password
       MYSQL_PWD: *root-password

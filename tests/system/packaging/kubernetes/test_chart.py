@@ -137,3 +137,24 @@ def test_prometheus_gets_the_port_of_txgate_and_the_alerts():
     assert monitor["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
     assert monitor["podMetricsEndpoints"][0]["port"] == pod["spec"]["containers"][0]["ports"][0]["name"]
     assert objects["PrometheusRule", "tx"]["spec"] == yaml.safe_load(EVERYTHING["monitoring"]["rules"])
+
+
+@pytest.mark.parametrize("transport", ["tls", "plain_text"])
+def test_the_gateways_have_what_the_description_has_chosen(transport):
+    objects = render(cluster=VALUES["cluster"] | {"gateTransport": transport}, monitoring={"podMonitor": True})
+    (gate,) = objects["StatefulSet", "tx-gate"]["spec"]["template"]["spec"]["containers"]
+    (scrape,) = objects["PodMonitor", "tx"]["spec"]["podMetricsEndpoints"]
+    has_tls = transport == "tls"
+    assert ("--tls-key=/etc/txcoord/$(POD_NAME)-tls.key" in gate["command"]) == has_tls
+    assert ({"name": "TXCOORD_PLAIN_TEXT", "value": "1"} in gate["env"]) != has_tls
+    assert gate["readinessProbe"]["httpGet"]["scheme"] == ("HTTPS" if has_tls else "HTTP")
+    assert scrape.get("tlsConfig") == ({"ca": {"configMap": {"name": "tx", "key": "ca.pem"}}, "serverName": "tx-http"}
+                                       if has_tls else None)
+    assert "tx-gate-1-tls.key" in objects["Secret", "tx-gate"]["data"]
+    assert objects["ConfigMap", "tx"]["data"]["ca.pem"] == VALUES["cluster"]["authority"]
+
+
+def test_the_values_of_version_0_6_replace_no_gateway():
+    done = helm("template", "tx", cluster={key: value for key, value in VALUES["cluster"].items()
+                                           if key not in ("gateTransport", "gateNames", "authority")})
+    assert done.returncode != 0 and "run txctl apply" in done.stderr
