@@ -219,6 +219,11 @@ static answer_t s_serve (const api_request_t *request)
     if (strcmp (request->path, "/oneshot") == 0 && strcmp (request->method, "POST") == 0)
         return s_create (request, oneshot_run);
 
+    static const char programs[] = "/programs/";
+    bool is_program = strncmp (request->path, programs, strlen (programs)) == 0;
+    if (is_program && strcmp (request->method, "PUT") == 0 && !request->refusal.status)
+        return program_wait (request, request->path + strlen (programs));
+
     const char *rest = s_split_path (request->path, id);
     if (!rest)
         return s_unknown (request);

@@ -8,6 +8,7 @@
  *   transactions.c  the table of transactions; transaction.c has the answers of one
  *   begin.c         the request that begins a transaction; work.c and end.c serve the later ones
  *   plans.c         the steps that a program gets in advance
+ *   programs.c      notices that a program has died
  *   oneshot.c       a whole transaction in one request
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     the statements of a request, and their answer
@@ -290,6 +291,11 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal);
 
 /* Checks the member "ran" of a request.  Status 0: it is valid. */
 answer_t plans_check_ran (json_t *ran);
+
+/* --- programs.c */
+
+/* Serves the request that a program keeps waiting.  Rolls its transactions back if the connection closes. */
+answer_t program_wait (const api_request_t *request, const char *name);
 
 /* --- oneshot.c */
 

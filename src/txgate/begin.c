@@ -64,6 +64,7 @@ typedef struct extras {
     const json_t *snapshot; /* the databases of a snapshot, or NULL */
     const char *ticket;     /* makes the transaction a part, unless it is NULL */
     json_t *plans;          /* that the program asks for, or NULL */
+    uint64_t program;       /* as in transaction_t */
     bool is_recorded;
 } extras_t;
 
@@ -106,6 +107,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const extra
 
     transaction_t *self = mem_alloc (sizeof *self);
     *self = (transaction_t){.principal = caller->principal.id,
+                            .program = extras->program,
                             .begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
@@ -148,7 +150,7 @@ static answer_t s_read_extras (const json_t *body, json_t *options, extras_t *ex
                          .ticket = json_string_value (ticket),
                          .plans = json_object_get (body, "plans"),
                          .is_recorded = !json_is_false (recorded)};
-    static const char *const names[] = {"recorded", "ticket", "snapshot", "plans", "reports"};
+    static const char *const names[] = {"recorded", "ticket", "snapshot", "plans", "reports", "program"};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         json_object_del (options, names[i]);
 
@@ -159,7 +161,13 @@ static answer_t s_read_extras (const json_t *body, json_t *options, extras_t *ex
                             "ticket must be the text of the header " TXC_TICKET_HEADER);
     if (ticket && extras->snapshot)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "a called service cannot take a snapshot in its part");
-    return plans_check_wishes (extras->plans);
+
+    const json_t *program = json_object_get (body, "program");
+    answer_t problem = {};
+    if (program)
+        problem =
+            program_read_name (json_is_string (program) ? json_string_value (program) : "", &extras->program);
+    return problem.status ? problem : plans_check_wishes (extras->plans);
 }
 
 answer_t transaction_begin (const api_request_t *request, json_t *body)

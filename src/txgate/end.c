@@ -135,7 +135,7 @@ static answer_t s_commit (transaction_t *self, bool waits)
         return transaction_keep_answer (self, rc,
                                         answer_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
 
-    txc_error_info_t error = txc_tx_error (self->tx);
+    txc_error_info_t error = transaction_error (self);
     answer_t answer = answer_not_committed (rc, &error);
     if (answer.status != 504)
         return transaction_keep_answer (self, rc, answer);
@@ -300,7 +300,7 @@ static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *
      * unless the program itself has declared a connection read-only. */
     if (self->binding.has_read_only && strcmp (cause->sqlstate, "25006") == 0)
         return RETRY_NO;
-    txc_error_info_t earlier = txc_tx_error (self->tx);
+    txc_error_info_t earlier = transaction_error (self);
     if (earlier.code == TXC_ETIMEDOUT || earlier.code == TXC_EDOWN)
         return RETRY_NO;
     if (txc_error_is_retryable (&earlier) ||

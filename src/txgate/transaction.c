@@ -165,6 +165,29 @@ void transaction_give_up (transaction_t *self, int code, const char *why)
     json_decref (transaction_abort (self, api_problem (409, code, retry_of (code), "%s", why)).body);
 }
 
+static const char s_lost_program[] = "the connection with which the program shows that it lives has closed";
+
+txc_error_info_t transaction_error (const transaction_t *self)
+{
+    txc_error_info_t error = txc_tx_error (self->tx);
+    if (error.code == TXC_ECANCELED && self->fate != PROGRAM_LIVES)
+        return (txc_error_info_t){.code = TXC_ECONN, .text = s_lost_program};
+    return error;
+}
+
+void transaction_leave_to_agents (transaction_t *self)
+{
+    if (transaction_is_active (self)) {
+        transaction_give_up (self, TXC_ECONN, s_lost_program);
+        return;
+    }
+
+    /* The commit goes on without the program's steps.  A repeated request can still ask for its outcome. */
+    self->binding.is_abandoned = true;
+    if (self->tx && self->binding.steps)
+        binding_finish (&self->binding, self->tx);
+}
+
 int operation_ask_outcome (const operation_t *operation, uint32_t wait_ms)
 {
     if (transaction_id_is_part (operation->gtrid))

@@ -26,6 +26,8 @@ typedef struct transaction {
     hash_node_t node;
     list_t link;        /* in the table, in the order of used_ms */
     uint64_t principal; /* principal_t.id of the key that has begun the transaction */
+    uint64_t program;   /* the digest of its name, or 0 */
+    _Atomic enum { PROGRAM_LIVES, PROGRAM_IS_LOST, PROGRAM_IS_CLEARED } fate; /* LOST: the sweeper has work */
     uint64_t begun_ms;
     uint32_t timeout_ms;
     char gtrid[GTRID_MAX + 1]; /* for a part, its own id */
@@ -73,6 +75,12 @@ transaction_t *transactions_hold (const operation_t *operation, bool cancel, ans
 
 /* Lets the next request hold the transaction, and returns the answer. */
 answer_t transactions_release (transaction_t *self, answer_t answer);
+
+/* Ends the open transactions of this program, without waiting.  Those with a decision keep it. */
+void transactions_lose_program (uint64_t principal, uint64_t program);
+
+/* True if txgate is stopping, and has no open transaction any more. */
+bool transactions_have_ended (void);
 
 /* Returns the problem if a request has asked for work that was not done, or else status 0. */
 answer_t transactions_check_expected (const transaction_t *self);
@@ -124,6 +132,13 @@ answer_t transaction_abort (transaction_t *self, answer_t problem);
 /* Does the same with a problem that has this code and text. */
 void transaction_give_up (transaction_t *self, int code, const char *why);
 
+/* Ends the transaction of a program that has died.  The agents end its branches. */
+void transaction_leave_to_agents (transaction_t *self);
+
+/* Returns the library's last error.  The loss of the program is retryable, although it has canceled the work.
+ */
+txc_error_info_t transaction_error (const transaction_t *self);
+
 /* Asks the coordinator.  TXC_UNKNOWN if it does not answer, or has no proof. */
 int operation_ask_outcome (const operation_t *operation, uint32_t wait_ms);
 
@@ -141,6 +156,11 @@ void plans_offer (transaction_t *self, const caller_t *caller, json_t *wishes, b
 
 /* Takes the member "ran" of the first request after the plans.  Does nothing for later ones. */
 void plans_end (transaction_t *self, json_t *ran);
+
+/* --- programs.c */
+
+/* Sets the number of the program with this name, which is never 0.  Status 0: the name is valid. */
+answer_t program_read_name (const char *name, uint64_t *program);
 
 /* --- end.c */
 

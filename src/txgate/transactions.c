@@ -38,6 +38,7 @@ static struct {
     pthread_cond_t stop;
     pthread_t sweeper;
     bool stopping;
+    bool has_orphans;
     hash_t by_gtrid;
     list_t by_use;
     list_t entries; /* of entry_t */
@@ -45,6 +46,8 @@ static struct {
     enum { ADMITS_ALL, ADMITS_NESTED, ADMITS_NONE } admits; /* changes when txgate stops */
     unsigned rolling_back; /* the number of threads that roll a silent transaction back */
 } s = {.stop = PTHREAD_COND_INITIALIZER};
+
+static _Atomic bool s_have_ended;
 
 /* --- the table ---------------------------------------------------------------------------- */
 
@@ -202,8 +205,15 @@ void transactions_add (transaction_t *transaction, entry_t *entry)
 static void *s_roll_back_silent (void *arg)
 {
     transaction_t *self = arg;
-    transaction_give_up (self, TXC_ECONN, "the transaction had no request for 10 s");
+    bool is_orphan = self->fate == PROGRAM_IS_LOST;
+    if (is_orphan)
+        transaction_leave_to_agents (self);
+    else
+        transaction_give_up (self, TXC_ECONN, "the transaction had no request for 10 s");
+
     pthread_mutex_lock (&transactions_lock);
+    if (is_orphan)
+        self->fate = PROGRAM_IS_CLEARED;
     self->held = false;
     s_touch (self);
     pthread_cond_signal (&self->released);
@@ -224,8 +234,42 @@ static void s_start_rollback (transaction_t *self)
     pthread_detach (thread);
     self->held = true;
     s.rolling_back++;
-    report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
-                    IDLE_MS / 1000);
+    if (self->fate == PROGRAM_IS_LOST)
+        report_limited (&limit, REPORT_INFO, NULL, "%s has lost its program", self->gtrid);
+    else
+        report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
+                        IDLE_MS / 1000);
+}
+
+void transactions_lose_program (uint64_t principal, uint64_t program)
+{
+    pthread_mutex_lock (&transactions_lock);
+    LIST_EACH (&s.by_use, link) {
+        transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (!self->tx || self->program != program || self->principal != principal ||
+            self->fate != PROGRAM_LIVES)
+            continue;
+        self->fate = PROGRAM_IS_LOST;
+        if (self->held) /* This interrupts a statement, and has no effect on a commit. */
+            txc_tx_cancel (self->tx);
+        s.has_orphans = true;
+    }
+    pthread_cond_signal (&s.stop);
+    pthread_mutex_unlock (&transactions_lock);
+}
+
+/* The caller holds the table's lock. */
+static void s_end_orphans (void)
+{
+    s.has_orphans = false;
+    LIST_EACH (&s.by_use, link) {
+        transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (self->fate != PROGRAM_IS_LOST || !self->tx)
+            continue;
+        if (!self->held && !self->awaited)
+            s_start_rollback (self);
+        s.has_orphans = true;
+    }
 }
 
 /* Rolls back or forgets the transactions that have had no request for idle_ms.  With 0, which is for the stop
@@ -295,7 +339,9 @@ static void *s_sweeper (void *unused)
 {
     pthread_mutex_lock (&transactions_lock);
     while (!s.stopping) {
-        s_wait (&s.stop, list_is_empty (&s.entries) ? SWEEP_MS : WATCH_MS);
+        s_wait (&s.stop, list_is_empty (&s.entries) && !s.has_orphans ? SWEEP_MS : WATCH_MS);
+        if (s.has_orphans)
+            s_end_orphans();
         s_cancel_abandoned();
         s_note_children();
         pthread_mutex_unlock (&transactions_lock);
@@ -336,14 +382,21 @@ bool transactions_drain (const drain_t *drain)
     }
 
     s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_NESTED : ADMITS_ALL;
+    s_have_ended = oldest_ms == UINT64_MAX;
     pthread_mutex_unlock (&transactions_lock);
     return oldest_ms == UINT64_MAX;
+}
+
+bool transactions_have_ended (void)
+{
+    return s_have_ended;
 }
 
 void transactions_interrupt (void)
 {
     pthread_mutex_lock (&transactions_lock);
     s.admits = ADMITS_NONE;
+    s_have_ended = true;
     LIST_EACH (&s.by_use, link) {
         const transaction_t *self = CONTAINER (link, transaction_t, link);
         if (self->tx)

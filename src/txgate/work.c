@@ -41,7 +41,7 @@ void transaction_take_replies (transaction_t *self, const operation_t *operation
  * branches, the transaction stays active, so that the program can roll them back in steps. */
 static answer_t s_work_failed (transaction_t *self, const statements_t *list)
 {
-    txc_error_info_t error = txc_tx_error (self->tx);
+    txc_error_info_t error = transaction_error (self);
     answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
     if (list)
         statements_blame (list, txc_tx_report (self->tx)->failed_statement, answer);
@@ -55,7 +55,7 @@ static answer_t s_work_failed (transaction_t *self, const statements_t *list)
 static answer_t s_failed_after_savepoint (transaction_t *self, const statements_t *list,
                                           const operation_t *operation)
 {
-    txc_error_info_t error = txc_tx_error (self->tx);
+    txc_error_info_t error = transaction_error (self);
     answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
     statements_blame (list, txc_tx_report (self->tx)->failed_statement, answer);
     json_object_set_new (answer.body, "state", json_string ("active"));

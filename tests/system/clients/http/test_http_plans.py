@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plans: the steps that a program gets with its begin, so that it waits for only two requests."""
 import contextlib
+import http.client
 import itertools
 
 import psycopg2
@@ -8,7 +9,7 @@ import pytest
 
 from cluster import balances, poll
 from shop import Gateway, Shop
-from test_http_api import BANKS, moves, ok, refused, request
+from test_http_api import BANKS, moves, ok, refused, request, threads, waiting
 from test_http_enlist import DIALECTS, ask_list, close, connect, execute, reply
 
 pytestmark = pytest.mark.damages
@@ -263,3 +264,63 @@ def test_another_gateway_tells_the_rollback_of_prepared_plans(shop, program):
         answer = program.outcome()
         assert (answer["state"], answer["retry"]) == ("rolled_back", "transaction")
         close(program.connections["bank_my"])
+
+
+# --- a dead program
+
+@contextlib.contextmanager
+def alive(gate, name):
+    """Keeps a program's request waiting.  The end of the block is the program's death."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", gate.port, timeout=60)) as connection:
+        connection.request("PUT", f"/v1/programs/{name}", "{}",
+                           {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
+        yield connection
+
+
+def state(program):
+    """Each of these requests also keeps txgate from rolling the transaction back for its silence."""
+    return ok(request(program.gate, "GET", program.path))["state"]
+
+
+@pytest.mark.parametrize("stage", ["open", "prepared"])
+def test_the_transactions_of_a_dead_program_are_rolled_back(shop, program, stage):
+    with moves(shop, 1, 0):
+        with alive(shop.gate, "mortal"):
+            program.transfer(program="mortal")
+            if stage == "prepared":
+                program.prepare()
+            with alive(shop.gate, "other"):
+                pass
+            assert state(program) == "active"
+        poll(lambda: state(program) == "rolled_back", 30, "txgate has rolled the transaction back")
+    refused(program.send("POST", "/commit"), 409, "transaction", state="rolled_back")
+
+
+def test_the_decided_transaction_of_a_dead_program_commits(shop, program):
+    with moves(shop, 1, 5):
+        with alive(shop.gate, "mortal"):
+            program.transfer(program="mortal")
+            program.prepare()
+            assert program.send("POST", "/commit").body["phase"] == "commit"
+        close(program.connections["bank_my"])
+        poll(lambda: state(program) == "committed", 30, "the agents have committed")
+    assert program.outcome()["state"] == "committed"
+
+
+def test_a_dead_program_s_waiting_statement_is_cancelled(shop, program):
+    with moves(shop, 1, 0), contextlib.closing(connect(shop, "bank_pg")) as blocker:
+        execute(blocker, "BEGIN", "UPDATE acct SET bal = bal WHERE id = 1")
+        with alive(shop.gate, "mortal"):
+            program.transfer(["bank_my"], program="mortal")
+            statement = threads.submit(program.send, "PUT", "/statements/1", rm="bank_pg",
+                                       sql="UPDATE acct SET bal = bal - 5 WHERE id = 1")
+            poll(lambda: waiting(shop), 30, "the statement waits")
+        refused(statement.result(), 409, "transaction")
+
+
+def test_a_waiting_program_does_not_delay_the_stop_of_txgate(shop):
+    gate = Gateway(shop, name="stopping", keys=shop.gate).start()
+    with alive(gate, "patient") as connection:
+        refused(request(gate, "PUT", "/v1/programs/no.name", {}), 400)
+        shop.processes.pop("stopping").stop(20)
+        assert connection.getresponse().status == 503
