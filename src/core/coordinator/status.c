@@ -208,6 +208,10 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
         s_view_outcome (self, decision.outcome, view);
     else if (decided)
         s_view_past (gtrid, &decision, view);
+
+    /* A transaction with a single branch may have committed in one phase, despite its Abort record. */
+    if (!gtx && decided && view->outcome == TXC_ROLLED_BACK && !decision.multi_branch && !gtrid->recorded)
+        view->outcome = TXC_UNKNOWN;
     view->is_running = gtx != NULL;
     return gtx || decided;
 }
