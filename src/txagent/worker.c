@@ -10,7 +10,6 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "os/system.h"
-#include "status/values.h"
 #include "txagent/recovery.h"
 
 #define WORKER_MAGIC 0x77726b72u
@@ -359,14 +358,8 @@ static void s_connection_lost (worker_t *self, item_t *item)
 
     /* An item that concerns no transaction has only a cluster in its gtrid. */
     const gtrid_t *gtrid = item->work.id.gtrid.session ? &item->work.id.gtrid : NULL;
-
-    /* The driver's text can include the error of an application's statement, or of its deferred trigger. */
-    char text[TEXT_MAX + 1];
-    bool runs_their_sql =
-        item->work.op == WORK_EXEC || item->work.op == WORK_PREPARE || item->work.op == WORK_COMMIT_ONE_PHASE;
     report_limited (&limit, REPORT_WARNING, gtrid, "resource manager %s: connection lost in %s: %s",
-                    group->target->name, s_operation_name (item),
-                    runs_their_sql ? error_without_values (&item->done.error, text) : item->done.error.text);
+                    group->target->name, s_operation_name (item), item->done.error.text);
 
     group->losses++;
     if (s_needs_fence (self, item))

@@ -16,6 +16,7 @@
 #include "net/roles.h"
 #include "os/system.h"
 #include "daemon/resources.h"
+#include "status/values.h"
 #include "txcoord/coord.h"
 
 enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, BLOCKED_MS = 1000 };
@@ -41,6 +42,20 @@ static const msg_t *s_granted_hello (coord_t *self, const msg_t *message)
     return &granted;
 }
 
+/* A report of a mixed outcome goes into the log, whose texts every monitor can read.  The result is valid
+ * until the next call. */
+static const msg_t *s_report_without_values (const msg_t *message)
+{
+    static errinfo_t error;
+    static msg_t report;
+    char text[TEXT_MAX + 1];
+    error = *message->error;
+    copy_text (error.text, sizeof error.text, error_without_values (message->error, text));
+    report = *message;
+    report.error = &error;
+    return &report;
+}
+
 static void s_handle_message (void *arg, const msg_t *message)
 {
     static report_limit_t limit;
@@ -62,6 +77,8 @@ static void s_handle_message (void *arg, const msg_t *message)
 
     if (message->type == MSG_AGENT_HELLO)
         message = s_granted_hello (self, message);
+    else if (message->type == MSG_MIXED_REPORT && message->error)
+        message = s_report_without_values (message);
     int rc = coord_step (self, &(event_t){.type = EVENT_MESSAGE, .message = message});
     if (rc == TXC_OK)
         return;

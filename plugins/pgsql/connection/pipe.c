@@ -521,6 +521,12 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
     const char *text = conn->misshapen ? SHAPE_WRONG_TEXT : PQerrorMessage (conn->pg);
     int length = (int) strcspn (text, "\n");
+
+    /* This text is logged.  But libpq can begin it with the error of the last statement, which may quote
+     * values. */
+    bool is_of_server = memmem (text, (size_t) length, ":  ", strlen (":  ")) != NULL;
+    if (is_of_server && strncmp (text, "FATAL:", strlen ("FATAL:")) != 0)
+        length = 0;
     return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",
                     length ? ": " : "", length, text);
 }

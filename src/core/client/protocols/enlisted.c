@@ -485,10 +485,10 @@ void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         bool may_commit = tx->state == CLIENT_TX_ONE_PHASE && branch == client_tx_writer (tx);
-        bool is_in_doubt =
-            may_commit || (branch->enlisted.may_vote_early && branch->enlisted.state == ENLISTED_OPEN);
-        if (s_is_held (branch))
-            s_release (self, tx, branch, is_in_doubt ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
+        if (branch->enlisted.may_vote_early && branch->enlisted.state == ENLISTED_OPEN)
+            s_release (self, tx, branch, ENLISTED_IN_DOUBT);
+        else if (s_is_held (branch))
+            s_release (self, tx, branch, may_commit ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
     }
 }
 

@@ -16,6 +16,8 @@ from cluster import Cluster, poll
 from enlisted import accounts
 from keys import Keyed, KeyedPeer
 
+pytestmark = pytest.mark.damages
+
 CARD = "4111111111111111"
 AGENTS = {"pg": "bank_pg", "my": "bank_my"}
 STRANGERS = ("monitor", "operator")  # Their keys have no rm=.
@@ -130,6 +132,17 @@ def test_a_program_s_own_reason_needs_the_rights_to_all_databases(site, rm):
         poll(lambda: CARD in site.reasons("both", tx.gtrid), 30, "a reader of all databases sees the reason")
 
     assert CARD not in site.reasons(other(rm), tx.gtrid)
+    assert site.leaks() == []
+
+
+def test_the_report_of_a_mixed_outcome_enters_the_log_without_values(site, proto):
+    shop = KeyedPeer(proto, site.network.endpoint(1), site.network.key("shop"), site.network.public["1"])
+    with shop.socket:
+        session = shop.ask("session_open", "session_opened", nonce=4111)
+        gtrid = proto.Gtrid(cluster=session.cluster, session=session.session, n=1, mode=proto.MODE_2PC)
+        error = {"code": txcoord.Code.ERM, "sqlstate": b"23505", "text": f"key ({CARD}) exists".encode()}
+        shop.ask("mixed_report", "outcome", gtrid=gtrid, rm=b"bank_pg", token=1, error=error)
+    assert "(duplicate key)" in site.tail("txcoord", 10000)
     assert site.leaks() == []
 
 
