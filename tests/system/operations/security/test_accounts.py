@@ -386,7 +386,7 @@ def test_a_missing_grant_and_a_grant_on_the_whole_database_are_named(bank):
             with pytest.raises(txcoord.Error) as caught:
                 ask(alice, "bank_my", sql)
             error = caught.value
-            assert "must grant it" in str(error), f"the error says what to run: {error}"
+            assert "can run: GRANT " in str(error), f"the error says what to run: {error}"
     warning = "may use the tables of the markers"
     assert warning not in bank.tail("agent_my", 1000), "the agent has not warned"
     bank.mariadb.sql("GRANT ALL ON bank.* TO txagent@localhost")
