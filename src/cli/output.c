@@ -93,11 +93,6 @@ void tool_print_json (FILE *out, const json_t *json, size_t flags)
     json_dumpf (json, out, flags | (tool_is_terminal (out) ? JSON_ENSURE_ASCII : 0));
 }
 
-char *tool_shell_word (const char *text)
-{
-    return quote_new (QUOTE_SHELL, text);
-}
-
 bool tool_output_end (const char *program)
 {
     bool before = ferror (stdout);

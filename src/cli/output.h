@@ -19,9 +19,6 @@ void tool_print_data (FILE *out, const char *data, size_t size);
 /* Prints as json_dumpf does.  A terminal gets only ASCII, because JSON lets other control characters pass. */
 void tool_print_json (FILE *out, const json_t *json, size_t flags);
 
-/* Returns the text as one word of a shell, with quotes if it needs them.  The caller frees the word. */
-char *tool_shell_word (const char *text);
-
 /* Flushes standard output.  If some output could not be written, for example to a full disk, prints an error
  * with the program's name to standard error and returns false. */
 bool tool_output_end (const char *program);
