@@ -12,7 +12,9 @@ dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.g
 	clients/go/errors.go clients/go/guard.go clients/go/guarded.go clients/go/join.go clients/go/outside.go \
 	clients/go/pgtext.go clients/go/pool.go clients/go/poolconn.go clients/go/rows.go clients/go/savepoints.go \
 	clients/go/link.go clients/go/quota.go clients/go/scope.go clients/go/share.go clients/go/steps.go \
-	clients/go/trace.go clients/go/transport.go clients/go/tx.go clients/go/wrappers.go
+	clients/go/trace.go clients/go/transport.go clients/go/tx.go clients/go/wrappers.go \
+	clients/go/drivers.go clients/go/gateways.go clients/go/plans.go clients/go/request.go clients/go/session.go \
+	clients/go/watch.go
 endif
 
 include clients/java/local.mk

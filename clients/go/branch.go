@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"reflect"
 	"regexp"
 	"strings"
 	"sync"
@@ -23,17 +22,15 @@ type branch struct {
 	rm, dialect string
 	db          *sql.DB
 	conn        *sql.Conn
-	loan        *loan  // nil before the branch has begun
-	prepare     string // the SQL of its last step in the phase "prepare"
-	hasRun      bool   // It has run a step.
-	mustWarn    bool   // The program has left the branch, and the reply to the next step tells txgate so.
+	loan        *loan // nil before the branch has begun
+	session     *session
+	prepare     []string // the SQL of its last step in the phase "prepare"
+	hasRun      bool     // It has run a step.
+	mustWarn    bool     // The program has left the branch, and the reply to the next step tells txgate so.
 }
 
 // dialects has the dialect of each resource manager that was used, by the URL of txgate and the name.
 var dialects sync.Map
-
-// process keeps the sessions of this process apart from those of other processes with the same key.
-var process = time.Now().UnixNano()
 
 // Conn takes a connection from db, and makes it the transaction's branch in the resource manager rm. A second call
 // with the same rm must have the same db, and returns the same Conn. After an error the transaction can only roll back.
@@ -110,16 +107,34 @@ func (b *branch) begin(ctx context.Context) (err error) {
 		return connectError{err}
 	}
 	b.tx.branches[b.rm] = b
-	body := map[string]any{"dialect": b.dialect, "session": b.session(), "read_only": b.tx.client.ReadOnly}
-	if _, err = b.tx.operate(ctx, http.MethodPut, "/connections/"+url.PathEscape(b.rm), body); err != nil {
+	b.session = sessionOf(b.conn)
+	if !b.beginAsPlanned(ctx) {
+		err = b.askToBegin(ctx)
+	}
+	if err != nil {
 		dialects.Delete(key)
-		if b.hasRun && refusal(err).Retry == "transaction" {
+		if b.hasRun && refusal(err).Retry == "transaction" && !b.tx.hasLostGateway {
 			renew(ctx, b.db) // The idle connections may lead to a former primary, too, and use up all attempts.
 		}
 		return err
 	}
 	dialects.Store(key, b.dialect)
+	if b.session.kind != "" {
+		b.tx.client.fleet.wishes.note(b.rm, b.session.kind)
+	}
 	b.loan, err = lend(b)
+	return err
+}
+
+// askToBegin gets the steps from txgate, and learns the kind of the connection for later plans.
+func (b *branch) askToBegin(ctx context.Context) error {
+	s := b.session
+	body := map[string]any{"dialect": b.dialect, "session": s.name, "read_only": b.tx.client.ReadOnly, "unjoined": true}
+	if s.pid != 0 {
+		body["pid"] = s.pid
+	}
+	got, err := b.tx.operate(ctx, b.tx.ask, http.MethodPut, "/connections/"+url.PathEscape(b.rm), body)
+	s.rm, s.kind, s.kindAt = b.rm, got.Kind, time.Now()
 	return err
 }
 
@@ -139,9 +154,8 @@ func (b *branch) connectAndAsk(ctx context.Context) (err error) {
 }
 
 func dialectOf(ctx context.Context, conn *sql.Conn) (string, error) {
-	var version string
-	err := conn.QueryRowContext(ctx, "SELECT version()").Scan(&version)
-	if strings.HasPrefix(version, "PostgreSQL") {
+	row, err := runOwn(ctx, conn, "SELECT version()", true)
+	if len(row) > 0 && strings.HasPrefix(row[0], "PostgreSQL") {
 		return "postgresql", err
 	}
 	return "mariadb", err
@@ -156,35 +170,24 @@ func renew(ctx context.Context, db *sql.DB) {
 	}
 }
 
-// session names the connection, so that txgate need not check its privileges for each transaction.
-func (b *branch) session() string {
-	var address uintptr
-	b.conn.Raw(func(raw any) error {
-		if value := reflect.ValueOf(raw); value.Kind() == reflect.Pointer {
-			address = value.Pointer()
-		}
-		return nil
-	})
-	return fmt.Sprintf("%x %p %x", process, b.db, address)
-}
-
 var preparedName = regexp.MustCompile(`(?:XA PREPARE|PREPARE TRANSACTION) ([^;]+)`)
 
 // hasEnded returns true if the database does not have the prepared branch.
 func (b *branch) hasEnded(ctx context.Context) bool {
-	name := preparedName.FindStringSubmatch(b.prepare)
+	name := preparedName.FindStringSubmatch(strings.Join(b.prepare, ";"))
 	if name == nil {
 		return true
 	}
-	if b.dialect == "postgresql" {
-		query := "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = " + name[1]
-		return b.db.QueryRowContext(ctx, query).Scan(new(int)) == sql.ErrNoRows
-	}
-	// XA RECOVER needs a privilege in MySQL. XA START needs none, and fails while a branch has the same name.
 	conn, err := b.db.Conn(ctx)
 	if err != nil {
 		return false
 	}
+	if b.dialect == "postgresql" {
+		defer conn.Close()
+		row, err := runOwn(ctx, conn, "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = "+name[1], true)
+		return err == nil && row == nil
+	}
+	// XA RECOVER needs a privilege in MySQL. XA START needs none, and fails while a branch has the same name.
 	defer discard(conn)
 	_, err = conn.ExecContext(ctx, "XA START "+name[1])
 	return err == nil
@@ -192,5 +195,13 @@ func (b *branch) hasEnded(ctx context.Context) bool {
 
 // discard ends the session. Close would return it to the pool inside its branch, where the next user's work vanishes.
 func discard(conn *sql.Conn) {
-	conn.Raw(func(any) error { return driver.ErrBadConn })
+	conn.Raw(func(raw any) error {
+		// A pgxpool.Pool would keep a session that is in no transaction, also with the role of a prepared branch.
+		if wire := pgxWireOf(raw); wire != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+			defer cancel()
+			wire.Close(ctx)
+		}
+		return driver.ErrBadConn
+	})
 }

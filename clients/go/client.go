@@ -7,17 +7,10 @@
 package txcoord
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -29,11 +22,13 @@ const (
 	rollbackTimeout   = 5 * time.Second  // txgate also rolls back without being asked.
 )
 
-// A Client runs transactions through a txgate. Several goroutines may use it.
+// A Client runs transactions through txgate. Several goroutines may use it.
+//
+// With several gateways in URL, the process stays with one of them until that fails, and then goes on with another.
 //
 // The client sends its key over http:// only to a loopback address, unless $TXCOORD_PLAIN_TEXT is 1.
 type Client struct {
-	URL       string        // of txgate, such as "http://127.0.0.1:7480"
+	URL       string        // of txgate, such as "http://127.0.0.1:7480"; several have commas between them
 	Key       string        // the last line of the client's key file
 	Timeout   time.Duration // for the waits and the work of all attempts, and again for a commit; 0 means 60 s
 	Isolation string        // "read committed", "repeatable read" or "serializable"; "" means each database's default
@@ -47,11 +42,12 @@ type Client struct {
 	// then use the same database.
 	IndependentCalls bool
 
-	try int // of Run, from 1
+	try   int    // of Run, from 1
+	fleet *fleet // is set by connect
 }
 
 // Run calls work in a global transaction, and commits it if work returns nil. After a temporary failure, such as a
-// deadlock or a lost connection, Run rolls back and calls work again, at most ten times in all.
+// deadlock, a lost connection or a lost gateway, Run rolls back and calls work again, at most ten times in all.
 //
 // If Run returns nil, the transaction is committed, and all its databases show the change. After an *UnknownError it
 // may be committed, and after ErrMixed a part may be. After any other error nothing is committed.
@@ -93,6 +89,10 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 			}
 			return err
 		}
+		if tx.lacksReceipt.Load() && (retry || tx.hasLostGateway) { // Only the transaction's own gateway knew that.
+			return fmt.Errorf("%w: %s: a called service has reported success without a receipt, and may have "+
+				"committed by itself; the rest is rolled back", ErrMixed, tx.id)
+		}
 		if !retry || attempt == maxAttempts {
 			return err
 		}
@@ -120,111 +120,21 @@ func (c Client) Resolve(ctx context.Context, id string) (committed bool, err err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	address := c.URL + "/v1/transactions/" + url.PathEscape(id)
-	_, err = c.request(ctx, http.MethodDelete, address, nil)
+	if err = c.connect(); err != nil {
+		return false, commitError(id, err)
+	}
+	address := transactionsPath + "/" + url.PathEscape(id)
+	_, err = c.askAny(ctx, http.MethodDelete, address, nil)
 	if err == nil {
 		return false, nil
 	}
 	if refusal(err).Status == http.StatusConflict { // The commit was requested, and a repeated one tells its outcome.
-		_, err = c.request(ctx, http.MethodPost, address+"/commit", map[string]any{"wait": false})
+		_, err = c.askAny(ctx, http.MethodPost, address+"/commit", map[string]any{"wait": false})
 	}
 	if err == nil || refusal(err).State == "rolled_back" {
 		return err == nil, nil
 	}
 	return false, commitError(id, err)
-}
-
-// An answer has the fields of all successful answers of txgate.
-type answer struct {
-	ID, URL         string
-	Gtrid           string // of the caller's transaction, if ID is that of a part
-	Isolation       string // of a part that is serializable
-	Ticket, Receipt string
-	Round, Phase    string
-	Steps           map[string][]string // the statements for each resource manager
-	Last            bool
-	Retry           string
-	Pause           *int `json:"pause_ms"`
-	ResponseStatus  int  `json:"response_status"` // with which a called service must answer
-	Pending         []string
-	Timings         *timings
-	Reusable        []string // nil if this txgate has not handed out the steps
-}
-
-// request repeats a request until txgate accepts or refuses it, or ctx ends. Every request is safe to repeat.
-func (c Client) request(ctx context.Context, method, url string, body any) (answer, error) {
-	if err := c.check(); err != nil {
-		return answer{}, err
-	}
-	for n := 1; ; n++ {
-		var got answer
-		err := c.send(ctx, method, url, body, &got)
-		if method == http.MethodPut && refusal(err).State == "unknown" {
-			// txgate has lost the transaction. Only this program knows that it has not asked for the commit.
-			refusal(err).State, refusal(err).Retry = "rolled_back", "transaction"
-		}
-		_, isLinkRefused := errors.AsType[linkError](err)
-		if err == nil || isLinkRefused || refusal(err).Retry == "transaction" || refusal(err).Retry == "no" {
-			return got, err
-		}
-		if !pause(ctx, n) {
-			return got, interrupted(ctx, err)
-		}
-	}
-}
-
-// check finds the settings with which no request can be sent, so that a repetition would be useless.
-func (c Client) check() error {
-	if !strings.HasPrefix(c.URL, "http://") && !strings.HasPrefix(c.URL, "https://") {
-		return fmt.Errorf("txcoord: Client.URL is %q, but must begin with http:// or https://", c.URL)
-	}
-	if strings.ContainsAny(strings.TrimSpace(c.Key), "\r\n") {
-		return errors.New("txcoord: Client.Key has several lines, but must be only the last line of the key file")
-	}
-	return nil
-}
-
-func (c Client) send(ctx context.Context, method, url string, body any, got *answer) error {
-	limit := requestTimeout
-	if options, ok := body.(beginOptions); ok { // A repeated begin would lose its turn in txgate's queue.
-		limit += time.Until(options.deadline) / 2
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	var text []byte
-	if body != nil {
-		text, _ = json.Marshal(body) // This cannot fail, because the bodies have only plain values.
-	}
-	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(text))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(c.Key))
-	request.Header.Set("Content-Type", "application/json")
-	if c.try > 0 {
-		request.Header.Set("Txcoord-Try", strconv.Itoa(c.try))
-	}
-	client, err := c.httpFor(request.URL)
-	if err != nil {
-		return err
-	}
-	response, err := client.Do(request)
-	if err != nil {
-		return explainLink(err)
-	}
-	defer response.Body.Close()
-	text, err = io.ReadAll(response.Body)
-	switch {
-	case err != nil || response.StatusCode == http.StatusNoContent:
-		return err
-	case response.StatusCode >= http.StatusOK && response.StatusCode <= http.StatusAccepted:
-		return json.Unmarshal(text, got)
-	}
-	if problem := new(Error); json.Unmarshal(text, problem) == nil && problem.Retry != "" {
-		json.Unmarshal(text, got) // A refusal also lists the reusable connections.
-		return problem
-	}
-	return fmt.Errorf("%s answers %s, and not as txgate does", url, response.Status)
 }
 
 // pauseAfter waits before another try of the transaction, for the time that txgate has told. If txgate has not
@@ -234,19 +144,4 @@ func (tx *Tx) pauseAfter(ctx context.Context) bool {
 		return pause(ctx, tx.client.try)
 	}
 	return sleep(ctx, time.Duration(*tx.pause)*time.Millisecond)
-}
-
-// pause waits after request n, for a random time of at most a second.
-func pause(ctx context.Context, n int) bool {
-	least := min(5*time.Millisecond<<min(n, 7), 500*time.Millisecond)
-	return sleep(ctx, least+rand.N(least))
-}
-
-// sleep returns false if ctx has ended.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(duration):
-	}
-	return ctx.Err() == nil
 }

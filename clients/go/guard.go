@@ -5,7 +5,6 @@ package txcoord
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"strings"
 	"sync/atomic"
 )
@@ -118,36 +117,4 @@ func (g *Guard) seesEnd() bool {
 		g.stop(fmt.Errorf("%w: %s", ErrRefused, hasLeftText))
 	}
 	return g.hasLeft.Load()
-}
-
-// idleTest returns nil unless the connection is one of pgx or lib/pq. The package imports no driver.
-func idleTest(conn any) func() bool {
-	const idle = 'I' // in PostgreSQL's protocol
-	if wire := callGetters(conn, "Conn", "PgConn"); wire.IsValid() {
-		if pgx, ok := wire.Interface().(interface{ TxStatus() byte }); ok {
-			return func() bool { return pgx.TxStatus() == idle }
-		}
-	}
-	own, _ := belowWrappers(conn)
-	if value := reflect.Indirect(reflect.ValueOf(own)); value.Kind() == reflect.Struct {
-		if status := value.FieldByName("txnStatus"); status.Kind() == reflect.Uint8 {
-			return func() bool { return status.Uint() == idle }
-		}
-	}
-	return nil
-}
-
-// callGetters calls each method on the result of the previous one, beginning with the driver's own connection. The
-// result is not valid if a method is missing.
-func callGetters(conn any, names ...string) reflect.Value {
-	own, _ := belowWrappers(conn)
-	value := reflect.ValueOf(own)
-	for _, name := range names {
-		method := value.MethodByName(name)
-		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
-			return reflect.Value{}
-		}
-		value = method.Call(nil)[0]
-	}
-	return value
 }

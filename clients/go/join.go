@@ -60,9 +60,7 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 		http.Error(w, err.Error(), part.responseStatus())
 		return
 	}
-	alive, stop := context.WithCancel(context.Background())
-	defer stop()
-	go part.keepAlive(alive)
+	defer part.keepAlive()()
 
 	call := &servedCall{part: part, ticket: ticket}
 	ctx := context.WithValue(part.trace.context(r.Context()), scopeKey{}, scope{tx: part, served: call, parent: part})
@@ -166,7 +164,7 @@ func (call *servedCall) end(method string, status int, failure error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), part.client.Timeout)
 	defer cancel()
 	start := time.Now()
-	got, err := part.operate(ctx, http.MethodPost, "/commit", map[string]any{"response": response})
+	got, err := part.operate(ctx, part.ask, http.MethodPost, "/commit", map[string]any{"response": response})
 	part.trace.call("PREPARE", start, got.Timings, err)
 	part.release(got)
 	return err

@@ -3,6 +3,7 @@
 package txcoord
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -44,6 +45,23 @@ func (c Client) httpFor(target *url.URL) (*http.Client, error) {
 	direct := *client
 	direct.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &direct, nil
+}
+
+// apart returns a client for one request on a new connection, without the program's limits on time and connections.
+func apart(client *http.Client) *http.Client {
+	own := *client
+	own.Timeout = 0
+	if transport, ok := cmp.Or(own.Transport, http.DefaultTransport).(*http.Transport); ok {
+		transport = transport.Clone()
+		transport.DisableKeepAlives, transport.ResponseHeaderTimeout = true, 0
+		own.Transport = transport
+	}
+	return &own
+}
+
+func isGatewayURL(address string) bool {
+	parsed, err := url.Parse(address)
+	return err == nil && parsed.Host != "" && (parsed.Scheme == "http" || parsed.Scheme == "https")
 }
 
 func isLoopback(host string) bool {

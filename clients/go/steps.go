@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,14 +28,22 @@ type round struct {
 	Replies map[string]*reply `json:"replies"`
 }
 
+// A step has the statements that txgate asks of one branch.
+type step struct {
+	phase      string
+	statements []string
+	isUnjoined bool
+}
+
+// An asker is Tx.ask or Tx.askForOutcome.
+type asker func(ctx context.Context, method, path string, body any) (answer, error)
+
 // operate sends a request, runs the steps of the answer, and repeats the request with the replies. It returns the first
 // answer without steps, or an answer whose steps were the last ones and have succeeded. Their replies are then unsent.
-func (tx *Tx) operate(ctx context.Context, method, path string, body map[string]any) (answer, error) {
+func (tx *Tx) operate(ctx context.Context, ask asker, method, path string, body map[string]any) (answer, error) {
+	tx.planning.plans = nil
 	for {
-		if tx.done != nil {
-			body["done"] = tx.done
-		}
-		got, err := tx.client.request(ctx, method, tx.url+path, body)
+		got, err := ask(ctx, method, path, tx.withReplies(body))
 		if got.Pause != nil {
 			tx.pause = got.Pause
 		}
@@ -44,52 +53,78 @@ func (tx *Tx) operate(ctx context.Context, method, path string, body map[string]
 		if err != nil || got.Steps == nil {
 			return got, err
 		}
-		if succeeded := tx.runSteps(ctx, got); succeeded && got.Last {
+		tx.done = &round{Name: got.Round, Replies: tx.runSteps(ctx, got)}
+		if got.Last && tx.done.hasSucceeded(got.Steps) {
 			return got, nil
 		}
 	}
 }
 
-// runSteps runs the steps at the same time, and keeps their replies for the next request.
-func (tx *Tx) runSteps(ctx context.Context, got answer) (succeeded bool) {
-	tx.done = &round{Name: got.Round, Replies: map[string]*reply{}}
-	tx.mayCommit = tx.mayCommit || got.Phase == "prepare" || got.Phase == "one_phase"
-	var running sync.WaitGroup
-	for rm, b := range tx.branches {
-		statements, result := got.Steps[rm], new(reply)
-		if len(statements) == 0 {
-			continue
-		}
-		if got.Phase == "prepare" {
-			b.prepare = strings.Join(statements, ";")
-		}
-		tx.done.Replies[rm] = result
-		running.Go(func() { *result = b.run(ctx, statements) })
+// withReplies adds what has run on the connections to the body of a request.
+func (tx *Tx) withReplies(body map[string]any) map[string]any {
+	if tx.planning.ran != nil {
+		body["ran"] = tx.planning.ran
 	}
-	running.Wait()
-	for rm := range got.Steps {
-		if result := tx.done.Replies[rm]; result == nil || result.Error != "" {
+	if tx.done != nil {
+		body["done"] = tx.done
+	}
+	return body
+}
+
+func (r *round) hasSucceeded(steps map[string][]string) bool {
+	for rm := range steps {
+		if result := r.Replies[rm]; result == nil || result.Error != "" {
 			return false
 		}
 	}
 	return true
 }
 
-func (b *branch) run(ctx context.Context, statements []string) (result reply) {
+// runSteps runs the steps of an answer at the same time, and returns their replies.
+func (tx *Tx) runSteps(ctx context.Context, got answer) map[string]*reply {
+	tx.mayCommit = tx.mayCommit || got.Phase == "prepare" || got.Phase == "one_phase"
+	replies := make(map[string]*reply, len(got.Steps))
+	var running sync.WaitGroup
+	for rm, statements := range got.Steps {
+		b, result := tx.branches[rm], new(reply)
+		if b == nil || len(statements) == 0 {
+			continue
+		}
+		if got.Phase == "prepare" {
+			b.prepare = statements
+		}
+		replies[rm] = result
+		run := func() { *result = b.run(ctx, step{got.Phase, statements, slices.Contains(got.Unjoined, rm)}) }
+		if len(replies) == len(got.Steps) { // The last step needs no goroutine of its own.
+			run()
+		} else {
+			running.Go(run)
+		}
+	}
+	running.Wait()
+	return replies
+}
+
+func (b *branch) run(ctx context.Context, s step) (result reply) {
 	b.hasRun = true
 	if b.mustWarn {
 		b.mustWarn = false
 		return reply{Error: "txcoord: " + hasLeftText, SQLState: "TXC03"}
 	}
 	ctx = b.tx.trace.untraced(ctx)
+	statements, isPostgreSQL := s.statements, b.dialect == "postgresql"
 	returnsRow := len(statements) == 1 &&
 		(strings.HasPrefix(statements[0], "SELECT") || strings.HasPrefix(statements[0], "SHOW"))
-	if b.dialect == "postgresql" {
+	if isPostgreSQL && !s.isUnjoined {
 		statements = []string{strings.Join(statements, "; ")}
 	}
 	var err error
-	for i := 0; i < len(statements) && err == nil; i++ {
-		result.Values, err = runOwn(ctx, b.conn, statements[i], returnsRow)
+	if returnsRow && isPostgreSQL && s.phase == "prepare" && hidesDriver(b.conn) {
+		result.Values, err = queryUncached(ctx, b.conn, statements[0])
+	} else {
+		for i := 0; i < len(statements) && err == nil; i++ {
+			result.Values, err = runOwn(ctx, b.conn, statements[i], returnsRow)
+		}
 	}
 	// If ctx has ended, the driver may have cancelled the wait for a synchronous standby. The statement then succeeds
 	// with a warning that database/sql does not show. So the step counts as lost.
@@ -111,8 +146,15 @@ func (b *branch) run(ctx context.Context, statements []string) (result reply) {
 // isLost also tries the connection, because each driver has its own errors for a loss, but must then answer the next
 // statement with driver.ErrBadConn. Any other error of that statement proves nothing: the transaction may have failed.
 func (b *branch) isLost(ctx context.Context, err error) bool {
-	tellsOfLoss := func(err error) bool { return err != nil && (isUnreachable(err) || errors.Is(err, sql.ErrConnDone)) }
-	return tellsOfLoss(err) || tellsOfLoss(b.conn.QueryRowContext(ctx, "SELECT 1").Scan(new(int)))
+	if tellsOfLoss(err) {
+		return true
+	}
+	_, err = runOwn(ctx, b.conn, "SELECT 1", false)
+	return tellsOfLoss(err)
+}
+
+func tellsOfLoss(err error) bool {
+	return err != nil && (isUnreachable(err) || errors.Is(err, sql.ErrConnDone))
 }
 
 func firstRow(rows *sql.Rows, err error) ([]string, error) {

@@ -182,6 +182,10 @@ func (tx *Tx) endCall(name string, response *http.Response) error {
 		}
 	}
 	_, err := tx.put("/responses/"+name, facts)
+	if err != nil && response != nil && response.StatusCode < http.StatusMultipleChoices &&
+		response.Header.Get(ReceiptHeader) == "" {
+		tx.lacksReceipt.Store(true)
+	}
 	if err != nil && refusal(err).State != "active" {
 		tx.fail(err)
 	}
@@ -196,5 +200,5 @@ func (tx *Tx) put(path string, body map[string]any) (answer, error) {
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), tx.deadline)
 	defer cancel()
-	return tx.operate(ctx, http.MethodPut, path, body)
+	return tx.operate(ctx, tx.ask, http.MethodPut, path, body)
 }

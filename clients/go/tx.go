@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +19,8 @@ import (
 // may use it.
 type Tx struct {
 	client   Client
-	id, url  string
+	id       string
+	home     contact // the gateway that has begun the transaction
 	deadline time.Time
 	trace    *trace
 	joined   string                // for the part of a called service, the id of its caller's transaction
@@ -28,17 +30,21 @@ type Tx struct {
 	lastError atomic.Pointer[error]     // of a statement of a Share
 	lastCall  atomic.Pointer[time.Time] // when the latest call of a service has begun
 
-	mu         sync.Mutex         // guards the rest until the work has ended
-	branches   map[string]*branch // by resource manager
-	done       *round             // the replies to the latest steps
-	mayCommit  bool               // A step or a called service has prepared or committed.
-	ended      bool
-	workEnded  chan struct{} // is closed when ended becomes true
-	quotas     []*Quota      // that it has asked for a connection
-	calls      int
-	savepoints savepointLog
-	pause      *int   // in milliseconds before another try, if txgate has told it
-	ending     answer // the last answer of txgate
+	lacksReceipt atomic.Bool // A service has reported success without a receipt, and so may have committed.
+
+	mu             sync.Mutex         // guards the rest until the work has ended
+	branches       map[string]*branch // by resource manager
+	planning       planning
+	done           *round // the replies to the latest steps
+	mayCommit      bool   // A step or a called service has prepared or committed.
+	hasLostGateway bool   // The gateway was lost before the transaction could commit.
+	ended          bool
+	workEnded      chan struct{} // is closed when ended becomes true
+	quotas         []*Quota      // that it has asked for a connection
+	calls          int
+	savepoints     savepointLog
+	pause          *int   // in milliseconds before another try, if txgate has told it
+	ending         answer // the last answer of txgate
 }
 
 // ID returns the id of the transaction (its gtrid). Each attempt has a new one.
@@ -49,68 +55,70 @@ func (tx *Tx) ID() string {
 	return tx.id
 }
 
+func (tx *Tx) path() string { return transactionsPath + "/" + tx.id }
+
 // beginOptions is the body of a begin.
 type beginOptions struct {
-	client   Client
-	deadline time.Time
-	ticket   string
-	trace    *trace
-}
-
-// MarshalJSON gives each repetition of the request the time that is left.
-func (o beginOptions) MarshalJSON() ([]byte, error) {
-	parent := ""
-	if o.client.Parent != nil {
-		parent = o.client.Parent.id
-	}
-	name, traceparent := "", ""
-	if o.ticket == "" { // The first caller has named the transaction.
-		name, traceparent = o.client.Name, o.trace.traceparent()
-	}
-	return json.Marshal(struct {
-		Timeout          int    `json:"timeout"`
-		Isolation        string `json:"isolation,omitempty"`
-		Name             string `json:"name,omitempty"`
-		Traceparent      string `json:"traceparent,omitempty"`
-		Recorded         bool   `json:"recorded"`
-		Parent           string `json:"parent,omitempty"`
-		Ticket           string `json:"ticket,omitempty"`
-		IndependentCalls bool   `json:"independent_calls,omitempty"`
-	}{
-		Timeout:          max(1, int((time.Until(o.deadline)+time.Second-1)/time.Second)),
-		Isolation:        o.client.Isolation,
-		Name:             name,
-		Traceparent:      traceparent,
-		Recorded:         o.client.Recorded,
-		Parent:           parent,
-		Ticket:           o.ticket,
-		IndependentCalls: o.client.IndependentCalls && o.ticket == "", // Only the first caller can promise this.
-	})
+	Timeout          int               `json:"timeout"`
+	Isolation        string            `json:"isolation,omitempty"`
+	Name             string            `json:"name,omitempty"`
+	Traceparent      string            `json:"traceparent,omitempty"`
+	Recorded         bool              `json:"recorded"`
+	Parent           string            `json:"parent,omitempty"`
+	Ticket           string            `json:"ticket,omitempty"`
+	IndependentCalls bool              `json:"independent_calls,omitempty"`
+	Program          string            `json:"program"`
+	Plans            map[string]wish   `json:"plans,omitempty"`
+	Reports          map[string]*round `json:"reports,omitempty"`
 }
 
 // begin makes a part of another service's transaction if the ticket is not empty.
 func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*Tx, error) {
+	if err := c.connect(); err != nil {
+		return new(Tx), err
+	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	earliest, _ := ctx.Deadline()
 	trace := beginTrace(ctx, c.Name)
-	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", beginOptions{c, earliest, ticket, trace})
+
+	options := beginOptions{Isolation: c.Isolation, Recorded: c.Recorded, Ticket: ticket, Program: process}
+	if ticket == "" { // Only the first caller names the transaction, and can make this promise.
+		options.Name, options.Traceparent, options.IndependentCalls = c.Name, trace.traceparent(), c.IndependentCalls
+		options.Plans = c.fleet.wishes.wishes(c.ReadOnly)
+	}
+	var preferred *contact
+	if c.Parent != nil {
+		options.Parent = c.Parent.id
+		if c.Parent.client.fleet == c.fleet { // Only the parent's gateway knows that the parent waits.
+			preferred = &c.Parent.home
+		}
+	}
+	got, err := c.repeat(ctx, preferred, func(at contact, got *answer) error {
+		options.Timeout = max(1, int((time.Until(earliest)+time.Second-1)/time.Second))
+		options.Reports = at.reports.take()
+		return c.send(ctx, at, http.MethodPost, transactionsPath, options, got)
+	})
 	if err != nil {
 		trace.end("", "", err)
+		return &Tx{ending: got}, err
 	}
+
 	if got.Isolation != "" {
 		c.Isolation = got.Isolation
 	}
-	tx := &Tx{client: c, id: got.ID, url: got.URL, joined: got.Gtrid, deadline: deadline, trace: trace}
+	tx := &Tx{client: c, id: got.ID, joined: got.Gtrid, deadline: deadline, trace: trace}
+	tx.home = c.fleet.at(strings.TrimSuffix(got.URL, tx.path())).contact()
 	tx.branches, tx.ending, tx.workEnded = map[string]*branch{}, got, make(chan struct{})
-	return tx, err
+	if len(got.Plans) > 0 {
+		tx.planning = planning{options.Plans, got.Plans, got.PrepareFrom, map[string]*planReplies{}}
+	}
+	return tx, nil
 }
 
 // run calls work, and ends the transaction. If retry is true, nothing is committed, and the reason is temporary.
 func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err error) {
-	alive, stop := context.WithCancel(context.Background())
-	defer stop()
-	go tx.keepAlive(alive)
+	defer tx.keepAlive()()
 
 	err = errPanic
 	defer func() { tx.trace.end(tx.id, "committed", err) }()
@@ -154,19 +162,45 @@ func (tx *Tx) do(work func(*Tx) error) error {
 	return err
 }
 
-// keepAlive sends requests until ctx ends, because txgate rolls back the transaction of a silent client.
-func (tx *Tx) keepAlive(ctx context.Context) {
-	ticker := time.NewTicker(keepAliveInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C: // A lost answer must not delay the next request.
-			go tx.client.send(ctx, http.MethodGet, tx.url, nil, new(answer))
+// keepAlive shows the gateway that the program lives, until stop. txgate rolls back the transaction of a silent client.
+func (tx *Tx) keepAlive() (stop func()) {
+	tx.home.watch.enter(tx.client, tx.home.gateway)
+	ctx, cancel := context.WithCancel(context.Background())
+	first := time.AfterFunc(keepAliveInterval, func() {
+		for ctx.Err() == nil { // A lost answer must not delay the next request.
+			go tx.client.send(ctx, tx.home, http.MethodGet, tx.path(), nil, new(answer))
+			sleep(ctx, keepAliveInterval)
 		}
+	})
+	return func() {
+		first.Stop()
+		cancel()
+		tx.home.watch.leave()
 	}
 }
+
+// loseGateway gives up a transaction that cannot have committed, and returns the error for that. Another gateway frees
+// the locks of what is prepared, so that the next attempt need not wait for the lease of the lost one.
+func (tx *Tx) loseGateway() error {
+	if !tx.hasLostGateway && tx.joined == "" && (tx.hasRunSteps() || tx.calls > 0) { // A part's caller ends it.
+		body, _ := json.Marshal(tx.withReplies(map[string]any{}))
+		go tx.client.rollBackElsewhere(tx.path(), body)
+	}
+	tx.hasLostGateway = true
+	return &Error{Status: http.StatusConflict, Code: "TXC_ECONN", Retry: "transaction", State: "rolled_back",
+		Detail: fmt.Sprintf("the transaction is rolled back, because the gateway %s has failed or restarted before "+
+			"the commit", tx.home.url)}
+}
+
+func (c Client) rollBackElsewhere(path string, body json.RawMessage) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	if got, _ := c.askAny(ctx, http.MethodPost, path+"/rollback", body); got.Steps != nil { // The gateway is back.
+		c.askAny(ctx, http.MethodDelete, path, nil)
+	}
+}
+
+func (tx *Tx) hasRunSteps() bool { return tx.done != nil || len(tx.planning.ran) > 0 }
 
 // fail returns err, and leaves the transaction only a rollback.
 func (tx *Tx) fail(err error) error {
@@ -238,7 +272,7 @@ func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err er
 		cause = tx.failed()
 	}
 	// If txgate has already rolled back, only a part has something left to fetch: its receipt.
-	if tx.done == nil && refusal(cause).State == "rolled_back" && tx.joined == "" && !tx.hasLeftBranch() {
+	if !tx.hasRunSteps() && refusal(cause).State == "rolled_back" && tx.joined == "" && !tx.hasLeftBranch() {
 		tx.release(answer{})
 		return refusal(cause).Retry == "transaction", nil
 	}
@@ -252,8 +286,14 @@ func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err er
 		body["cause"] = replyOf(cause)
 	}
 	start := time.Now()
-	got, err := tx.operate(ctx, http.MethodPost, "/rollback", body)
+	var got answer
+	if !tx.hasLostGateway {
+		got, err = tx.operate(ctx, tx.ask, http.MethodPost, "/rollback", body)
+	}
 	tx.trace.call("ROLLBACK", start, nil, err)
+	if tx.hasLostGateway || !isFinal(err) {
+		got.Retry = tx.retryWithoutGateway(cause)
+	}
 	tx.release(got)
 	if tx.hasLeftBranch() && !isMixed(err) { // txgate has not got the warning, for example after its restart.
 		return false, &Error{Status: http.StatusConflict, Code: "TXC_HAZARD", Detail: hasLeftText, State: "hazard"}
@@ -264,12 +304,48 @@ func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err er
 	return got.Retry == "transaction" && !isCancelled && !errors.Is(cause, ErrRefused), err
 }
 
+// retryWithoutGateway stands in for txgate's advice. The agents end the sessions of a lost gateway's transactions, so
+// each error of a database or a connection may be a result of the loss. The program's own errors are final.
+func (tx *Tx) retryWithoutGateway(cause error) string {
+	if cause == nil {
+		return "no"
+	}
+	if server := replyOf(cause); server.SQLState != "" || server.Number != 0 {
+		return "transaction"
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	for _, b := range tx.branches {
+		if b.isLost(ctx, nil) {
+			return "transaction"
+		}
+	}
+	return "no"
+}
+
+// askToCommit chooses for each request of a commit what the loss of the gateway means. The gateway cannot commit before
+// a branch has voted.
+func (tx *Tx) askToCommit(ctx context.Context, method, path string, body any) (answer, error) {
+	if tx.mayCommit {
+		return tx.askForOutcome(ctx, method, path, body)
+	}
+	return tx.ask(ctx, method, path, body)
+}
+
 // commit ignores the program's context, because a cancellation could only make the outcome unknown.
 func (tx *Tx) commit() (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tx.client.Timeout)
 	defer cancel()
 	start := time.Now()
-	got, err := tx.operate(ctx, http.MethodPost, "/commit", map[string]any{})
+	if !tx.home.isLost() {
+		tx.prepareAsPlanned(ctx)
+	}
+	if tx.home.isLost() { // No request for the commit was sent.
+		tx.release(answer{})
+		return true, tx.loseGateway()
+	}
+
+	got, err := tx.operate(ctx, tx.askToCommit, http.MethodPost, "/commit", map[string]any{})
 	tx.trace.call("COMMIT", start, got.Timings, err)
 	tx.release(got)
 	switch {
@@ -278,8 +354,7 @@ func (tx *Tx) commit() (retry bool, err error) {
 	case err != nil:
 		return refusal(err).Retry == "transaction", commitError(tx.id, err)
 	case got.Last: // Without this report, the agents would find the commits a moment later.
-		report := map[string]any{"done": tx.done}
-		go tx.client.send(context.Background(), http.MethodPost, tx.url+"/commit", report, new(answer))
+		tx.home.reports.add(tx)
 	case got.Reusable == nil || len(got.Pending) > 0:
 		return false, tx.awaitDatabases(ctx, got.Pending)
 	}
@@ -295,7 +370,7 @@ func (tx *Tx) awaitDatabases(ctx context.Context, pending []string) error {
 	}
 	for _, b := range tx.branches {
 		for n := 1; !b.hasEnded(ctx); n++ {
-			if !pause(ctx, n) {
+			if !pause(ctx, min(n, 4)) {
 				return &UnknownError{ID: tx.id, Reason: fmt.Errorf("%s does not show the commit yet", b.rm)}
 			}
 		}

@@ -31,13 +31,16 @@ type bareConn interface {
 	driver.QueryerContext
 }
 
-// runOwn runs one of txcoord's own statements. It bypasses the wrappers of the driver, which would log or export the
-// proof of the branch's marker.
+// runOwn runs one of txcoord's own statements, and leaves no prepared statement behind. It bypasses the wrappers of the
+// driver, which would log or export the proof of the branch's marker.
 func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bool) (row []string, err error) {
 	hasRun := false
 	err = conn.Raw(func(raw any) (err error) {
 		own, isWrapped := belowWrappers(raw)
-		if bare, ok := own.(bareConn); ok && isWrapped {
+		if wire := pgxWireOf(own); wire != nil && returnsRow {
+			hasRun = true
+			row, err = runOnWire(ctx, wire, statement)
+		} else if bare, ok := own.(bareConn); ok && isWrapped {
 			hasRun = true
 			row, err = runBare(ctx, bare, statement, returnsRow)
 		}
@@ -52,6 +55,25 @@ func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bo
 	}
 	_, err = conn.ExecContext(ctx, statement)
 	return nil, err
+}
+
+// hidesDriver returns true unless conn is one of pgx or lib/pq. A wrapper may hide pgx, and its cache of queries.
+func hidesDriver(conn *sql.Conn) (isHidden bool) {
+	conn.Raw(func(raw any) error {
+		isHidden = idleTest(raw) == nil
+		return nil
+	})
+	return isHidden
+}
+
+// queryUncached prepares a query itself, so that it can also remove it. Behind a pooler, that needs a transaction.
+func queryUncached(ctx context.Context, conn *sql.Conn, query string) ([]string, error) {
+	prepared, err := conn.PrepareContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	defer prepared.Close()
+	return firstRow(prepared.QueryContext(ctx))
 }
 
 func runBare(ctx context.Context, conn bareConn, statement string, returnsRow bool) ([]string, error) {

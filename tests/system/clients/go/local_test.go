@@ -115,7 +115,7 @@ func TestSessionsSurviveARollback(t *testing.T) {
 	})
 }
 
-// In PostgreSQL the agent commits, so the program must not try that, too.
+// In PostgreSQL the program commits, so the agent must not try that, too.
 func TestACommitLogsNoError(t *testing.T) {
 	each(t, func(b *bank) {
 		b.setInPostgreSQL("log_line_prefix", "<%u> ")
@@ -132,12 +132,12 @@ func TestACommitLogsNoError(t *testing.T) {
 			b.must(b.book(background, func(tx *txcoord.Tx, _, _ *txcoord.Conn) error { id = tx.ID(); return nil }))
 			b.await("the coordinator knows the end", func() bool { return b.state(id) == "committed" })
 			log := readLog()[start:]
-			found = regexp.MustCompile(`.*(ERROR: |<app> .*COMMIT PREPARED).*`).FindAllString(log, -1)
+			found = regexp.MustCompile(`.*(ERROR: |<txagent.*COMMIT PREPARED).*`).FindAllString(log, -1)
 			if found == nil && strings.Contains(log, "COMMIT PREPARED '"+id) {
 				return
 			}
 		}
-		b.Fatalf("the log has %q, or lacks the agent's commit", found)
+		b.Fatalf("the log has %q, or lacks the program's commit", found)
 	})
 }
 

@@ -92,7 +92,7 @@ func TestOneDatabaseIsPreparedOnlyIfItIsRecorded(t *testing.T) {
 			for _, rm := range []string{"bank_pg", "bank_my"} {
 				steps := b.noteSteps()
 				id, err := b.runIn(fmt.Sprintf("INSERT INTO booked VALUES (%d)", b.order), rm)
-				if b.must(err); strings.Contains(steps(), "PREPARE") != b.Recorded {
+				if b.must(err); strings.Contains(steps(), `"phase":"one_phase"`) == b.Recorded {
 					b.Fatalf("%s, Recorded %v: %s", rm, b.Recorded, steps())
 				}
 				if committed, err := b.Resolve(background, id); !committed {

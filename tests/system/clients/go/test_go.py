@@ -5,6 +5,7 @@
 """
 import collections
 import itertools
+import json
 import os
 import re
 import subprocess
@@ -55,6 +56,8 @@ def cluster():
         cluster.gate = Gateway(cluster).start()
         cluster.variables |= cluster.gate.environment() | {
             "OTHER_TXGATE": Gateway(cluster, name="other_txgate", keys=cluster.gate).start().url,
+            "TXGATE_COMMAND": json.dumps([cluster.program("src/txgate/.libs/txgate"), "--coordinator", cluster.endpoint,
+                                          "--keyring", cluster.gate.keyring]),
             "PG_DSN": cluster.postgres.conninfo("app"), "PG_ADMIN_DSN": cluster.postgres.conninfo(),
             "PG_POOLED_DSN": f"{pooler.conninfo('app')} sslmode=disable", "PG_FORMER_DSN": former_pg.conninfo("app"),
             "PG_POOLER": pooler.conninfo("app").replace("dbname=bank", "dbname=pgbouncer sslmode=disable"),
@@ -96,10 +99,24 @@ def test_the_transfer_of_the_guide_runs(cluster, tmp_path):
     examples.check_unknown_outcome(cluster, transfer, gate=cluster.gate)
 
 
-def test_the_rules(go_tests, cluster):
-    names = [name for name in run(go_tests, "-test.list=.").split() if name != "TestOrders"]
+def run_cases(go_tests, cluster, chooses):
+    for database in (cluster.postgres, cluster.mariadb):  # Each process numbers its orders from 1.
+        database.rows("DELETE FROM booked WHERE n > 0")
+    names = [name for name in run(go_tests, "-test.list=.").split() if chooses(name)]
     print(run(go_tests, "-test.v", "-test.parallel=8", "-test.timeout=8m", f"-test.run=^({'|'.join(names)})$",
               env=cluster.environment()))
+
+
+def test_the_rules(go_tests, cluster):
+    run_cases(go_tests, cluster, lambda name: not name.startswith(("TestOrders", "TestGateways", "TestPlans")))
+
+
+def test_plans(go_tests, cluster):
+    run_cases(go_tests, cluster, lambda name: name.startswith("TestPlans"))
+
+
+def test_several_gateways(go_tests, cluster):
+    run_cases(go_tests, cluster, lambda name: name.startswith("TestGateways"))
 
 
 @pytest.mark.slow
