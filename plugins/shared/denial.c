@@ -109,6 +109,9 @@ static unsigned s_privileges_for (sql_token_t verb, sql_token_t next, clauses_t 
     return PRIVILEGE_SELECT | (clauses.locks_rows ? PRIVILEGE_UPDATE : 0);
 }
 
+/* In MariaDB, the first argument of these functions is the name of a sequence. */
+#define S_SEQUENCE_FUNCTIONS "NEXTVAL LASTVAL SETVAL"
+
 denial_use_t denial_find_use (const char *sql, bool is_mysql, const char *object)
 {
     enum { USES_MAX = 16 }; /* keeps the time linear */
@@ -133,7 +136,7 @@ denial_use_t denial_find_use (const char *sql, bool is_mysql, const char *object
         s_read_name (qualifier, schema);
         bool is_table =
             verb.type == ',' || sql_is (verb, "FROM JOIN USING TABLE INSERT REPLACE UPDATE DELETE MERGE "
-                                              "TRUNCATE COPY LOCK CALL FOR");
+                                              "TRUNCATE COPY LOCK CALL FOR " S_SEQUENCE_FUNCTIONS);
         if (strcmp (name, object) == 0 && (is_table || next.type == '(') &&
             (verb.type != ',' || n_uses == 0)) {
             has_two_schemas |= n_uses++ > 0 && strcmp (schema, use.schema) != 0;
@@ -143,6 +146,7 @@ denial_use_t denial_find_use (const char *sql, bool is_mysql, const char *object
         }
 
         bool continues_verb = sql_is (token, "INTO ONLY IGNORE LOW_PRIORITY") ||
+                              (token.type == '(' && sql_is (verb, S_SEQUENCE_FUNCTIONS)) ||
                               (sql_is (token, "FROM") && sql_is (verb, "DELETE")) ||
                               (sql_is (token, "TABLE") && sql_is (verb, "TRUNCATE"));
         if (!continues_verb)
@@ -171,6 +175,8 @@ void denial_advise (txc_rm_error_t *error, const char *advice, const char *grant
         copy_text (ending, sizeof ending,
                    "; an administrator must grant what is missing to the agent's account");
 
-    copy_text (cause, TEXT_SIZE - strlen (ending), error->text);
-    stpcpy (stpcpy (error->text, cause), ending);
+    size_t room = TEXT_SIZE - strlen (ending);
+    const char *ellipsis = strlen (error->text) < room ? "" : "...";
+    copy_text (cause, room - strlen (ellipsis), error->text);
+    stpcpy (stpcpy (stpcpy (error->text, cause), ellipsis), ending);
 }

@@ -198,6 +198,12 @@ def test_the_advice_covers_routines_and_triggers(site, client):
     assert follow_advice(site, client, "my", "CALL book()") == ["EXECUTE ON PROCEDURE bank.book"]
 
 
+@pytest.mark.parametrize("name, sql", [("first", "SELECT NEXTVAL(first)"), ("second", "SELECT NEXT VALUE FOR second")])
+def test_the_advice_covers_the_sequences_of_mariadb(site, client, name, sql):
+    site.run("my", f"CREATE SEQUENCE {name}")
+    assert follow_advice(site, client, "my", sql) == [f"SELECT, INSERT ON bank.{name}"]
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_advice_for_a_hostile_name_works_or_is_absent(site, client, kind):
     rng = random.Random(107)
