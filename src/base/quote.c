@@ -12,6 +12,7 @@
 typedef struct character {
     const char *bytes;
     size_t size;
+    uint32_t code; /* 0 for such a byte */
     bool is_printable;
 } character_t;
 
@@ -34,9 +35,12 @@ static bool s_is_printable (uint32_t code)
 
 static character_t s_character (const char *text, size_t size)
 {
-    uint32_t code;
+    uint32_t code = 0;
     size_t n = utf8_read (text, size, &code);
-    return (character_t){.bytes = text, .size = n ? n : 1, .is_printable = n > 0 && s_is_printable (code)};
+    return (character_t){.bytes = text,
+                         .size = n ? n : 1,
+                         .code = n ? code : 0,
+                         .is_printable = n > 0 && s_is_printable (code)};
 }
 
 /* --- escapes ------------------------------------------------------------------------------------- */
@@ -59,6 +63,15 @@ static bool s_escape_as_in_c (character_t character, char *to)
 static bool s_escape_for_postgresql (character_t character, char *to)
 {
     return (uint8_t) character.bytes[0] < 0x80 && s_escape_as_in_c (character, to);
+}
+
+/* JSON itself escapes the controls of ASCII below the space, so those that are left are its layout. */
+static bool s_escape_for_json (character_t character, char *to)
+{
+    if (character.is_printable || character.code < ' ')
+        return false;
+    snprintf (to, PIECE_SIZE, "\\u%04x", (unsigned) character.code);
+    return true;
 }
 
 /* A quote cannot stand inside quotes.  So it ends them, follows with a backslash, and begins new ones. */
@@ -104,6 +117,8 @@ static form_t s_form (quote_target_t target, const char *text)
     switch (target) {
     case QUOTE_TERMINAL:
         return (form_t){"", "", "", s_escape_as_in_c};
+    case QUOTE_JSON:
+        return (form_t){"", "", "", s_escape_for_json};
     case QUOTE_SHELL:
         return s_is_plain_word (text) ? (form_t){"", "", "", NULL}
                                       : (form_t){"'", "'", "", s_escape_for_shell};
@@ -158,6 +173,6 @@ char *quote_write (quote_target_t target, const char *text, char *out, size_t si
 
 char *quote_new (quote_target_t target, const char *text)
 {
-    size_t size = QUOTED_SIZE (strlen (text));
+    size_t size = QUOTED_SIZE (strlen (text) * (target == QUOTE_JSON ? 2 : 1));
     return quote_write (target, text, mem_alloc (size), size);
 }

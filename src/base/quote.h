@@ -15,6 +15,7 @@ typedef enum quote_target {
     /* A part of one line.  Control characters, marks that reorder a line, and bytes that are not UTF-8 become
      * \n, \r, \t or \xHH.  A text that has none of these stays as it is, so a second pass changes nothing. */
     QUOTE_TERMINAL,
+    QUOTE_JSON,      /* JSON text, in whose strings these characters become \uHHHH, of 6 bytes */
     QUOTE_SHELL,     /* one word of a POSIX shell, with quotes only if it needs them */
     QUOTE_PG_NAME,   /* an identifier of PostgreSQL */
     QUOTE_PG_STRING, /* a constant that means the same with each value of standard_conforming_strings */

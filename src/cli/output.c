@@ -12,11 +12,11 @@
 #include "base/quote.h"
 #include "cli/terminal.h"
 
-static void s_print_escaped (FILE *out, const char *text, size_t size)
+static void s_print_quoted (FILE *out, quote_target_t target, const char *text, size_t size)
 {
     char *part = strndup (text, size);
     ASSERT (part != NULL);
-    char *escaped = quote_new (QUOTE_TERMINAL, part);
+    char *escaped = quote_new (target, part);
     fputs (escaped, out);
     free (escaped);
     free (part);
@@ -51,11 +51,11 @@ void tool_vprint (FILE *out, const char *format, va_list args)
     size_t done = 0;
     for (const char *end = format; (end = strchr (end, '\n')) != NULL; end++) {
         size_t line_end = s_size_before (format, end, args);
-        s_print_escaped (out, text + done, line_end - done);
+        s_print_quoted (out, QUOTE_TERMINAL, text + done, line_end - done);
         putc ('\n', out);
         done = line_end + 1;
     }
-    s_print_escaped (out, text + done, (size_t) size - done);
+    s_print_quoted (out, QUOTE_TERMINAL, text + done, (size_t) size - done);
     free (text);
 }
 
@@ -78,19 +78,26 @@ void tool_print_data (FILE *out, const char *data, size_t size)
     for (size_t i = 0; i < size; i++) {
         if (data[i] != '\n' && data[i] != '\t' && data[i] != '\0')
             continue;
-        s_print_escaped (out, data + done, i - done);
+        s_print_quoted (out, QUOTE_TERMINAL, data + done, i - done);
         if (data[i])
             putc (data[i], out);
         else
             fputs ("\\x00", out);
         done = i + 1;
     }
-    s_print_escaped (out, data + done, size - done);
+    s_print_quoted (out, QUOTE_TERMINAL, data + done, size - done);
+}
+
+/* Jansson never ends a piece inside a character. */
+static int s_print_json_piece (const char *piece, size_t size, void *out)
+{
+    s_print_quoted (out, QUOTE_JSON, piece, size);
+    return 0;
 }
 
 void tool_print_json (FILE *out, const json_t *json, size_t flags)
 {
-    json_dumpf (json, out, flags | (tool_is_terminal (out) ? JSON_ENSURE_ASCII : 0));
+    json_dump_callback (json, s_print_json_piece, out, flags);
 }
 
 bool tool_output_end (const char *program)

@@ -16,7 +16,7 @@ void tool_vprint (FILE *out, const char *format, va_list args) __attribute__ ((f
  */
 void tool_print_data (FILE *out, const char *data, size_t size);
 
-/* Prints as json_dumpf does.  A terminal gets only ASCII, because JSON lets other control characters pass. */
+/* Prints as json_dumpf does.  It also escapes the control characters that JSON lets pass. */
 void tool_print_json (FILE *out, const json_t *json, size_t flags);
 
 /* Flushes standard output.  If some output could not be written, for example to a full disk, prints an error

@@ -48,6 +48,7 @@ static const struct {
     {"53100", 1114, "the disk is full"},
     {"40001", 0, "the transaction conflicts with another one"},
     {"25P02", 0, "an earlier statement has failed"},
+    {"08P01", 0, "the request is not valid, as with a wrong number of parameters"},
     {"08", 2013, "the connection to the database has failed"},
     {"0A", 0, "the database does not support a feature"},
     {"22", 0, "a value is not valid"},
@@ -74,14 +75,15 @@ static const char *s_meaning (const errinfo_t *error)
     return txc_strerror (error->code);
 }
 
-/* True if txcoord composes each text with this code from names, ids and times alone. */
+/* True if txcoord composes each text with this code from names, ids and times alone.  The name of an
+ * entry counts as a value, because a monitor may not list the entries. */
 static bool s_is_own_text (const errinfo_t *error)
 {
     static const int codes[] = {TXC_ROLLED_BACK, TXC_ETIMEDOUT, TXC_ECONN,     TXC_ENOTA,    TXC_EOVERLOAD,
                                 TXC_EBRANCH,     TXC_ENORM,     TXC_ESESSION,  TXC_ENOSPACE, TXC_ENOTLEADER,
                                 TXC_ECANCELED,   TXC_ELOGLOSS,  TXC_ENOTREADY, TXC_ECOUNT,   TXC_EPERM,
-                                TXC_EMODE,       TXC_ECONFLICT, TXC_ELOST,     TXC_EROWS,    TXC_EDOWN,
-                                TXC_EREFUSED,    TXC_MIXED,     TXC_HAZARD};
+                                TXC_EMODE,       TXC_ELOST,     TXC_EROWS,     TXC_EDOWN,    TXC_EREFUSED,
+                                TXC_MIXED,       TXC_HAZARD};
     enum {
         INCOMPLETE_ROLLBACK = 1196
     }; /* txcoord uses this number of MariaDB for a write that has lasted. */
@@ -96,6 +98,17 @@ static bool s_is_own_text (const errinfo_t *error)
     return false;
 }
 
+/* A routine can put any text into the field of the constraint.  The server quotes a real name in its message.
+ */
+static const char *s_constraint (const errinfo_t *error)
+{
+    size_t size = strlen (error->constraint);
+    for (const char *at = error->text; size > 0 && (at = strstr (at, error->constraint)) != NULL; at++)
+        if (at[size] && strchr ("\"'`", at[size]))
+            return error->constraint;
+    return "";
+}
+
 const char *error_without_values (const errinfo_t *error, char text[TEXT_MAX + 1])
 {
     if (!error->text[0] || s_is_own_text (error))
@@ -104,7 +117,8 @@ const char *error_without_values (const errinfo_t *error, char text[TEXT_MAX + 1
     char native[sizeof " (error -2147483648)"] = "";
     if (error->native)
         snprintf (native, sizeof native, " (error %d)", error->native);
-    snprintf (text, TEXT_MAX + 1, "%.120s%s%s%s", s_meaning (error), error->constraint[0] ? ": " : "",
-              error->constraint, native);
+    const char *constraint = s_constraint (error);
+    snprintf (text, TEXT_MAX + 1, "%.120s%s%.64s%s", s_meaning (error), *constraint ? ": " : "", constraint,
+              native);
     return text;
 }

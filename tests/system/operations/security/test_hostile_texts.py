@@ -108,6 +108,8 @@ def test_entries_and_arguments(cluster, texts):
         assert cluster.txctl("entry", "put", "/entry", "x" + text)[0] == 0
         assert faults(shown(cluster, "txctl", "entry", "get", "/entry"), may_break_lines=True) == []
         assert faults(shown(cluster, "txctl", "--json", "entry", "get", "/entry")) == []
+        piped = cluster.txctl("--json", "entry", "get", "/entry")[1]
+        assert faults(piped) == [] and json.loads(piped)["data"] == "x" + text
         for arguments in (["x" + text], ["show", "x" + text], ["--timeout", text, "list"], ["--x" + text],
                           ["log", "dump", "x" + text]):
             assert faults(shown(cluster, "txctl", *arguments)) == []

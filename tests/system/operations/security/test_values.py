@@ -74,7 +74,7 @@ class Site(Cluster):
 @pytest.fixture(scope="module")
 def site(proto):
     keys = Keyed(1, AGENTS)
-    keys.new("client", "shop", "--rm", "bank_pg,bank_my")
+    keys.new("client", "shop", "--rm", "bank_pg,bank_my", "--names", "/cards/")
     keys.new("monitor", "monitor")
     keys.new("operator", "operator")
     keys.new("operator", "both", "--rm", "bank_pg,bank_my")
@@ -107,6 +107,8 @@ def other(rm):
     ("bank_pg", f"INSERT INTO card (later) VALUES ('{CARD}')", "duplicate key: card_later_key"),
     ("bank_pg", "SELECT number::int FROM card", "a value is not valid"),
     ("bank_pg", "DO $$ BEGIN RAISE 'refused %', (SELECT number FROM card); END $$", "a routine has raised"),
+    ("bank_pg", f"DO $$ BEGIN RAISE check_violation USING constraint = '{CARD}', message = 'no {CARD}'; END $$",
+     "a check constraint is violated"),
     ("bank_my", f"INSERT INTO card VALUES ('{CARD}')", "duplicate key: number"),
     ("bank_my", f"SELECT FROM '{CARD}'", "syntax error"),
 ])
@@ -133,6 +135,20 @@ def test_a_program_s_own_reason_needs_the_rights_to_all_databases(site, rm):
 
     assert CARD not in site.reasons(other(rm), tx.gtrid)
     assert site.leaks() == []
+
+
+def test_the_name_of_an_entry_is_a_value(site):
+    with site.client() as client, pytest.raises(txcoord.Error), client.begin() as tx:
+        tx.execute("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 1")
+        tx.put_entry("/cards/of-ann", "x", expected=77)
+    assert "of-ann" in site.reasons("both", tx.gtrid)
+    assert "version" in site.reasons("monitor", tx.gtrid) and "of-ann" not in site.reasons("monitor", tx.gtrid)
+
+
+def test_a_missing_parameter_is_no_failed_connection(site):
+    with site.client() as client, pytest.raises(txcoord.Error), client.begin() as tx:
+        tx.execute("bank_pg", "SELECT $1, $2", (1,))
+    assert "parameters" in site.reasons("monitor", tx.gtrid)
 
 
 def test_the_report_of_a_mixed_outcome_enters_the_log_without_values(site, proto):
