@@ -210,11 +210,10 @@ static bool s_is_own_host (const char *host)
     for (const char *const *own = s_config->hosts; *own; own++)
         if (s_is_named (host, *own))
             return true;
-    if (s_is_named (host, "localhost") ||
-        (gethostname (name, sizeof name - 1) == 0 && s_is_named (host, name)))
-        return true;
     snprintf (name, sizeof name, "%.*s", (int) strcspn (host, ":"), host);
-    return inet_pton (AF_INET, name, &address) == 1;
+    if (inet_pton (AF_INET, name, &address) == 1 || s_is_named (host, "localhost"))
+        return true;
+    return gethostname (name, sizeof name - 1) == 0 && s_is_named (host, name);
 }
 
 /* The secret is a bearer token, or the password of Basic authentication. */
