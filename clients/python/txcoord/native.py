@@ -100,7 +100,7 @@ class Step(ctypes.Structure):
     _fields_ = [("reply", SqlReply), ("phase", c_int), ("is_last", c_int), ("needs_autocommit", c_int),
                 ("n_sqls", c_int),
                 ("call", c_int), ("flags", c_int), ("format_id", c_int), ("gtrid", c_char_p), ("bqual", c_char_p),
-                ("sqls", POINTER(c_char_p)), ("rm", c_char_p), ("next", c_void_p)]
+                ("sqls", POINTER(c_char_p)), ("rm", c_char_p), ("next", c_void_p), ("is_pipeline", c_int)]
 
 
 # name: result, arguments

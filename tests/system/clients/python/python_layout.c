@@ -116,6 +116,7 @@ static void s_enlisting (void)
     MEMBER (txc_step_t, sqls);
     MEMBER (txc_step_t, rm);
     MEMBER (txc_step_t, next);
+    MEMBER (txc_step_t, is_pipeline);
     putchar ('\n');
 }
 
