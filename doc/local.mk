@@ -12,7 +12,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/tracing.md doc/guide/guarantees.md doc/guide/retrying.md \
 	doc/internals/two-phase-commit.md doc/internals/three-phase-commit.md doc/internals/recovery.md \
-	doc/internals/replication-barrier.md \
+	doc/internals/replication-barrier.md doc/internals/abandoned.md \
 	doc/internals/replicated-log.md doc/internals/serializable.md doc/internals/snapshot-protocol.md \
 	doc/internals/key-value-store.md doc/internals/revocation.md doc/internals/waits-and-deadlocks.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \

@@ -56,6 +56,9 @@ coordinator_sources = \
 	src/core/coordinator/tables/mixed_reports.c src/core/coordinator/tables/mixed_reports.h \
 	src/core/coordinator/handlers/callees.c src/core/coordinator/handlers/callees.h \
 	src/core/coordinator/handlers/rollback.c src/core/coordinator/handlers/rollback.h \
+	src/core/coordinator/handlers/settle.c src/core/coordinator/handlers/settle.h \
+	src/core/coordinator/tables/abandoned.c src/core/coordinator/tables/abandoned.h \
+	src/core/coordinator/tables/unrecorded.c src/core/coordinator/tables/unrecorded.h \
 	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
 	src/core/coordinator/handlers/verdict.c src/core/coordinator/handlers/verdict.h \
 	src/core/coordinator/handlers/votes.c src/core/coordinator/handlers/votes.h \
@@ -132,6 +135,7 @@ client_sources = \
 	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \
 	src/core/client/protocols/kv.c src/core/client/protocols/kv.h src/core/client/protocols/queries.c \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
+	src/core/client/protocols/sharing.c src/core/client/protocols/sharing.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
 	src/core/client/tables/links.c src/core/client/tables/links.h \

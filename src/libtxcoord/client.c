@@ -258,7 +258,8 @@ void txc_client_destroy (txc_client_t **self_p)
 
 /* --- outcomes ---------------------------------------------------------------------- */
 
-static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms, uint32_t flags)
+static int s_outcome (txc_client_t *self, const char *gtrid, const char *branch, uint32_t wait_ms,
+                      uint32_t flags)
 {
     if (!self || !gtrid)
         return TXC_EINVAL;
@@ -270,16 +271,27 @@ static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms, u
     if (!gtrid_parse (gtrid, strlen (gtrid), &event.gtrid))
         return TXC_EINVAL;
 
+    char rm[RM_NAME_MAX + 1];
+    if (branch && !bqual_parse (branch, strlen (branch), rm, &event.token))
+        return TXC_EINVAL;
+    event.rm = branch ? rm : NULL;
+
     errinfo_t error;
     return client_run (self, &event, NULL, NULL, &error);
 }
 
 int txc_client_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms)
 {
-    return s_outcome (self, gtrid, wait_ms, 0);
+    return s_outcome (self, gtrid, NULL, wait_ms, 0);
 }
 
 int txc_client_two_phase_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms)
 {
-    return s_outcome (self, gtrid, wait_ms, FLAG_TWO_PHASE);
+    return s_outcome (self, gtrid, NULL, wait_ms, FLAG_TWO_PHASE);
+}
+
+int txc_client_settle (txc_client_t *self, const char *gtrid, const char *branch, int is_two_phase,
+                       uint32_t wait_ms)
+{
+    return s_outcome (self, gtrid, branch, wait_ms, FLAG_GIVES_UP | (is_two_phase ? FLAG_TWO_PHASE : 0));
 }

@@ -36,6 +36,22 @@ int txc_tx_set_commit_return (txc_tx_t *self, txc_commit_return_t commit_return)
     return TXC_OK;
 }
 
+int txc_tx_share_outcome (txc_tx_t *self)
+{
+    int rc = tx_enter (self);
+    return rc == TXC_OK ? tx_run (self, &(client_event_t){.op = OP_SHARE_OUTCOME}, NULL) : rc;
+}
+
+const char *txc_tx_deciding_branch (txc_tx_t *self)
+{
+    if (!self || engine_is_inherited (self->engine))
+        return NULL;
+
+    branch_ref_t branch = client_deciding_branch (loop_lock (&self->engine->loop), self->handle);
+    loop_unlock (&self->engine->loop);
+    return branch.token ? bqual_format (branch.rm, branch.token, self->deciding_branch) : NULL;
+}
+
 int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
 {
     if (s_has_outcome (self)) /* The next step returns it. */

@@ -82,6 +82,7 @@ static int s_start_loop (engine_t *self, client_config_t *config, const txc_clie
         return error->code;
 
     config->key = link_key (link);
+    config->principal = link_principal (link);
     config->link_window = LINK_WINDOW;
     client_t *core = client_new (config);
     if (core)

@@ -363,3 +363,11 @@ uint64_t link_key (const link_t *self)
     net_keyring (self->net, &key);
     return key ? key_digest (key) : 0;
 }
+
+uint64_t link_principal (const link_t *self)
+{
+    const char *key = NULL;
+    net_keyring (self->net, &key);
+    const principal_t *principal = key ? net_principal (self->net, key) : NULL;
+    return principal ? principal->id : 0;
+}

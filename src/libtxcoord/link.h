@@ -22,6 +22,9 @@ link_t *link_new (const char *key, const char *keyring, errinfo_t *error);
 /* Returns the digest of this process's key (key_grant_t), or 0 if it has none. */
 uint64_t link_key (const link_t *self);
 
+/* Returns the digest of that key's role and name, or 0 if this process's keyring lacks the key. */
+uint64_t link_principal (const link_t *self);
+
 /* Closes the connections, after a short wait for flushed messages to leave. */
 void link_destroy (link_t **self_p);
 

@@ -89,6 +89,7 @@ struct txc_tx {
     report_t report;       /* for txc_tx_report */
     txc_timings_t timings; /* for txc_tx_timings, with the text of its name */
     char slowest_rm[RM_NAME_MAX + 1];
+    char deciding_branch[BQUAL_MAX + 1]; /* for txc_tx_deciding_branch */
 };
 
 /* Makes the handle for a transaction of BEGIN or JOIN.  Takes that transaction and the reference to engine,

@@ -180,6 +180,10 @@ bool net_has_route (const net_t *self, uint64_t route);
  * a sender, so the peer gets a frame without messages. */
 void net_check_route (net_t *self, uint64_t route);
 
+/* True if a peer of the listening socket has lost its connection, and all its messages have been received.
+ * Sends nothing while the connection is open, so thousands of routes can be checked often. */
+bool net_is_closed (net_t *self, uint64_t route);
+
 /* Gives all collected frames to ZeroMQ.  Never waits: if ZeroMQ's queue is full, a frame is dropped and
  * counted.  For a peer of the listening socket, one more frame of up to 1 MiB is kept for a later flush. */
 void net_flush (net_t *self);

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 
 #include "base/check.h"
 #include "net/net_impl.h"
@@ -122,6 +123,24 @@ static route_t *s_add (net_t *self, const void *id, size_t size, const principal
     return route;
 }
 
+/* --- closed connections -------------------------------------------------------------------------- */
+
+static uint64_t s_inode (int fd)
+{
+    struct stat file;
+    return fstat (fd, &file) == 0 ? file.st_ino : 0;
+}
+
+/* ZeroMQ closes its descriptor as soon as the peer has.  Only then is the probe worth its cost. */
+bool net_is_closed (net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    route_t *route = routes_find (&self->routes, number);
+    if (route && route->inode && s_inode (route->fd) == route->inode)
+        return false;
+    return !route || !net_probe (self, route);
+}
+
 /* --- handshakes ---------------------------------------------------------------------------------- */
 
 static zap_status_t s_admit (void *arg, const char *address, const char *key, uint8_t id[ZAP_ID_BYTES])
@@ -187,8 +206,12 @@ route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
         route = NULL;
     }
     if (!route)
-        return s_add (self, id, size, principal);
+        route = s_add (self, id, size, principal);
     routes_touch (&self->routes, route);
+    if (!route->inode) {
+        route->fd = zmq_msg_get (part, ZMQ_SRCFD);
+        route->inode = s_inode (route->fd);
+    }
     return route;
 }
 

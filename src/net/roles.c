@@ -87,6 +87,12 @@ static const char *s_check_replica (const principal_t *sender, const msg_t *mess
     return own ? NULL : "a replica may speak only under its own number";
 }
 
+/* For example, a called service first sends JOIN without a resource manager, to have its ticket checked. */
+static bool s_may_lack_rm (msg_type_t type)
+{
+    return type == MSG_JOIN || type == MSG_OUTCOME_QUERY || type == MSG_OUTCOME_NOTICE;
+}
+
 const char *role_refuses (const principal_t *sender, role_t to, const msg_t *message)
 {
     rule_t rule = s_rules[message->type];
@@ -103,8 +109,7 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
 
     switch (rule) {
     case GRANTED_RM:
-        /* A called service first sends JOIN without a resource manager, only to have its ticket checked. */
-        if (message->type == MSG_JOIN && !message->rm[0])
+        if (!message->rm[0] && s_may_lack_rm ((msg_type_t) message->type))
             return NULL;
         return principal_has_rm (sender, message->rm)
                    ? NULL

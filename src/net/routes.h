@@ -44,6 +44,8 @@ typedef struct route {
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t principal;     /* principal_t.id of this key, for counting connections; 0: none */
     uint64_t seen_ms;       /* when the connection was last known to be open */
+    int fd;                 /* ZeroMQ's descriptor for the connection of a peer, */
+    uint64_t inode;         /* and the inode of that socket; 0: not known */
     send_quota_t *send_quota;
     bool may_wait;   /* all messages in the frame may wait for later ones */
     uint64_t due_ms; /* when such a frame must be sent; 0: not set yet */

@@ -126,7 +126,9 @@ typedef struct coord {
 
     uint64_t advertise_due_ms;
     uint64_t removal_due_ms;
-    uint64_t checkpoint_slot;        /* of the checkpoint that is under way */
+    uint64_t
+        connections_due_ms;   /* when the leader next checks its sessions' connections; 0: it does not lead */
+    uint64_t checkpoint_slot; /* of the checkpoint that is under way */
     uint64_t latest_checkpoint_size; /* in bytes */
     uint64_t checkpoint_size;        /* log/checkpoint_size */
     bool checkpointing;              /* the core has yet to be told that a checkpoint is durable */

@@ -20,6 +20,7 @@
 #include "txcoord/coord.h"
 
 enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, BLOCKED_MS = 1000 };
+enum { CONNECTIONS_MS = 200 }; /* between two checks of the sessions' connections */
 
 /* --- events ----------------------------------------------------------------------------- */
 
@@ -180,6 +181,21 @@ static void s_advertise (coord_t *self, const replica_status_t *status)
     }
 }
 
+/* After a cut, the client lives on with another connection.  Its session's lease then tells its end. */
+static bool s_is_closed (void *net, uint64_t route, bool has_key)
+{
+    return !(has_key && net_has_cut (net, route)) && net_is_closed (net, route);
+}
+
+static void s_check_connections (coord_t *self, const replica_status_t *status)
+{
+    if (self->now_ms < self->connections_due_ms)
+        return;
+    self->connections_due_ms = status->leading ? self->now_ms + CONNECTIONS_MS : 0;
+    if (status->leading && !self->queue.waiting)
+        coord_step (self, &(event_t){.type = EVENT_CONNECTIONS, .is_closed = s_is_closed, .net = self->net});
+}
+
 /* --- the rounds -------------------------------------------------------------------------- */
 
 /* The log's size includes the latest checkpoint.  A new checkpoint waits until the log is twice as large as
@@ -235,6 +251,8 @@ static int s_timeout_ms (const coord_t *self)
         due_ms = now_ms + RETRY_MS; /* the log has no room */
     if (self->watchdog_ms && self->watchdog_due_ms < due_ms)
         due_ms = self->watchdog_due_ms;
+    if (self->connections_due_ms && self->connections_due_ms < due_ms)
+        due_ms = self->connections_due_ms;
     if (due_ms <= now_ms)
         return 0;
     return due_ms - now_ms > IDLE_MS ? IDLE_MS : (int) (due_ms - now_ms);
@@ -338,6 +356,7 @@ int coord_loop_run (coord_t *self, bool only_formats, errinfo_t *error)
         if (!only_formats) {
             coord_peers_update (self, &status);
             s_advertise (self, &status);
+            s_check_connections (self, &status);
         }
 
         coord_report_state (self, &status);

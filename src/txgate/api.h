@@ -400,9 +400,10 @@ typedef enum binding_task { BINDING_IDLE, BINDING_ENLIST, BINDING_COMMIT, BINDIN
  * running for a transaction, and its steps (txc_steps.h). */
 typedef struct binding {
     binding_task_t task;
-    char rm[RM_NAME_MAX + 1]; /* of BINDING_ENLIST */
-    txc_step_t *steps;        /* the program has not replied to these; NULL: none */
-    char round[24];           /* the name under which they were handed out */
+    char rm[RM_NAME_MAX + 1];            /* of BINDING_ENLIST */
+    txc_step_t *steps;                   /* the program has not replied to these; NULL: none */
+    char round[24 + BQUAL_MAX];          /* the name under which they were handed out */
+    char deciding_branch[BQUAL_MAX + 1]; /* of a commit in one phase that was handed out, in capitals */
     unsigned rounds;
     bool has_read_only; /* the program has declared a connection read-only */
     bool has_one_phase; /* a commit in one phase was handed out */
@@ -413,6 +414,9 @@ typedef struct binding {
 answer_t binding_read_connection (json_t *body, txc_connection_t *connection);
 answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply);
 answer_t binding_check_done (json_t *done);
+
+/* Returns the deciding branch that the round of `done` names, in `text`, or NULL.  done can be NULL. */
+const char *binding_deciding_branch (const json_t *done, char text[BQUAL_MAX + 1]);
 
 /* True if the program has run steps, but no commit in one phase.  Each was checked, or is NULL. */
 bool binding_is_two_phase (const json_t *done, const json_t *ran);

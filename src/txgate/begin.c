@@ -104,6 +104,8 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const extra
     txc_tx_t *tx = entry.tx = client_begin (caller, ticket, &options, &client, &answer);
     if (!tx)
         return answer;
+    if (!extras->is_recorded)
+        txc_tx_share_outcome (tx);
 
     transaction_t *self = mem_alloc (sizeof *self);
     *self = (transaction_t){.principal = caller->principal.id,

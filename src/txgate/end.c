@@ -178,6 +178,7 @@ static int s_outcome_now (const transaction_t *self, const operation_t *operatio
 typedef struct commit {
     json_int_t statements;
     int waits, unless_written;
+    const char *branch;
     response_t response;
 } commit_t;
 
@@ -207,7 +208,7 @@ static answer_t s_serve_commit (const operation_t *operation, const commit_t *co
 
     /* This txgate has no transaction of the library any more, or never had it.  Only the coordinator can
      * tell. */
-    int outcome = operation_ask_outcome (operation, COMMIT_MS);
+    int outcome = operation_settle (operation, commit->branch, COMMIT_MS);
     if (outcome != TXC_OK)
         return answer_not_committed (outcome, NULL);
     return (answer_t){200, json_pack ("{ss s[]}", "state", "committed", "pending")};
@@ -218,9 +219,9 @@ answer_t transaction_commit (const operation_t *operation)
     commit_t commit = {.statements = -1, .waits = true};
     json_t *response = NULL;
     json_error_t error;
-    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b s?b s?o}", "statements",
+    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b s?b s?o s?s}", "statements",
                         &commit.statements, "wait", &commit.waits, "unless_written", &commit.unless_written,
-                        "response", &response))
+                        "response", &response, "branch", &commit.branch))
         return api_invalid (&error);
     if (commit.unless_written && !transaction_id_is_part (operation->gtrid))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "unless_written is for the part of a called service");
@@ -276,7 +277,7 @@ answer_t transaction_roll_back (const operation_t *operation)
     else if (self)
         self->binding.is_abandoned = true;
 
-    int outcome = self ? self->outcome : operation_ask_outcome (operation, COMMIT_MS);
+    int outcome = self ? self->outcome : operation_settle (operation, NULL, COMMIT_MS);
     answer_t answer = {.status = 204};
     if (outcome == TXC_OK || (self && outcome == TXC_PENDING))
         answer = answer_commit_was_requested();
@@ -369,7 +370,7 @@ static answer_t s_serve_rollback (const operation_t *operation, const txc_sql_re
         return problem;
 
     if (!self) {
-        int outcome = operation_ask_outcome (operation, COMMIT_MS);
+        int outcome = operation_settle (operation, NULL, COMMIT_MS);
         answer_t end = answer_not_committed (outcome, NULL);
 
         /* The agents have ended the program's sessions, so its connections count as lost. */

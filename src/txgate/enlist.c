@@ -12,6 +12,7 @@
  */
 #include "config.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,8 +23,10 @@
 
 /* The name of a round ends with this suffix until a commit in one phase is handed out.  So a txgate that does
  * not know the transaction can tell from the name whether the program may have committed without the
- * coordinator. */
+ * coordinator.  From then on, the name ends with the branch whose marker tells the outcome.  That is in
+ * capitals, so that the name of a resource manager never looks like the suffix. */
 #define TWO_PHASE_SUFFIX "-2pc"
+#define BRANCH_SIGN      "@"
 
 /* --- requests ------------------------------------------------------------------------------------ */
 
@@ -129,6 +132,20 @@ static const char *s_round_of (const json_t *done)
     return done ? json_string_value (json_object_get (done, "round")) : "";
 }
 
+static char *s_copy_branch (char to[BQUAL_MAX + 1], const char *from, int (*convert) (int))
+{
+    copy_text (to, BQUAL_MAX + 1, from);
+    for (char *c = to; *c; c++)
+        *c = (char) convert ((unsigned char) *c);
+    return to;
+}
+
+const char *binding_deciding_branch (const json_t *done, char text[BQUAL_MAX + 1])
+{
+    const char *sign = strstr (s_round_of (done), BRANCH_SIGN);
+    return sign ? s_copy_branch (text, sign + 1, tolower) : NULL;
+}
+
 bool binding_is_two_phase (const json_t *done, const json_t *ran)
 {
     if (!done) /* No plan has a commit in one phase. */
@@ -173,10 +190,12 @@ int binding_advance (binding_t *self, txc_tx_t *tx)
         return rc;
     }
 
-    if (self->steps->phase == TXC_PHASE_ONE_PHASE)
+    if (self->steps->phase == TXC_PHASE_ONE_PHASE && !self->has_one_phase) {
         self->has_one_phase = true;
-    snprintf (self->round, sizeof self->round, "%u%s", ++self->rounds,
-              self->has_one_phase ? "" : TWO_PHASE_SUFFIX);
+        s_copy_branch (self->deciding_branch, txc_tx_deciding_branch (tx), toupper);
+    }
+    snprintf (self->round, sizeof self->round, "%u%s%s", ++self->rounds,
+              self->has_one_phase ? BRANCH_SIGN : TWO_PHASE_SUFFIX, self->deciding_branch);
     return TXC_PENDING;
 }
 

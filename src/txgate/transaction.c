@@ -205,3 +205,33 @@ int operation_ask_outcome (const operation_t *operation, uint32_t wait_ms)
     json_decref (problem.body);
     return outcome;
 }
+
+/* Returns NULL unless the text names a branch in a resource manager that the caller may use. */
+static const char *s_granted_branch (const caller_t *caller, const char *branch)
+{
+    char rm[RM_NAME_MAX + 1];
+    uint64_t token;
+    bool is_valid = branch && bqual_parse (branch, strlen (branch), rm, &token);
+    return is_valid && principal_has_rm (&caller->principal, rm) ? branch : NULL;
+}
+
+int operation_settle (const operation_t *operation, const char *branch, uint32_t wait_ms)
+{
+    if (transaction_id_is_part (operation->gtrid))
+        return TXC_FORGOTTEN;
+
+    char text[BQUAL_MAX + 1];
+    branch = s_granted_branch (operation->caller,
+                               branch ? branch : binding_deciding_branch (operation->done, text));
+
+    answer_t problem = {};
+    gateway_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
+    int outcome = TXC_UNKNOWN;
+    if (client)
+        outcome = txc_client_settle (client_library (client), operation->gtrid, branch,
+                                     binding_is_two_phase (operation->done, operation->ran), wait_ms);
+
+    client_give_back (&client);
+    json_decref (problem.body);
+    return outcome;
+}

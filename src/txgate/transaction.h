@@ -142,6 +142,10 @@ txc_error_info_t transaction_error (const transaction_t *self);
 /* Asks the coordinator.  TXC_UNKNOWN if it does not answer, or has no proof. */
 int operation_ask_outcome (const operation_t *operation, uint32_t wait_ms);
 
+/* Does the same, but first has the transaction rolled back unless it is decided.  branch: from the answer to
+ * a statement, or NULL. */
+int operation_settle (const operation_t *operation, const char *branch, uint32_t wait_ms);
+
 /* --- plans.c */
 
 /* Tells the program the kind of its connection, with which it can ask for plans in later transactions. */

@@ -91,6 +91,9 @@ static answer_t s_execute (transaction_t *self, const statements_t *list, const 
     if (answer.status != 200)
         return transaction_abort (self, answer);
 
+    const char *branch = txc_tx_deciding_branch (self->tx);
+    if (branch)
+        json_object_set_new (answer.body, "branch", json_string (branch));
     self->statements++;
     transaction_keep_result (self, operation->body, answer, size);
     if (self->is_snapshot) /* the end of a snapshot waits for no database */

@@ -234,7 +234,12 @@ SHAPE (s_rollback, rollback,
 SHAPE (s_outcome_query, outcome_query,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_U64 (query, outcome_query.query)},
-       {SHAPE_BOOL (multi_branch, outcome_query.multi_branch)})
+       {SHAPE_BOOL (multi_branch, outcome_query.multi_branch)},
+       {SHAPE_BOOL (settles, outcome_query.settles)},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
+       {SHAPE_U64 (token, token)},
+       {SHAPE_U64 (key, outcome_query.key)},
+       {SHAPE_U64 (principal, outcome_query.principal)})
 #undef WIRE
 #undef CORE
 
@@ -1063,6 +1068,34 @@ SHAPE (s_replication_reply, replication_reply,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__Abandoned
+#define CORE msg_t
+SHAPE (s_abandoned, abandoned,
+       {SHAPE_SUB (epoch, epoch, epoch_t)},
+       {SHAPE_BODY (SESSIONS_NAMED*8)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__OutcomeNotice
+#define CORE msg_t
+SHAPE (s_outcome_notice, outcome_notice,
+       {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
+       {SHAPE_U64 (token, token)},
+       {SHAPE_I32 (code, outcome_notice.code)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__Fence
+#define CORE msg_t
+SHAPE (s_fence, fence,
+       {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
+       {SHAPE_U64 (token, token)},
+       {SHAPE_SUB (epoch, epoch, epoch_t)})
+#undef WIRE
+#undef CORE
+
 static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_SESSION_OPEN] = &s_session_open,
     [MSG_SESSION_OPENED] = &s_session_opened,
@@ -1137,4 +1170,8 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_JOIN_REPLY] = &s_join_reply,
     [MSG_REPLICATION_QUERY] = &s_replication_query,
     [MSG_REPLICATION_REPLY] = &s_replication_reply,
+    [MSG_ABANDONED] = &s_abandoned,
+    [MSG_OUTCOME_NOTICE] = &s_outcome_notice,
+    [MSG_FENCE] = &s_fence,
+    [MSG_FENCED] = &s_branch_ended,
 };

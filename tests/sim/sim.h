@@ -79,6 +79,8 @@ enum {
     X (CLIENT_CRASH, 0, "application process killed")                                           \
     X (CLIENT_ABANDON, 60000, "application forgot a transaction")                               \
     X (HOST_VANISHED, 60000, "application forgot a transaction during work on its connections") \
+    X (CLIENT_DISCONNECTED, 0, "connection of a living application closed")                     \
+    X (GIVEN_UP, 600000, "another process gave a transaction up")                               \
     X (SESSION_LAPSE, 0, "client silent beyond its lease")                                      \
     X (RM_CRASH, 0, "resource manager killed and restarted")                                    \
     X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \

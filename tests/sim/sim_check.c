@@ -140,8 +140,8 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
         sim_violation (sim, "rollback-sent-revocable", "PHASE2_ROLLBACK of %s, which could still commit",
                        s_gtrid (&message->gtrid));
     SIM_EACH_BRANCH (writer, tx)
-        if (writer->one_phase && branch && !branch->wrote)
-            return; /* The only writer has committed, and this order ends one of the readers. */
+        if (writer->one_phase && (is_forged || (branch && !branch->wrote)))
+            return; /* The only writer has committed, and this order ends a reader or a forged name. */
     tx->rollback_sent = true;
 }
 
@@ -164,7 +164,7 @@ static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     else if (tx->logged == SIM_OUTCOME_COMMIT)
         sim_violation (sim, "rolled-back-told-of-committed", "%s is told rolled back, a Commit is durable",
                        s_gtrid (&message->gtrid));
-    else if (!sim_check_is_rolled_back (sim, tx))
+    else if (!sim_check_is_rolled_back (sim, tx) && !tx->owner_told_rollback)
         sim_violation (sim, "rolled-back-told-revocable", "%s is told rolled back, it could still commit",
                        s_gtrid (&message->gtrid));
     tx->rollback_sent = true;
@@ -697,6 +697,9 @@ void sim_check_from_agent (sim_t *sim, const msg_t *message)
         tx->was_answered = true;
         s_branch_ended (sim, message);
         break;
+    case MSG_FENCED:
+        s_branch_ended (sim, message);
+        break;
     default:
         break;
     }
@@ -747,6 +750,10 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
         break;
     case MSG_ENLISTED_DONE:
         s_phase2_done (sim, message);
+        break;
+    case MSG_OUTCOME_NOTICE:
+        if (message->outcome_notice.code == TXC_ROLLED_BACK)
+            tx->owner_told_rollback = true;
         break;
     case MSG_BRANCH_COMMIT:
         tx->one_phase_sent = true;
@@ -892,6 +899,19 @@ void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int 
         sim_violation (sim, "own-commit-untold",
                        "%s is told %s to %s, which has committed a part of it by itself",
                        s_gtrid (&tx->gtrid), txc_code_name (code), who);
+}
+
+void sim_check_early_votes (sim_t *sim, const sim_tx_t *tx, bool has_waited)
+{
+    SIM_EACH_BRANCH (branch, tx) {
+        if (!branch->is_early || !branch->prepared_at || tx->was_answered)
+            continue;
+        bool is_prepared = sim_branch_state (branch) == SIM_BRANCH_PREPARED && !branch->reappeared;
+        if ((has_waited && is_prepared) || (!tx->rollback_asked && !tx->commit_sent))
+            sim_violation (sim, "rollback-unconfirmed",
+                           "%s was prepared, and is told rolled back without a leader",
+                           sim_branch_name (branch));
+    }
 }
 
 void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since)

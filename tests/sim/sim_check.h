@@ -64,6 +64,10 @@ void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, sim_pr
 /* An application that has committed a branch by its own SQL gets this answer. */
 void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int code);
 
+/* The application is told "rolled back".  If it has prepared a branch early, the leader must have been asked;
+ * and with has_waited it must have answered, or the branch must have ended. */
+void sim_check_early_votes (sim_t *sim, const sim_tx_t *tx, bool has_waited);
+
 /* A question that was asked at the time `since` gets this answer. */
 void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since);
 

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim_abandon.h"
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
@@ -23,7 +24,7 @@ static const char *s_op_name (op_t op)
     /* clang-format off */
     static const char *const names[] = {
         "none", "open", "close", "begin", "await-window", "exec", "commit", "stop-waiting", "rollback", "cancel",
-        "set-rollback-only", "outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
+        "set-rollback-only", "outcome", "share-outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
         "response", "savepoint", "forbid-writes", "enlist", "offer", "offer-begun", "offer-unused", "owned",
         "change", "get", "list", "watch", "release", "await", "interrupt", "item", "snapshot", "pause", "refused",
         "link", "message", "tick"};
@@ -289,6 +290,8 @@ void sim_client_crash (sim_t *sim, sim_client_t *self)
     sim_trace (sim, self->proc.name, "crashes");
     sim_enlisted_lose (sim, self, NULL);
     sim_count (sim, SIM_FAULT_CLIENT_CRASH);
+    if (sim_percent (sim, 70)) /* Otherwise its machine has vanished. */
+        sim_abandon_disconnect (sim, self);
     self->proc.up = false;
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         if (self->slots[i].state != SIM_SLOT_IDLE && self->slots[i].left)

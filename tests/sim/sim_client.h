@@ -42,6 +42,9 @@ typedef enum sim_slot_state {
 typedef struct sim_own {
     bool wanted; /* the transaction's branch at this resource manager will be enlisted */
     bool begun, failed;
+    bool is_offered; /* the library waits for the report of an offer */
+    bool has_vote;   /* the branch was prepared early, and the library has not asked for `vote` yet */
+    work_done_t vote;
     sim_link_t link;
     uint64_t token;
 } sim_own_t;
@@ -169,6 +172,11 @@ void sim_workload_resume (sim_t *sim, uint64_t delay_us);
 void sim_enlisted_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
 /* Runs a statement.  The first one begins the branch. */
 void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
+/* Asks for offers for the branches that the transaction wants to enlist, and for some that it will not use.
+ */
+void sim_enlisted_offer (sim_t *sim, sim_client_t *self, uint32_t slot);
+/* Reports the offers, or prepares their branches early.  True: the slot goes on when they are prepared. */
+bool sim_enlisted_end_offers (sim_t *sim, sim_client_t *self, uint32_t slot);
 /* Does about this share of the work that the library lists.  The rest is never answered. */
 void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t slot, uint32_t percent);
 /* Closes the connections of a slot's transaction, or with NULL all connections. */

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim_abandon.h"
 #include "sim_client.h"
 #include "sim_faults.h"
 #include "sim_sql.h"
@@ -18,6 +19,7 @@ typedef struct s_job {
     uint32_t slot, generation, issued;
     bool failed; /* the library knows that a statement of the branch has failed */
     bool lose_answer;
+    bool is_early; /* the library has not asked for this prepare */
 } s_job_t;
 
 static void s_free (sim_event_t *event)
@@ -78,9 +80,43 @@ static void s_tell_core (sim_t *sim, s_job_t *job)
     sim_client_do (sim, job->client, &event, job->slot, 0, NULL);
 }
 
+/* Returns false if the application has died. */
+static bool s_report_offer (sim_t *sim, sim_client_t *self, uint32_t index, const sim_rm_t *rm, op_t op)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    slot->own[rm->proc.index].is_offered = false;
+    sim_client_do (sim, self, &(client_event_t){.op = op, .tx = slot->tx, .rm = rm->proc.name}, index, 0,
+                   NULL);
+    return self->proc.up;
+}
+
+static void s_on_voted (sim_t *sim, sim_event_t *event)
+{
+    sim_client_t *self = sim->clients[event->owner->index];
+    sim_slot_t *slot = sim_client_slot (self, (uint32_t) event->a);
+    if (slot->generation == event->b && --slot->waiting == 0)
+        sim_client_advance (sim, self, (uint32_t) event->a);
+}
+
+/* The application keeps the result until the library asks, which can be long after the prepare. */
+static void s_keep_vote (sim_t *sim, const s_job_t *job)
+{
+    s_own (job)->vote = job->request.result;
+    s_own (job)->has_vote = true;
+    sim_proc_t *proc = &job->client->proc;
+    uint64_t most_us = sim_percent (sim, 30) ? 4 * SIM_S : 300;
+    sim_event_t *event = sim_after (sim, sim_between (sim, 1, most_us), proc, proc->life, s_on_voted);
+    event->a = job->slot;
+    event->b = job->generation;
+}
+
 static void s_statement_done (sim_t *sim, s_job_t *job)
 {
     const work_done_t *result = &job->request.result;
+    bool has_failed_to_begin = job->request.work.first && result->status != WORK_OK;
+    if (s_own (job)->is_offered && has_failed_to_begin &&
+        !s_report_offer (sim, job->client, job->slot, job->request.rm, OP_OFFER_BEGUN))
+        return;
     if (result->error.code == TXC_ENOTREADY) {
         sim_enlisted_enlist (sim, job->client, job->slot, job->request.rm, job->issued);
         return;
@@ -110,6 +146,10 @@ static void s_on_answer (sim_t *sim, sim_event_t *event)
         s_own (job)->link.server = NULL;
     if (job->op == WORK_EXEC) {
         s_statement_done (sim, job);
+        return;
+    }
+    if (job->is_early) {
+        s_keep_vote (sim, job);
         return;
     }
     s_tell_core (sim, job);
@@ -342,6 +382,75 @@ void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     s_launch (sim, job);
 }
 
+/* --- offers ---------------------------------------------------------------------------- */
+
+void sim_enlisted_offer (sim_t *sim, sim_client_t *self, uint32_t index)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    for (uint32_t i = 0; i < sim->n_rms && self->proc.up; i++) {
+        if (!slot->own[i].wanted || sim_percent (sim, 10))
+            continue;
+        const char *rm = sim->rms[i]->proc.name;
+        sim_client_do (sim, self, &(client_event_t){.op = OP_OFFER, .tx = slot->tx, .rm = rm}, index, 0,
+                       NULL);
+        slot->own[i].is_offered = self->proc.up && client_token (self->core, slot->tx, rm) != 0;
+    }
+}
+
+static void s_prepare_early (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm)
+{
+    s_job_t *job = s_job (self, index, rm, WORK_PREPARE);
+    job->is_early = true;
+    s_slot (job)->waiting++;
+    sim_branch_t *branch = sim_rm_branch (sim, &job->request);
+    if (branch)
+        branch->is_early = true;
+    sim_trace (sim, self->proc.name, "prepares early at %s", rm->proc.name);
+    s_launch (sim, job);
+}
+
+/* The report is lost, so the library's shell counts the beginning as lost. */
+static void s_lose_report (sim_t *sim, sim_client_t *self, uint32_t index, const sim_rm_t *rm)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    slot->own[rm->proc.index].has_vote = false;
+    slot->failed = true;
+    work_done_t done = {.op = WORK_EXEC, .status = WORK_LOST};
+    client_event_t event = {.op = OP_WORK_DONE, .tx = slot->tx, .rm = rm->proc.name, .done = &done};
+    sim_client_do (sim, self, &event, index, 0, NULL);
+}
+
+bool sim_enlisted_end_offers (sim_t *sim, sim_client_t *self, uint32_t index)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    bool prepares = !slot->failed && sim_percent (sim, 70);
+    for (uint32_t i = 0; i < sim->n_rms && self->proc.up; i++) {
+        sim_own_t *own = &slot->own[i];
+        if (own->has_vote && sim_strikes (sim, SIM_FAULT_HOST_VANISHED))
+            s_lose_report (sim, self, index, sim->rms[i]);
+        else if (own->is_offered && own->begun && prepares) {
+            own->is_offered = false;
+            s_prepare_early (sim, self, index, sim->rms[i]);
+        } else if (own->is_offered)
+            s_report_offer (sim, self, index, sim->rms[i], own->begun ? OP_OFFER_BEGUN : OP_OFFER_UNUSED);
+    }
+    return !self->proc.up || slot->waiting > 0;
+}
+
+/* Answers any work with the result of the early prepare, as the library's shell does. */
+static void s_tell_vote (sim_t *sim, s_job_t *job)
+{
+    if (job->op == WORK_COMMIT_ONE_PHASE)
+        sim_violation (sim, "one-phase-of-prepared", "%s must commit a branch in one phase after its prepare",
+                       job->client->proc.name);
+    s_own (job)->has_vote = false;
+    job->op = WORK_PREPARE;
+    job->request.result = s_own (job)->vote;
+    s_later (sim, job, 1, s_on_answer);
+}
+
+/* --- the end ---------------------------------------------------------------------------- */
+
 void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t percent)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
@@ -359,6 +468,12 @@ void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t
         s_job_t *job = s_job (self, index, sim_rm_named (sim, work[i].rm), (work_op_t) work[i].op);
         sim_trace (sim, self->proc.name, "does %s of %s at %s", work_name (job->op),
                    sim_tx_name (sim_tx_get (sim, &slot->gtrid)), work[i].rm);
+        if (s_own (job)->has_vote) {
+            s_tell_vote (sim, job);
+            continue;
+        }
+        if (job->op == WORK_COMMIT_ONE_PHASE)
+            sim_abandon_give_up (sim, self, index);
         job->request.link.lock = work[i].lock;
         if (!s_ends_work (job->op) && !work[i].prepared) {
             job->request.work.op = WORK_END;

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "sim_abandon.h"
 #include "sim_agent.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
@@ -443,6 +444,10 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
     case SIM_FAULT_CLIENT_CRASH:
         s_crash (sim, &sim->clients[sim_below (sim, sim->n_clients)]->proc);
         break;
+    case SIM_FAULT_CLIENT_DISCONNECTED:
+        sim_count (sim, SIM_FAULT_CLIENT_DISCONNECTED);
+        sim_abandon_disconnect (sim, sim->clients[sim_below (sim, sim->n_clients)]);
+        break;
     case SIM_FAULT_PROCESS_PAUSED:
         sim_count (sim, SIM_FAULT_PROCESS_PAUSED);
         s_pause (sim, proc, sim_between (sim, 100, 15000) * SIM_MS);
@@ -534,17 +539,17 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
 void sim_faults_plan (sim_t *sim, uint64_t until_us)
 {
     static const sim_fault_t timed[] = {
-        SIM_FAULT_PARTITION,       SIM_FAULT_CRASH_AT_TIME,     SIM_FAULT_RM_CRASH,
-        SIM_FAULT_CLIENT_CRASH,    SIM_FAULT_PROCESS_PAUSED,    SIM_FAULT_SESSION_LAPSE,
-        SIM_FAULT_CLOCK_JUMPED,    SIM_FAULT_DISK_FULL,         SIM_FAULT_CHECKPOINT,
-        SIM_FAULT_RESTORED_BACKUP, SIM_FAULT_FOREIGN_BRANCH,    SIM_FAULT_OPERATOR_TRANSACTION,
-        SIM_FAULT_OPERATOR_BRANCH, SIM_FAULT_CLOCK_DRIFT,       SIM_FAULT_DISK_LOST,
-        SIM_FAULT_GROUP_SPLIT,     SIM_FAULT_LEADER_CRASH,      SIM_FAULT_TRANSFER,
-        SIM_FAULT_LEADER_ISOLATED, SIM_FAULT_GRANTOR_RESTARTED, SIM_FAULT_LEADER_PAUSED,
-        SIM_FAULT_MEMBERS_CHANGED, SIM_FAULT_MEMBER_MISTYPED,   SIM_FAULT_LINK_CLOGGED,
-        SIM_FAULT_WINDOW_OUTRUN,   SIM_FAULT_OPERATOR_WAITING,  SIM_FAULT_OPERATOR_REPAIRED,
-        SIM_FAULT_RM_FAILOVER,     SIM_FAULT_RM_PUT_BACK,       SIM_FAULT_RM_TWO_PRIMARIES,
-        SIM_FAULT_OLD_DISK};
+        SIM_FAULT_PARTITION,       SIM_FAULT_CRASH_AT_TIME,      SIM_FAULT_RM_CRASH,
+        SIM_FAULT_CLIENT_CRASH,    SIM_FAULT_PROCESS_PAUSED,     SIM_FAULT_SESSION_LAPSE,
+        SIM_FAULT_CLOCK_JUMPED,    SIM_FAULT_DISK_FULL,          SIM_FAULT_CHECKPOINT,
+        SIM_FAULT_RESTORED_BACKUP, SIM_FAULT_FOREIGN_BRANCH,     SIM_FAULT_OPERATOR_TRANSACTION,
+        SIM_FAULT_OPERATOR_BRANCH, SIM_FAULT_CLOCK_DRIFT,        SIM_FAULT_DISK_LOST,
+        SIM_FAULT_GROUP_SPLIT,     SIM_FAULT_LEADER_CRASH,       SIM_FAULT_TRANSFER,
+        SIM_FAULT_LEADER_ISOLATED, SIM_FAULT_GRANTOR_RESTARTED,  SIM_FAULT_LEADER_PAUSED,
+        SIM_FAULT_MEMBERS_CHANGED, SIM_FAULT_MEMBER_MISTYPED,    SIM_FAULT_LINK_CLOGGED,
+        SIM_FAULT_WINDOW_OUTRUN,   SIM_FAULT_OPERATOR_WAITING,   SIM_FAULT_OPERATOR_REPAIRED,
+        SIM_FAULT_RM_FAILOVER,     SIM_FAULT_RM_PUT_BACK,        SIM_FAULT_RM_TWO_PRIMARIES,
+        SIM_FAULT_OLD_DISK,        SIM_FAULT_CLIENT_DISCONNECTED};
     for (uint32_t i = 0; i < sizeof timed / sizeof *timed; i++) {
         if (!sim->enabled[timed[i]])
             continue;

@@ -10,6 +10,7 @@
 #include "core/protocol/quorum.h"
 #include "core/protocol/roster.h"
 #include "sim.h"
+#include "sim_abandon.h"
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_client.h"
@@ -30,6 +31,7 @@
 enum {
     BOUND_S = 240,   /* after healing everything ends within this virtual time */
     STOPPED_S = 14,  /* the longest lease, and the agents' part */
+    CLOSED_S = 2,    /* the agents' part after the application's connection has closed */
     TAKEOVER_S = 10, /* a restarted agent waits at most so long for the lock of its earlier run */
     REPAIRS_MAX = 30
 };
@@ -461,6 +463,27 @@ static bool s_holds_prepared (const sim_t *sim)
     return branch && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
+/* This is how txgate dies: its program keeps the connections to the databases.  The branches that the process
+ * has for other applications are not concerned. */
+static void s_close_connection (sim_t *sim)
+{
+    client_status_t status;
+    client_status (sim->clients[0]->core, &status);
+    sim_abandon_disconnect (sim, sim->clients[0]);
+    s_run_until (sim, CLOSED_S * SIM_S, s_never);
+
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx) {
+            sim_branch_state_t state = sim_branch_state (branch);
+            bool is_open = state == SIM_BRANCH_ACTIVE || state == SIM_BRANCH_PREPARED;
+            bool is_unseen = branch->owned && !sim_rm_shows_session (branch); /* as in UNSEEN_SESSION */
+            if (tx->gtrid.session == status.session && is_open && !is_unseen)
+                sim_violation (sim, "held-by-closed",
+                               "%s is open long after its application's connection has closed",
+                               sim_branch_name (branch));
+        }
+}
+
 /* The first application stops for good, with or without a restart of the agents: its locks end with its
  * lease. */
 static void s_live_stopped (sim_t *sim)
@@ -474,6 +497,8 @@ static void s_live_stopped (sim_t *sim)
     sim->stats->stopped++;
     /* Let the messages that the application has already sent arrive. */
     s_run_until (sim, 200 * SIM_MS, s_never);
+    if (sim->seed % 4 == 1)
+        s_close_connection (sim);
     bool restarted = sim_percent (sim, 40);
     for (uint32_t i = 0; restarted && i < sim->n_agents; i++) {
         sim_agent_crash (sim, sim->agents[i], false);

@@ -181,7 +181,14 @@ static void s_add_client (s_line_t *line, const msg_t *m)
         s_add (line, " count=%u", m->branch_commit.count);
         s_add_bool (line, m->branch_commit.first, "first");
         break;
+    case MSG_OUTCOME_QUERY:
+        s_add_bool (line, m->outcome_query.settles, "settles");
+        break;
+    case MSG_OUTCOME_NOTICE:
+        s_add_code (line, m->outcome_notice.code);
+        break;
     case MSG_BRANCH_ENDED:
+    case MSG_FENCED:
         s_add_code (line, m->branch_ended.code);
         s_add_bool (line, m->branch_ended.unmarked, "unmarked");
         break;

@@ -141,6 +141,7 @@ struct sim_branch {
     bool ended_by_op; /* a request ended it, not a crash or a lost session */
     bool by_hand;     /* a person has ended the branch, in the database or through the agent */
     bool by_library;  /* the application has committed the branch by its own SQL */
+    bool is_early;    /* its application has sent the prepare before the library asked for it */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
     bool unserved;    /* prepared only on a server other than the accepted one */
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
@@ -221,6 +222,7 @@ struct sim_tx {
     bool ap_rollback;         /* the AP rolled back */
     uint64_t has_time_until;  /* us; until then its application still works on it, within its time-out */
     bool rollback_asked;      /* the library has sent ROLLBACK to a replica */
+    bool owner_told_rollback; /* the library has told a replica that it has rolled it back by itself */
     bool final_no;            /* an agent's final no is out */
     bool told_committed;      /* to any client */
     bool told_rolled_back;    /* to an application */

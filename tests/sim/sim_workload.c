@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim_abandon.h"
 #include "sim_agent.h"
 #include "sim_calls.h"
 #include "sim_check.h"
@@ -176,7 +177,11 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     tx->planted = false;
     tx->has_time_until = sim->now + slot->timeout_ms * SIM_MS * 9 / 10; /* Clocks drift. */
     slot->state = SIM_SLOT_EXECUTING;
-    if (sim->names)
+    if (sim_percent (sim, 50))
+        sim_client_do (sim, self, &(client_event_t){.op = OP_SHARE_OUTCOME, .tx = slot->tx}, index, 0, NULL);
+    if (self->proc.up && enlists && !slot->may_call && sim_percent (sim, 40))
+        sim_enlisted_offer (sim, self, index);
+    if (self->proc.up && sim->names)
         sim_kv_add_items (sim, self, index);
     if (self->proc.up)
         sim_client_advance (sim, self, index);
@@ -189,7 +194,7 @@ static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     slot->waiting++;
-    if (slot->own[rm->proc.index].begun)
+    if (slot->own[rm->proc.index].begun || slot->own[rm->proc.index].is_offered)
         sim_enlisted_exec (sim, self, index, rm, issued);
     else
         sim_enlisted_enlist (sim, self, index, rm, issued);
@@ -321,6 +326,9 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
         sim_client_over (sim, self, index);
         return;
     }
+    if (sim_enlisted_end_offers (sim, self, index))
+        return;
+    sim_abandon_give_up (sim, self, index);
     bool is_careless = slot->may_call || slot->script.moves;
     slot->failed |= sim_slot_is_doomed (slot);
     if ((slot->failed && !sim_percent (sim, is_careless ? 60 : 15)) || sim_percent (sim, 5)) {
@@ -501,6 +509,8 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
         tx->told_torn = &self->proc;
         tx->told_torn_life = self->proc.life;
     }
+    if (completion->code == TXC_ROLLED_BACK && pending->op != OP_OUTCOME)
+        sim_check_early_votes (sim, tx, has_waited);
     if (slot->own_commit)
         sim_check_own_commit (sim, self->proc.name, tx, completion->code);
     if (slot->depth > 0) {
@@ -662,12 +672,18 @@ static void s_asked (sim_t *sim, sim_client_t *self, const sim_pending_t *pendin
                        gtrid_format (&tx->gtrid, gtrid), txc_code_name (completion->code));
 }
 
+/* False for the operations that a slot does not count in `waiting`. */
+static bool s_is_awaited (op_t op)
+{
+    bool is_of_offer = op == OP_OFFER || op == OP_OFFER_BEGUN || op == OP_OFFER_UNUSED;
+    return !is_of_offer && op != OP_BEGIN && op != OP_SHARE_OUTCOME && op != OP_FORGET && op != OP_WORK_DONE;
+}
+
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                            const completion_t *completion)
 {
     sim_slot_t *slot = sim_client_slot (self, pending->slot);
-    if (slot && slot->waiting && pending->op != OP_BEGIN && pending->op != OP_FORGET &&
-        pending->op != OP_WORK_DONE)
+    if (slot && slot->waiting && s_is_awaited (pending->op))
         slot->waiting--;
     if (completion->code == TXC_ESESSION && !self->auditor)
         sim_client_renew (sim, self);

@@ -181,6 +181,19 @@ static void s_ended (agent_t *self, const branch_id_t *id, const msg_t *message)
     resolve_ended (self->resolve, id, message);
 }
 
+/* A fence is answered as the application's repeated commit would be, but commits nothing. */
+static void s_fence (agent_t *self, const branch_id_t *id)
+{
+    msg_t request = {.type = MSG_BRANCH_COMMIT,
+                     .route = ROUTE_LEADER,
+                     .gtrid = id->gtrid,
+                     .token = id->token,
+                     .branch_commit.is_fence = true};
+    memcpy (request.rm, self->context.config.rms[id->rm].name, sizeof request.rm);
+    if (!open_branch_commit (self->open, id, &request))
+        resolve_branch_commit (self->resolve, id, &request);
+}
+
 static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t *request)
 {
     if (id->token == 0 && request->type != MSG_EXEC && request->type != MSG_BRANCH_ROLLBACK) {
@@ -203,6 +216,9 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
     case MSG_BRANCH_COMMIT:
         if (!open_branch_commit (self->open, id, request))
             resolve_branch_commit (self->resolve, id, request);
+        break;
+    case MSG_FENCE:
+        s_fence (self, id);
         break;
     case MSG_PREPARE:
         s_prepare (self, id, request);
@@ -357,18 +373,37 @@ static void s_abandon (agent_t *self, uint8_t rm, bool is_same_cluster)
     db_sessions_scanned (self->sessions[rm], NULL);
 }
 
+/* The list of the result belongs to the update. */
+static closed_sessions_t s_sessions_in (context_t *context, const blob_t *body)
+{
+    size_t count = numbers_count (body);
+    uint64_t *numbers = update_alloc (context->update, (count + 1) * sizeof *numbers);
+    for (size_t i = 0; i < count; i++)
+        numbers[i] = numbers_at (body, i);
+    return (closed_sessions_t){context->cluster, session_numbers_sort (numbers, count), numbers};
+}
+
+/* Does at once what the next scans, queries and heartbeat would do.  Only the leader's answers end branches.
+ */
+static void s_look_for_abandoned (agent_t *self, const blob_t *body)
+{
+    closed_sessions_t sessions = s_sessions_in (&self->context, body);
+    open_inquire_about (self->open, &sessions);
+    resolve_closed (self->resolve, &sessions);
+    for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
+        db_sessions_inquire_about (self->sessions[rm], &sessions);
+        database_search (self->databases[rm]);
+    }
+    registration_hurry (self->registration);
+}
+
 static void s_sessions_closed (agent_t *self, const blob_t *body)
 {
     context_t *context = &self->context;
-    size_t count = numbers_count (body);
-    if (count == 0)
+    if (numbers_count (body) == 0)
         return;
 
-    uint64_t *numbers = update_alloc (context->update, count * sizeof *numbers);
-    for (size_t i = 0; i < count; i++)
-        numbers[i] = numbers_at (body, i);
-    closed_sessions_t closed = {context->cluster, session_numbers_sort (numbers, count), numbers};
-
+    closed_sessions_t closed = s_sessions_in (context, body);
     open_closed (self->open, &closed);
     resolve_closed (self->resolve, &closed);
     three_phase_closed (self->three_phase, &closed);
@@ -502,6 +537,11 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_NOT_LEADER:
         registration_not_leader (self->registration, message);
         return TXC_OK;
+    case MSG_ABANDONED:
+        if (registration_obeys (self->registration, message))
+            s_look_for_abandoned (self, message->body);
+        return TXC_OK;
+    case MSG_FENCE:
     case MSG_PREPARE:
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:

@@ -102,7 +102,7 @@ branch_id_t context_rm_id (const context_t *self, uint8_t rm)
 msg_t *context_tell_client (context_t *self, uint64_t route, const branch_id_t *id, int code,
                             const errinfo_t *error)
 {
-    msg_t *message = context_message (self, MSG_BRANCH_ENDED, route, id);
+    msg_t *message = context_message (self, route == ROUTE_LEADER ? MSG_FENCED : MSG_BRANCH_ENDED, route, id);
     message->branch_ended.code = code;
     message->error = context_error (self, error);
     return message;

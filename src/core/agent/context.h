@@ -237,7 +237,7 @@ msg_t *context_inquire (context_t *self, const branch_id_t *id);
 /* Adds the transaction's session to an array of uint64_t, unless the transaction is of another cluster. */
 void context_name_session (const context_t *self, buffer_t *sessions, const gtrid_t *gtrid);
 
-/* The sessions that the leader has called closed, in ascending order. */
+/* The sessions that the leader has called closed or abandoned, in ascending order. */
 typedef struct closed_sessions {
     uint64_t cluster;
     size_t count;

@@ -28,6 +28,7 @@ enum {
     UNSETTLED_MOST_MS = 250,
     IDLE_SCAN_MOST_MS = 2000, /* the largest agent/sweep, with which the server still sees the agent alive */
     IDLE_CURSOR_MS = 10000, /* Backups wait for the cursor, so an idle database moves it at least so often. */
+    SEARCH_SCAN_MS = 300,   /* between two scans for abandoned branches */
     HURRIED_SCAN_MS = 50    /* between two scans while a snapshot waits for leftovers */
 };
 
@@ -847,6 +848,12 @@ void database_hurry (database_t *self)
     bool is_clear = basis_equal (&basis, &facts->listed) && gtrid_is_none (&facts->leftover);
     if (facts->attached && !is_clear)
         self->scan_due_ms = earlier_ms (self->scan_due_ms, self->scan_began_ms + HURRIED_SCAN_MS);
+}
+
+void database_search (database_t *self)
+{
+    if (self->facts->attached && !self->config->service)
+        self->scan_due_ms = earlier_ms (self->scan_due_ms, self->scan_began_ms + SEARCH_SCAN_MS);
 }
 
 /* --- operators ----------------------------------------------------------------------------------- */

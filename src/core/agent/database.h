@@ -82,6 +82,9 @@ void database_look (database_t *self);
  * ended. */
 void database_hurry (database_t *self);
 
+/* An application may have left branches on its own connections: scans soon. */
+void database_search (database_t *self);
+
 /* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */
 void database_repaired (database_t *self);
 

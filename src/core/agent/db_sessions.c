@@ -242,6 +242,18 @@ static int s_compare (const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
+static void s_inquire (db_sessions_t *self, const branch_id_t *id)
+{
+    context_inquire (self->context, id)->inquiry.swept_slot = self->context->rms[self->rm].swept_slot;
+}
+
+void db_sessions_inquire_about (db_sessions_t *self, const closed_sessions_t *sessions)
+{
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (closed_sessions_have (sessions, &self->open[i].id.gtrid))
+            s_inquire (self, &self->open[i].id);
+}
+
 /* The transaction of an old branch may have been aborted while this agent was away, although the session of
  * its application is still open.  If so, the leader's answer makes resolve.c end the database session. */
 static void s_inquire_about_old_branches (db_sessions_t *self)
@@ -251,12 +263,9 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
         return;
 
     self->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
-    for (uint32_t i = 0; i < self->n_open; i++) {
-        if (self->open[i].seen_ms >= context->now_ms)
-            continue;
-        msg_t *inquiry = context_inquire (context, &self->open[i].id);
-        inquiry->inquiry.swept_slot = context->rms[self->rm].swept_slot;
-    }
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (self->open[i].seen_ms < context->now_ms)
+            s_inquire (self, &self->open[i].id);
 }
 
 static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)

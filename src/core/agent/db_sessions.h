@@ -76,6 +76,9 @@ void db_sessions_scanned (db_sessions_t *self, const scan_t *scan);
 void db_sessions_list (const db_sessions_t *self, buffer_t *numbers);
 void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed);
 
+/* Asks the leader now about the open enlisted branches of these sessions. */
+void db_sessions_inquire_about (db_sessions_t *self, const closed_sessions_t *sessions);
+
 /* Returns false if visit has stopped the iteration. */
 bool db_sessions_each (const db_sessions_t *self, branch_visit_fn *visit, void *arg);
 

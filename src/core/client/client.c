@@ -18,6 +18,7 @@
 #include "core/client/protocols/kv.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/report.h"
+#include "core/client/protocols/sharing.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
@@ -432,6 +433,9 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
     case OP_OUTCOME:
         queries_begin (self->queries, event);
         break;
+    case OP_SHARE_OUTCOME:
+        sharing_begin (self, event);
+        break;
     case OP_FORGET:
         operations_forget (self, event);
         break;
@@ -577,6 +581,13 @@ uint64_t client_token (const client_t *self, uint64_t handle, const char *rm)
     client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     return branch ? branch->ref.token : 0;
+}
+
+branch_ref_t client_deciding_branch (const client_t *self, uint64_t handle)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    const client_branch_t *branch = tx ? sharing_deciding_branch (tx) : NULL;
+    return branch ? branch->ref : (branch_ref_t){};
 }
 
 client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, const char *rm)

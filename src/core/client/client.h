@@ -58,6 +58,10 @@ uint64_t client_statement_size (const client_t *self, const char *rm);
 /* Returns the token of a branch, or 0 if it has none yet. */
 uint64_t client_token (const client_t *self, uint64_t tx, const char *rm);
 
+/* After OP_SHARE_OUTCOME: returns the only branch that can commit in one phase.  Its token is 0 while that is
+ * not known. */
+branch_ref_t client_deciding_branch (const client_t *self, uint64_t tx);
+
 /* Returns the i-th resource manager of a snapshot, or NULL after the last one.  Valid until the next step. */
 const char *client_tx_snapshot_rm (const client_t *self, uint64_t tx, uint32_t i);
 

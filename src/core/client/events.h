@@ -22,6 +22,7 @@ typedef struct client_config {
     uint64_t seed;
     proof_key_t secret;               /* random, so that earlier tokens do not reveal the next one */
     uint64_t key;                     /* see SessionOpen */
+    uint64_t principal;               /* the digest of this key's role and name; 0: not known */
     char client[CLIENT_NAME_MAX + 1]; /* names this process to operators */
     uint32_t n_coordinators;          /* replicas of the coordinator; 0: the caller knows the only one */
     char coordinators[REPLICAS_MAX][ENDPOINT_MAX + 1];
@@ -100,9 +101,13 @@ typedef enum op {
      * from 1 in a list that the caller could not make.  Completes at once. */
     OP_SET_ROLLBACK_ONLY,
 
-    /* Asks the leader for the outcome of gtrid; see FLAG_TWO_PHASE.  Completes with an outcome of COMMIT, or
-     * with TXC_FORGOTTEN or TXC_PENDING. */
+    /* Asks the leader for the outcome of gtrid; see FLAG_TWO_PHASE and FLAG_GIVES_UP.  Completes with an
+     * outcome of COMMIT, or with TXC_FORGOTTEN or TXC_PENDING. */
     OP_OUTCOME,
+
+    /* Has the leader told of the deciding branch of tx, and of an outcome that gets no record.  Completes at
+     * once. */
+    OP_SHARE_OUTCOME,
 
     /* Releases the handle tx.  Its pending operations complete at once. */
     OP_FORGET,
@@ -250,6 +255,7 @@ typedef struct client_event {
     uint64_t operation;
     uint64_t tx; /* the handle from BEGIN or JOIN, never 0 */
     uint64_t route, connection;
+    uint64_t token; /* OUTCOME with FLAG_GIVES_UP: with rm, the deciding branch; 0: not known */
     const char *rm;
     struct statement_set *set;
     gtrid_t gtrid;
@@ -276,6 +282,9 @@ enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
 
 /* The flag of OUTCOME: the caller knows that no branch was committed in one phase. */
 enum { FLAG_TWO_PHASE = 256 };
+
+/* The other flag of OUTCOME: the leader rolls the transaction back unless it is decided. */
+enum { FLAG_GIVES_UP = 4096 };
 
 enum {
     FLAG_BATCH = 512,    /* BEGIN: the transaction may share its commit with others */

@@ -11,6 +11,7 @@
 #include "core/coordinator/handlers/replicated.h"
 #include "core/coordinator/handlers/reports.h"
 #include "core/coordinator/handlers/rollback.h"
+#include "core/coordinator/handlers/settle.h"
 #include "core/coordinator/handlers/sweep.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/protocols/kv_records.h"
@@ -18,6 +19,8 @@
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/three_phase.h"
 #include "core/coordinator/protocols/two_phase.h"
+#include "core/coordinator/relay.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/deadlock.h"
 #include "core/coordinator/tables/directory.h"
@@ -71,6 +74,32 @@ static void s_kv_request (leadership_t *self, const msg_t *message)
     kv_server_message (self->kv_server, message, state, self->context->space_low ? TXC_ENOSPACE : TXC_OK);
 }
 
+/* Returns the session of a request that only the process with that session sends, or else 0. */
+static uint64_t s_session_of_sender (const msg_t *message)
+{
+    switch (message->type) {
+    case MSG_DIRECTORY:
+        return message->directory.session;
+    case MSG_SESSION_KEEPALIVE:
+        return message->session_keepalive.session;
+    case MSG_COMMIT:
+    case MSG_ROLLBACK:
+    case MSG_OUTCOME_NOTICE:
+        return message->gtrid.session;
+    default:
+        return 0;
+    }
+}
+
+static void s_note_owner (leadership_t *self, const msg_t *message)
+{
+    uint64_t number = s_session_of_sender (message);
+    const state_session_t *session = number ? state_session (self->state, number) : NULL;
+    if (session && !session->closed)
+        abandoned_heard (self->abandoned, session, relay_has_route (message->route) ? 0 : message->route,
+                         message->sender != 0);
+}
+
 int dispatch_message (leadership_t *self, const msg_t *message)
 {
     if (sessions_is_of_other_principal (self->sessions, message)) {
@@ -78,6 +107,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         return TXC_EPERM;
     }
 
+    s_note_owner (self, message);
     switch (message->type) {
     case MSG_SESSION_OPEN:
         sessions_open (self->sessions, message);
@@ -104,7 +134,14 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         callees_join (self, message);
         return TXC_OK;
     case MSG_OUTCOME_QUERY:
+        settle_request (self, message);
         inquiry_from_client (self, message);
+        return TXC_OK;
+    case MSG_OUTCOME_NOTICE:
+        settle_notice (self, message);
+        return TXC_OK;
+    case MSG_FENCED:
+        settle_fenced (self, message);
         return TXC_OK;
     case MSG_KV_CHANGE:
     case MSG_KV_READ:

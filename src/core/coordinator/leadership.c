@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/deadlock.h"
@@ -13,6 +14,7 @@
 #include "core/coordinator/tables/read_index.h"
 #include "core/coordinator/tables/sessions.h"
 #include "core/coordinator/tables/mixed_reports.h"
+#include "core/coordinator/tables/unrecorded.h"
 
 leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct snapshots *snapshots,
                               const leadership_hooks_t *hooks)
@@ -42,6 +44,8 @@ leadership_t *leadership_new (replica_context_t *context, struct agents *agents,
     self->deadlock = deadlock_new (context, agents);
     self->read_index = read_index_new (context);
     self->mixed_reports = mixed_reports_new();
+    self->abandoned = abandoned_new (context, agents);
+    self->unrecorded = unrecorded_new();
     return self;
 }
 
@@ -52,6 +56,8 @@ void leadership_destroy (leadership_t **self_p)
     if (!self)
         return;
 
+    unrecorded_destroy (&self->unrecorded);
+    abandoned_destroy (&self->abandoned);
     mixed_reports_destroy (&self->mixed_reports);
     read_index_destroy (&self->read_index);
     deadlock_destroy (&self->deadlock);

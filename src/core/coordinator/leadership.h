@@ -33,6 +33,8 @@ typedef struct leadership {
     struct deadlock *deadlock;
     struct read_index *read_index;
     struct mixed_reports *mixed_reports;
+    struct abandoned *abandoned;
+    struct unrecorded *unrecorded;
 } leadership_t;
 
 /* Lower layers call these functions of higher layers.  They get them as pointers, so that no include forms a

@@ -70,11 +70,16 @@ bool relay_unwrap (const msg_t *forwarded, msg_t *request)
     return true;
 }
 
+bool relay_has_route (uint64_t route)
+{
+    return route >> (NAME_BITS + REPLICA_BITS) == 1;
+}
+
 void relay_wrap_answers (update_t *update)
 {
     for (uint32_t i = 0; i < update->n_messages; i++) {
         msg_t *message = &update->messages[i];
-        if (message->route >> (NAME_BITS + REPLICA_BITS) != 1)
+        if (!relay_has_route (message->route))
             continue;
 
         message->relay = (relay_t){.step = RELAY_RETURNING, .route = message->route & NAME_MASK};

@@ -15,8 +15,10 @@
 #include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
 #include "core/coordinator/handlers/replicated.h"
+#include "core/coordinator/handlers/settle.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/leadership.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/barriers.h"
 #include "core/coordinator/tables/databases.h"
@@ -380,6 +382,7 @@ static bool s_needs_answer (msg_type_t type)
     case MSG_REPLICATION_REPLY:
     case MSG_PHASE2_DONE:
     case MSG_ENLISTED_DONE:
+    case MSG_OUTCOME_NOTICE:
     case MSG_LOCK_WAITS:
     case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDED:
@@ -463,6 +466,7 @@ static void s_tick (replica_t *self)
     for (gtx_t *gtx; (gtx = gtx_table_take_due (self->leadership->table)) != NULL;)
         votes_timer (self->leadership, gtx);
     replicated_tick (self->leadership);
+    abandoned_tick (self->leadership->abandoned);
 
     if (sessions_next_ms (self->leadership->sessions) <= self->context.now_ms)
         sessions_tick (self->leadership->sessions);
@@ -543,6 +547,10 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         if (self->leadership)
             sessions_announce_directory (self->leadership->sessions);
         break;
+    case EVENT_CONNECTIONS:
+        if (self->leadership)
+            settle_disconnected (self->leadership, event->is_closed, event->net);
+        break;
     case EVENT_CHECKPOINTED:
         paxos_checkpointed (self->context.paxos, event->slot);
         break;
@@ -606,6 +614,7 @@ uint64_t replica_next_ms (const replica_t *self)
 
     next = earlier_ms (next, gtx_table_next_ms (self->leadership->table));
     next = earlier_ms (next, barriers_next_ms (self->leadership->barriers));
+    next = earlier_ms (next, abandoned_next_ms (self->leadership->abandoned));
     next = earlier_ms (next, directory_next_ms (self->leadership->directory));
     next = earlier_ms (next, sessions_next_ms (self->leadership->sessions));
     next = earlier_ms (next, kv_server_next_ms (self->leadership->kv_server));

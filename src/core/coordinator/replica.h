@@ -59,6 +59,10 @@ typedef enum event_type {
      * answers for `keyring`. */
     EVENT_KEYRING,
 
+    /* The leader asks `is_closed`, with `net`, about the connections of its sessions.  The shell sends this
+     * several times a second. */
+    EVENT_CONNECTIONS,
+
     /* Lets the lock `text` pass on.  TXC_ENOTA: the lock waits for no transaction.  TXC_EINVAL: the name is
      * not valid. */
     EVENT_LOCK_BREAK,
@@ -106,6 +110,8 @@ typedef struct event {
     uint32_t n_branches;
     key_grants_fn *grants;
     const void *keyring;
+    connection_closed_fn *is_closed;
+    void *net;
 } event_t;
 
 replica_t *replica_new (const replica_config_t *config);

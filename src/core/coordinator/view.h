@@ -97,6 +97,9 @@ typedef void key_holder_visit_fn (void *arg, const key_holder_view_t *view);
 /* True if the keyring lets the key with this digest serve the resource manager. */
 typedef bool key_grants_fn (const void *keyring, uint64_t key, const char *rm);
 
+/* True if the peer has closed the connection with this route.  has_key: the connection needed a key. */
+typedef bool connection_closed_fn (void *net, uint64_t route, bool has_key);
+
 /* The leader's view of the database of a resource manager. */
 typedef struct rm_view {
     uint8_t rm_state; /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */

@@ -19,7 +19,7 @@
     X (DIRECTORY_REPLY, 7, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (COMMIT, 8, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
     X (ROLLBACK, 9, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_PART) \
-    X (OUTCOME_QUERY, 10, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
+    X (OUTCOME_QUERY, 10, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (OUTCOME, 11, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (EXEC, 12, PROCESS_CLIENT, PROCESS_AGENT, GRANTED_RM) \
     X (EXEC_REPLY, 13, PROCESS_AGENT, PROCESS_CLIENT, OWN_RM) \
@@ -82,7 +82,11 @@
     X (JOIN, 71, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (JOIN_REPLY, 72, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (REPLICATION_QUERY, 79, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
-    X (REPLICATION_REPLY, 80, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM)
+    X (REPLICATION_REPLY, 80, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM) \
+    X (ABANDONED, 81, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
+    X (OUTCOME_NOTICE, 82, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
+    X (FENCE, 83, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
+    X (FENCED, 84, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -112,13 +116,13 @@
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
     "KV_RENEWED", "SWEEP", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "PRINCIPAL_REPLY", "AGENT_KEYS", \
-    "JOIN_REPLY", "REPLICATION_QUERY"
+    "JOIN_REPLY", "REPLICATION_QUERY", "ABANDONED", "FENCE"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
     "EXEC_REPLY", "BRANCH_ENDED", "AGENT_HELLO", "VOTE", "PHASE2_DONE", "INQUIRY", "ADMIN_REPLY", \
     "SWEEP_REQUEST", "TERMINATE", "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", \
-    "LOCK_WAITS", "PRINCIPAL_QUERY", "REPLICATION_REPLY"
+    "LOCK_WAITS", "PRINCIPAL_QUERY", "REPLICATION_REPLY", "FENCED"
 
 typedef struct member {
     uint32_t id;
@@ -445,6 +449,9 @@ typedef struct msg_outcome_query {
     uint64_t query;
     /* the client knows that the transaction has more than one branch */
     bool multi_branch;
+    bool settles;
+    uint64_t key;
+    uint64_t principal;
 } msg_outcome_query_t;
 
 /* OUTCOME, DECISION */
@@ -524,9 +531,11 @@ typedef struct msg_branch_commit {
     /* BranchCommit: nobody was asked to commit the branch before, not even its database */
     bool first;
     uint32_t count;
+    /* the agent has made this request of a Fence, so an open branch is rolled back */
+    bool is_fence;
 } msg_branch_commit_t;
 
-/* BRANCH_ENDED */
+/* BRANCH_ENDED, FENCED */
 typedef struct msg_branch_ended {
     /* 5 (TXC_PENDING) answers BranchRollback: the branch may be prepared, so the leader must end it */
     int32_t code;
@@ -931,6 +940,12 @@ typedef struct msg_replication_reply {
     bool is_partial;
 } msg_replication_reply_t;
 
+/* OUTCOME_NOTICE */
+typedef struct msg_outcome_notice {
+    /* 0 committed, 1 rolled back, 5 pending */
+    int32_t code;
+} msg_outcome_notice_t;
+
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
     msg_session_open_t session_open; \
@@ -978,6 +993,7 @@ typedef struct msg_replication_reply {
     msg_join_t join; \
     msg_join_reply_t join_reply; \
     msg_replication_query_t replication_query; \
-    msg_replication_reply_t replication_reply;
+    msg_replication_reply_t replication_reply; \
+    msg_outcome_notice_t outcome_notice;
 
 #endif

@@ -169,6 +169,26 @@ int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
  * is not `recorded`. */
 int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t wait_ms);
 
+/* --- settling: for a binding whose transactions must outlive the process that has the library ---
+ *
+ * A commit in one phase leaves no record.  Only the marker of its deciding branch tells the outcome. */
+
+/* Lets other processes learn the outcome of a transaction that is not `recorded`.  Call it before the first
+ * work.  It costs two messages to the leader, for which nobody waits.  TXC_OK; TXC_EPROTO: tx is not open. */
+int txc_tx_share_outcome (txc_tx_t *tx);
+
+/* After txc_tx_share_outcome: returns a name for the only branch that can commit in one phase, or NULL.  The
+ * name is known after a statement at an agent, or with a step of TXC_PHASE_ONE_PHASE.  The transaction owns
+ * the text.  Only the thread that uses tx may call this. */
+const char *txc_tx_deciding_branch (txc_tx_t *tx);
+
+/* Rolls a transaction of another process back unless it is decided, and returns its outcome as
+ * txc_client_outcome does.  If the client's key has another name than that process's, it only asks.  branch
+ * is the text of txc_tx_deciding_branch, or NULL.  is_two_phase makes the promise of
+ * txc_client_two_phase_outcome.  Any thread may call this. */
+int txc_client_settle (txc_client_t *client, const char *gtrid, const char *branch, int is_two_phase,
+                       uint32_t wait_ms);
+
 /* --- offers: for a binding whose calls of the library cross a network ---
  *
  * With an offer, a binding begins and prepares a branch without a call in between.  It need not know yet

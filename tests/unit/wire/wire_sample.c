@@ -377,6 +377,14 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
     case MSG_OUTCOME_QUERY:
         m->outcome_query.query = s_u64();
         m->outcome_query.multi_branch = s_bool();
+        m->outcome_query.settles = s_bool();
+        m->outcome_query.key = s_u64();
+        m->outcome_query.principal = s_u64();
+        s_branch (m);
+        break;
+    case MSG_OUTCOME_NOTICE:
+        m->outcome_notice.code = s_i32();
+        s_branch (m);
         break;
     default: /* OUTCOME, DECISION */
         wire_sample_epoch (&m->epoch);
@@ -434,7 +442,11 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->branch_commit.count = s_u32();
         m->branch_commit.first = s_bool();
         break;
+    case MSG_FENCE:
+        wire_sample_epoch (&m->epoch);
+        break;
     case MSG_BRANCH_ENDED:
+    case MSG_FENCED:
         wire_sample_epoch (&m->epoch);
         m->branch_ended.code = s_i32();
         m->branch_ended.unmarked = s_bool();
@@ -707,6 +719,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_ROLLBACK:
     case MSG_ROLLBACK_NOTICE:
     case MSG_OUTCOME_QUERY:
+    case MSG_OUTCOME_NOTICE:
     case MSG_OUTCOME:
     case MSG_DECISION:
         s_fill_end (self, type);
@@ -716,7 +729,13 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
     case MSG_BRANCH_ENDED:
+    case MSG_FENCE:
+    case MSG_FENCED:
         s_fill_branch (self, type);
+        break;
+    case MSG_ABANDONED:
+        wire_sample_epoch (&m->epoch);
+        m->body = s_body();
         break;
     case MSG_AGENT_HELLO:
         s_fill_hello (self);

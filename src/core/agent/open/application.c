@@ -47,7 +47,10 @@ static void s_commit_one_phase (open_t *self, branch_t *branch, const msg_t *req
      * committed. */
     branch->client_request->branch_commit.first = false;
 
-    if (branch_refuses_commit (branch, request->branch_commit.count, &error))
+    if (request->branch_commit.is_fence)
+        branch_give_up_because (self, branch, TXC_ECONN,
+                                "its program has lost the process that began it, and has given it up");
+    else if (branch_refuses_commit (branch, request->branch_commit.count, &error))
         branch_give_up (self, branch, &error);
     else if (!context_serves (self->context, branch->id.rm))
         branch_give_up_because (self, branch, TXC_ERMFAIL,

@@ -100,6 +100,9 @@ void open_abandon (open_t *self, uint8_t rm, bool keeps_votes);
 void open_list_sessions (const open_t *self, buffer_t *numbers);
 void open_closed (open_t *self, const closed_sessions_t *closed);
 
+/* Asks the leader now about the branches of these sessions that may hold locks. */
+void open_inquire_about (open_t *self, const closed_sessions_t *sessions);
+
 /* --- queries --- */
 
 /* Returns the token of the branch that this agent has begun for id's transaction, or 0. */

@@ -102,9 +102,20 @@ void open_closed (open_t *self, const closed_sessions_t *closed)
         if (!closed_sessions_have (closed, &branch->id.gtrid))
             continue;
         if (branch_is_taking_work (branch))
-            branch_give_up_because (self, branch, TXC_ESESSION,
-                                    "the application's session was closed before it committed");
+            branch_give_up_because (
+                self, branch, TXC_ESESSION,
+                "the application's session was closed, or lost its connection, before it committed");
         else if (branch->state == READ_ONLY)
+            s_inquire (self, branch);
+    }
+}
+
+void open_inquire_about (open_t *self, const closed_sessions_t *sessions)
+{
+    LIST_EACH (&self->open, link) {
+        branch_t *branch = CONTAINER (link, branch_t, link);
+        bool has_locks = branch->state == ACTIVE || branch->state == EXECUTING || branch->state == READ_ONLY;
+        if (has_locks && branch_is_intact (branch) && closed_sessions_have (sessions, &branch->id.gtrid))
             s_inquire (self, branch);
     }
 }

@@ -12,6 +12,7 @@
 #include "core/client/protocols/lists.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/report.h"
+#include "core/client/protocols/sharing.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
@@ -111,6 +112,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
     if (tx->code == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
 
+    sharing_end (self, tx);
     client_tx_move (tx, s_state_of (tx));
     tx->wait_ms = earlier_ms (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
 
@@ -628,6 +630,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     lists_advance (self, tx);
     callee_review_loss (self, tx);
     enlisted_wake (self, tx);
+    sharing_advance (self, tx);
 
     int code = s_conclusion (tx);
     if (code == TXC_PENDING)

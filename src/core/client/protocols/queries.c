@@ -2,6 +2,7 @@
 #include "core/client/protocols/queries.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -21,6 +22,9 @@ typedef struct query {
     retry_t retry;
     int code;          /* the latest answer */
     bool is_two_phase; /* the caller has said so */
+    bool settles;
+    char rm[RM_NAME_MAX + 1]; /* of the deciding branch, or "" */
+    uint64_t token;
 } query_t;
 
 /* So many outcomes are kept for txc_client_outcome after their handles were released. */
@@ -104,11 +108,17 @@ void queries_receive (queries_t *self, const msg_t *message)
         if (!gtrid_equal (&query->gtrid, &message->gtrid))
             continue;
 
+        /* An answer to an earlier query, or to one that only asks, has not looked for a commit in one phase.
+         */
+        if (code == TXC_UNKNOWN && query->settles && message->outcome.query &&
+            message->outcome.query != query->query)
+            continue;
+
         /* "Pending" was true when it was sent.  A caller who has asked since then needs a newer answer. */
         if (code != TXC_PENDING || message->outcome.query >= query->query)
             query->code = code;
 
-        if (code == TXC_PENDING || code == TXC_EOVERLOAD || code == TXC_ENOSPACE)
+        if (code == TXC_PENDING || code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE)
             continue; /* repeated until the caller has waited long enough */
         s_complete (self, query, code, message->error);
     }
@@ -139,6 +149,14 @@ static void s_ask (queries_t *self, query_t *query)
     /* If no branch can have committed in one phase, a missing record proves a rollback. */
     bool has_two_phases = tx && tx->n_branches >= 2 && !client_tx_writer (tx);
     message->outcome_query.multi_branch = has_two_phases || query->is_two_phase;
+    if (!query->settles)
+        return;
+
+    message->outcome_query.settles = true;
+    message->outcome_query.key = self->context->config.key;
+    message->outcome_query.principal = self->context->config.principal;
+    message->token = query->token;
+    memcpy (message->rm, query->rm, sizeof message->rm);
 }
 
 void queries_begin (queries_t *self, const client_event_t *event)
@@ -179,6 +197,10 @@ void queries_begin (queries_t *self, const client_event_t *event)
     query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
     query->code = TXC_UNKNOWN;
     query->is_two_phase = (event->flags & FLAG_TWO_PHASE) != 0;
+    query->settles = (event->flags & FLAG_GIVES_UP) != 0;
+    query->token = event->token;
+    if (event->token)
+        copy_text (query->rm, sizeof query->rm, event->rm);
 
     list_append (&self->queries, &query->link);
     s_ask (self, query);

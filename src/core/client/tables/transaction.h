@@ -252,6 +252,8 @@ typedef struct client_tx {
     uint8_t request;             /* client_request_t: the kind of that operation */
     bool was_told_committed;     /* an answer has said so before the transaction had ended */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
+    bool shares_outcome;         /* see OP_SHARE_OUTCOME */
+    bool has_shared_branch;      /* the leader was told of the deciding branch */
     bool released;               /* the application has released its handle */
     /* The request to the leader */
     bool by_leader; /* ROLLING_BACK: the rollback goes through the log */

@@ -133,9 +133,11 @@ static bool s_answer_repeated (leadership_t *self, const msg_t *message)
 
     /* The Abort record has no reason.  Without one, the program could not know that another try is safe. */
     errinfo_t reason;
-    error_set (&reason, TXC_EBRANCH,
-               "the transaction was rolled back before this request: by a former leader, by an operator, or "
-               "because its time-out, or the limit of its key (timeout= in the keyring), has passed");
+    error_set (
+        &reason, TXC_EBRANCH,
+        "the transaction was rolled back before this request: by a former leader, by an operator, after "
+        "a lost connection, or because its time-out, or the limit of its key (timeout= in the keyring), "
+        "has passed");
     if (decision.commit || !s_roll_back_again (self, message, &reason))
         replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
     return true;

@@ -8,6 +8,7 @@
 #include "core/protocol/numbers.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/votes.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/cluster_version.h"
 #include "core/coordinator/tables/databases.h"
@@ -35,7 +36,8 @@ static void s_welcome (leadership_t *self, const char *name, uint64_t route, con
 
 /* Adds to the answer which of these sessions are closed, or will be closed as soon as a last resource has
  * answered. A session of an earlier leadership that the log does not know was lost with a restored log, so it
- * counts as closed. */
+ * counts as closed.  So does a disconnected one, because the agent then ends only branches that have not
+ * voted. */
 static void s_tell_closed (leadership_t *self, const blob_t *sessions)
 {
     size_t count = numbers_count (sessions), n = 0;
@@ -46,7 +48,8 @@ static void s_tell_closed (leadership_t *self, const blob_t *sessions)
         session_state_t state = state_of_session (self->state, number);
         bool is_lost = state == SESSION_NEVER && number < state_first_session_of_leadership (self->state);
         bool is_closing = session && sessions_lease_state (self->sessions, session) == LEASE_AWAITS_LAST;
-        if (state == SESSION_CLOSED || is_lost || is_closing)
+        if (state == SESSION_CLOSED || is_lost || is_closing ||
+            abandoned_is_disconnected (self->abandoned, number))
             closed[n++] = number;
     }
 

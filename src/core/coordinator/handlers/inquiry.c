@@ -5,12 +5,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/coordinator/handlers/settle.h"
 #include "core/coordinator/protocols/heuristic.h"
 #include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
 #include "core/coordinator/tables/sessions.h"
@@ -184,10 +186,21 @@ static void s_limit_voting (leadership_t *self, const msg_t *query, gtx_t *gtx)
         gtx->deadline_ms = self->context->now_ms;
 }
 
-/* Nobody has asked for the commit yet.  If the transaction's time-out has passed, it is aborted now. */
+/* True if the branch has voted, and its application has lost its connection.  An open branch may be
+ * committing in one phase, so an Abort would not prove its rollback.  Its agent ends it as for a closed
+ * session. */
+static bool s_is_abandoned (const leadership_t *self, const msg_t *query)
+{
+    bool has_voted = query->inquiry.age_ms > 0 && !query->inquiry.only;
+    return has_voted && abandoned_is_disconnected (self->abandoned, query->gtrid.session);
+}
+
+/* Nobody has asked for the commit yet.  If the transaction's time-out has passed, or it is abandoned, it is
+ * aborted now. */
 static void s_answer_open (leadership_t *self, const msg_t *query, evidence_t evidence)
 {
-    if (!s_is_overdue (self, query)) {
+    bool is_abandoned = s_is_abandoned (self, query);
+    if (!is_abandoned && !s_is_overdue (self, query)) {
         s_reply (self, query, MSG_INQUIRY_PENDING)->inquiry_pending =
             (msg_inquiry_pending_t){.code = TXC_PENDING, .is_open = true};
         return;
@@ -200,6 +213,9 @@ static void s_answer_open (leadership_t *self, const msg_t *query, evidence_t ev
         s_tell_pending (self, query, TXC_PENDING);
         return;
     }
+
+    if (is_abandoned) /* The agents of the other branches must ask again when the record is applied. */
+        abandoned_announce (self->abandoned, query->gtrid.session);
 
     branch_ref_t branch = {.token = query->token};
     copy_text (branch.rm, sizeof branch.rm, query->rm);
@@ -365,6 +381,7 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
         code = gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
     else
         code = s_unrecorded (self, message);
+    code = settle_answer (self, message, code);
 
     /* The reason can name entries and quote a database: only the transaction's own client gets it. */
     const state_session_t *session = state_session (self->state, message->gtrid.session);

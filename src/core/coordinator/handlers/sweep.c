@@ -259,8 +259,8 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
     }
 }
 
-/* The marker of a one-phase commit answers the library after a lost reply.  So it stays until the session's
- * low-water mark has passed it, or until the session is closed. */
+/* The marker of a one-phase commit tells its outcome after a lost reply, so it stays while anybody may ask.
+ */
 static void s_list_one_phase (s_sweep_t *sweep)
 {
     const blob_t *body = sweep->request->body;
@@ -268,11 +268,10 @@ static void s_list_one_phase (s_sweep_t *sweep)
         marker_t marker = markers_at (body, i);
         if (marker.kind != MARKER_ONE_PHASE)
             continue;
-        const state_session_t *session = state_session (sweep->leadership->state, marker.session);
 
         /* In the answer, such an entry is a bound: the agent may delete the session's one-phase markers below
          * n. */
-        marker.n = session && !session->closed ? session->low : UINT64_MAX;
+        marker.n = sessions_markers_kept_from (sweep->leadership->sessions, marker.session);
         s_add (sweep, marker, MARKER_ONE_PHASE);
     }
 }

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
@@ -34,8 +35,9 @@ msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, con
     const state_session_t *session = state_session (self->state, gtrid->session);
     msg_t *message =
         s_order (self, commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK, route, gtrid, rm, token);
-    message->phase2.session_closed =
-        !session || session->closed || sessions_lease_state (self->sessions, session) != LEASE_RUNNING;
+    message->phase2.session_closed = !session || session->closed ||
+                                     sessions_lease_state (self->sessions, session) != LEASE_RUNNING ||
+                                     abandoned_is_disconnected (self->abandoned, gtrid->session);
     message->phase2.hurry = snapshots_hurries (self->snapshots, self->context->now_ms);
     return message;
 }

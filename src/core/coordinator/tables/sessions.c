@@ -18,7 +18,8 @@ enum {
     GREEDY_MS = 1000,
     /* The leader looks for ended transactions when the mark has passed an eighth of the session's
        transactions. */
-    PRUNE_PART = 8
+    PRUNE_PART = 8,
+    MARKERS_KEPT_MS = 60000 /* see sessions_keep_markers */
 };
 
 /* A session that was proposed, but is not open yet. */
@@ -49,6 +50,7 @@ typedef struct lease {
     uint64_t proposed_low;            /* of the last proposed LowWater record */
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
+    uint64_t markers_until_ms;        /* see sessions_keep_markers; 0: they end with the session */
     time_outs_t time_outs;
     key_holder_t holder;
 } lease_t;
@@ -310,6 +312,7 @@ bool sessions_is_of_other_principal (const sessions_t *self, const msg_t *messag
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
+    case MSG_OUTCOME_NOTICE:
     case MSG_ENLISTED_DONE:
     case MSG_SNAPSHOT_OPEN:
     case MSG_SNAPSHOT_CLOSE:
@@ -457,6 +460,23 @@ void sessions_keepalive (sessions_t *self, const msg_t *message)
     reply->session_alive.sent_ms = grants_agent_lease ? message->session_keepalive.sent_ms : 0;
 }
 
+static bool s_keeps_markers (const sessions_t *self, const state_session_t *session)
+{
+    return !session->closed || self->context->now_ms < s_lease (self, session)->markers_until_ms;
+}
+
+void sessions_keep_markers (sessions_t *self, const state_session_t *session)
+{
+    if (s_keeps_markers (self, session))
+        s_lease (self, session)->markers_until_ms = self->context->now_ms + MARKERS_KEPT_MS;
+}
+
+uint64_t sessions_markers_kept_from (const sessions_t *self, uint64_t number)
+{
+    const state_session_t *session = state_session (self->state, number);
+    return session && s_keeps_markers (self, session) ? session->low : UINT64_MAX;
+}
+
 void sessions_each_key_holder (const sessions_t *self, key_holder_visit_fn *visit, void *arg)
 {
     HASH_EACH (&self->state->sessions, const state_session_t, session) {
@@ -535,7 +555,8 @@ void sessions_close (sessions_t *self, const msg_t *message)
         return;
     }
 
-    /* A client that closes its session sends no more statements. */
+    /* A client that closes its session sends no more statements, and has told its outcomes. */
+    s_lease (self, session)->markers_until_ms = 0;
     s_lease (self, session)->holder = (key_holder_t){0};
     s_lease (self, session)->route = message->route;
     s_close (self, session);
@@ -553,6 +574,8 @@ static void s_expire (sessions_t *self, const state_session_t *session)
     const char *lock = kv_lock_of (self->state->kv, session->number);
     if (lock && self->context->config.lock_lost)
         self->context->config.lock_lost (lock, session->number, s_lease (self, session)->client);
+    if (s_lease (self, session)->markers_until_ms)
+        sessions_keep_markers (self, session);
     s_close (self, session);
 }
 

@@ -62,6 +62,14 @@ void sessions_keepalive (sessions_t *self, const msg_t *message);
  * short, but not below transaction/timeout. */
 bool sessions_is_overdue (const sessions_t *self, const gtrid_t *gtrid, uint64_t age_ms);
 
+/* Keeps the markers of the session's one-phase commits for a while after its lease has ended, because other
+ * processes may ask for these outcomes.  Does nothing if a sweep may have deleted them already. */
+void sessions_keep_markers (sessions_t *self, const state_session_t *session);
+
+/* Returns the lowest n whose one-phase marker must stay, or UINT64_MAX.  No leader of this log has ever let a
+ * sweep delete a marker from there on. */
+uint64_t sessions_markers_kept_from (const sessions_t *self, uint64_t session);
+
 /* See replica_each_key_holder. */
 void sessions_each_key_holder (const sessions_t *self, key_holder_visit_fn *visit, void *arg);
 

@@ -26,15 +26,16 @@ KEYS = {"mallory": ("client", "mem_a"), "nobody": ("client", None), "anna": ("op
 # database.
 RULES = [
     ("admin", {role for role, _ in KEYS.values()}, ""),  # test_only_operators_give_commands has the rule for its body.
-    ("session_open outcome_query", CLIENTS, ""),
+    ("session_open", CLIENTS, ""),
     ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS,
      "session"),
     ("commit enlisted_done mixed_report snapshot_open snapshot_close exec branch_rollback branch_commit", CLIENTS,
      "session database"),
-    ("join", CLIENTS, "database"),
+    ("outcome_notice", CLIENTS, "session database"),
+    ("join outcome_query", CLIENTS, "database"),
     ("agent_hello", {"agent"}, "name database"),
     ("principal_query", {"agent"}, ""),
-    ("vote phase2_done inquiry sweep_request lock_waits exec_reply replication_reply", {"agent"}, "database"),
+    ("vote phase2_done inquiry sweep_request lock_waits exec_reply replication_reply fenced", {"agent"}, "database"),
     ("participant_state pre_decided branch_ended", {"agent", "replica"}, "database"),
     # An agent names the branch of the one it asks.
     ("terminate pre_decide decided", {"agent", "replica"}, "database_at_leader"),
@@ -42,7 +43,7 @@ RULES = [
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed snapshot_ready
         snapshot_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending
-        ended sweep deadlock agent_keys replication_query""", {"replica"}, ""),
+        ended sweep deadlock agent_keys replication_query abandoned fence""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")
