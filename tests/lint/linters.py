@@ -5,6 +5,7 @@ Each function takes the top of the checkout, the files, and an empty directory. 
 lines.  Some tools also read the files that the given ones use, and their findings there are dropped.
 """
 import concurrent.futures
+import json
 import os
 import re
 import subprocess
@@ -14,6 +15,7 @@ from pathlib import Path
 import ecosystem
 import golang
 import jvm
+import nodejs
 from paths import TOP
 from processes import Failure
 from programs import NICE
@@ -202,16 +204,38 @@ def eslint(top, files, scratch):
                      "--format=unix", *files, cwd=scratch, env={"NODE_PATH": "/usr/share/nodejs"})
 
 
+# --- TypeScript
+
+def oxlint(top, files, scratch):
+    return _findings(nodejs.tool("oxlint"), "--deny-warnings", "--format=unix", *files, cwd=scratch)
+
+
+def tsc(top, files, scratch):
+    """A file without a tsconfig.json is checked with the options of txcoord's package, as a program that uses it."""
+    findings = []
+    for number, (directory, group) in enumerate(_grouped(files, lambda file: file.parent)):
+        project = _project_of(group[0], top, "tsconfig.json")
+        if not project:
+            project = nodejs.project(scratch / str(number), *directory.glob("*.ts"))
+            (project / "tsconfig.json").write_text(json.dumps(
+                {"extends": str(nodejs.PACKAGE / "tsconfig.json"), "include": ["*.ts"],
+                 "compilerOptions": {"rootDir": ".", "declaration": False}}), "utf-8")
+        found = _findings(nodejs.tool("tsc"), "--noEmit", "--typeRoots", nodejs.libraries() / "@types", cwd=project)
+        findings += _without_others(found, group, r"([^(]+\.ts)\(\d+,\d+\)")
+    return findings
+
+
 # --- the files of each tool
 
 _SUFFIXES = {".c": "C", ".h": "C", ".cpp": "C++", ".cc": "C++", ".hpp": "C++", ".py": "Python", ".go": "Go",
              ".java": "Java", ".sh": "shell", ".bash": "shell", ".js": "JavaScript", ".mjs": "JavaScript",
-             ".cjs": "JavaScript"}
+             ".cjs": "JavaScript", ".ts": "TypeScript"}
 _INTERPRETERS = {r"python[\d.]*": "Python", r"(ba|da)?sh": "shell", r"node": "JavaScript"}
 
 # The compilers of C, C++, Go and Java check the types of these languages.
 TOOLS = {cppcheck: ("C", "C++"), flake8: ("Python",), mypy: ("Python",), gofmt: ("Go",), go_vet: ("Go",),
-         javac: ("Java",), shellcheck: ("shell",), eslint: ("JavaScript",)}
+         javac: ("Java",), shellcheck: ("shell",), eslint: ("JavaScript",), oxlint: ("TypeScript",),
+         tsc: ("TypeScript",)}
 
 
 def _language_of(file):

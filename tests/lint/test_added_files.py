@@ -74,6 +74,8 @@ FAULTS = [
     (linters.shellcheck, "contrib/NAME", "#!/bin/bash\nls $1\n", "SC2086"),
     (linters.eslint, "src/NAME.js", "document.title = missing?.title ?? '';\n", "no-undef"),
     (linters.eslint, "doc/NAME.mjs", "let n = await Promise.resolve();\nn ||= missing;\n", "no-undef"),
+    (linters.oxlint, "tests/NAME.ts", "debugger;\n", "no-debugger"),
+    (linters.tsc, "tests/NAME.ts", 'import { run } from "txcoord";\nawait run(5);\n', "TS2345"),
 ]
 
 

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+// One txgate, and whether it lives.
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type Exchange, Link, type Request, Silence } from "./link.ts";
+import { type Answer, isError, type Round } from "./protocol.ts";
+import { unscoped } from "./scope.ts";
+
+const PATIENCE = 1000; // before a probe, and again for its answer
+const PROBE_TICKS = 10;
+const REQUEST_TIME = 15_000; // A request that waits for longer may be lost, and is repeated.
+const REPORT_DELAY = 20;
+const PRESENCE_TIME = 60_000; // after the last transaction
+
+/** Limits a request and its repetitions.  `until` is a time of performance.now(). */
+export interface Limit {
+  until: number;
+  signal?: AbortSignal | undefined;
+}
+
+export interface Report {
+  ran: object;
+  done: Round;
+}
+
+export function pathOf(id: string): string {
+  return `/v1/transactions/${encodeURIComponent(id)}`;
+}
+
+export class Gateway {
+  /** With this name, txgate knows which transactions to roll back when this process dies. */
+  static readonly program = randomUUID();
+
+  readonly url: string;
+  /** The time of the latest failure. */
+  failedAt = -Infinity;
+
+  readonly #link: Link;
+  readonly #exchanges = new Set<Exchange>();
+  readonly #transactions = new Set<() => void>(); // their handlers for the loss of the gateway
+  #probe: Promise<boolean> | undefined;
+  #usedAt = 0;
+  #isPresent = false;
+  #reports = new Map<string, Report>();
+  #reportTimer: NodeJS.Timeout | undefined;
+
+  constructor(url: string, key: string) {
+    this.url = url;
+    this.#link = new Link(url, key);
+  }
+
+  /** Sends a request once, and waits while the gateway lives. */
+  async send(request: Request, limit: Limit): Promise<Answer> {
+    const exchange = unscoped(() => this.#link.send(request));
+    const until = request.mayQueue ? limit.until : Math.min(limit.until, performance.now() + REQUEST_TIME);
+    const nextLook = () => Math.max(1, Math.min(PATIENCE, until - performance.now()));
+    const look = () => {
+      if (performance.now() >= until) return exchange.cancel("no answer has come in time");
+      void this.isAlive();
+      timer = setTimeout(look, nextLook());
+    };
+    let timer = setTimeout(look, nextLook());
+    const abort = () => exchange.cancel("the request was aborted");
+
+    this.#exchanges.add(exchange);
+    limit.signal?.addEventListener("abort", abort);
+    try {
+      return await exchange.answer;
+    } finally {
+      clearTimeout(timer);
+      this.#exchanges.delete(exchange);
+      limit.signal?.removeEventListener("abort", abort);
+    }
+  }
+
+  /** Probes the gateway.  If it is lost, all its requests and transactions learn that at once. */
+  isAlive(): Promise<boolean> {
+    return (this.#probe ??= unscoped(async () => {
+      // The probe counts ticks, so that a program that blocks its event loop does not blame the gateway.
+      const limit = new AbortController();
+      let ticks = 0;
+      const timer = setInterval(() => ++ticks === PROBE_TICKS && limit.abort(), PATIENCE / PROBE_TICKS);
+      const isAlive = await this.#link.probe(limit.signal);
+      clearInterval(timer);
+      this.#probe = undefined;
+
+      if (!isAlive) {
+        this.failedAt = performance.now();
+        for (const onLoss of this.#transactions) onLoss();
+        for (const exchange of this.#exchanges) exchange.cancel("the gateway does not answer");
+      }
+      return isAlive;
+    }));
+  }
+
+  // --- open transactions
+
+  attach(onLoss: () => void): void {
+    this.#transactions.add(onLoss);
+    if (!this.#isPresent) void unscoped(() => this.#stayPresent());
+  }
+
+  detach(onLoss: () => void): void {
+    this.#transactions.delete(onLoss);
+    this.#usedAt = performance.now();
+  }
+
+  /** Keeps a request waiting.  Its connection closes when this process dies, and txgate then frees the locks. */
+  async #stayPresent(): Promise<void> {
+    const request = { method: "PUT", path: `/v1/programs/${Gateway.program}`, body: {} };
+    const agent = this.#link.newAgent({ keepAlive: true });
+    this.#isPresent = true;
+
+    do {
+      const answer = await this.#link.send(request, agent, true).answer.catch(() => undefined);
+      if (answer && !isError(answer)) continue;
+      if (!answer && this.#transactions.size > 0) void this.isAlive();
+      await sleep(PATIENCE, undefined, { ref: false });
+    } while (this.#transactions.size > 0 || performance.now() < this.#usedAt + PRESENCE_TIME);
+
+    this.#isPresent = false;
+    agent.destroy();
+  }
+
+  // --- the replies to the last steps of commits, without which the agents would look into the databases
+
+  report(id: string, report: Report): void {
+    this.#reports.set(id, report);
+    this.#reportTimer ??= unscoped(() =>
+      setTimeout(() => {
+        this.#reportTimer = undefined;
+        for (const [unsent, body] of this.#takeReports()) {
+          const limit = { until: performance.now() + PATIENCE };
+          this.send({ method: "POST", path: `${pathOf(unsent)}/commit`, body }, limit).catch(() => {});
+        }
+      }, REPORT_DELAY),
+    );
+  }
+
+  /** Returns the member `reports` of a begin. */
+  reportsForBegin(): Record<string, Round> | undefined {
+    if (this.#reports.size === 0) return undefined;
+    clearTimeout(this.#reportTimer);
+    this.#reportTimer = undefined;
+    return Object.fromEntries(
+      this.#takeReports()
+        .entries()
+        .map(([id, { done }]) => [id, done]),
+    );
+  }
+
+  #takeReports(): Map<string, Report> {
+    const reports = this.#reports;
+    this.#reports = new Map();
+    return reports;
+  }
+}
+
+/** Returns a Silence as a value, and throws any other error. */
+export function asSilence(error: unknown): Silence {
+  if (error instanceof Silence) return error;
+  throw error;
+}
+
+/** Waits before repetition n, for a random time of at most a second.  Returns false if the limit is reached. */
+export async function pause(n: number, { until, signal }: Limit, chosen?: number): Promise<boolean> {
+  const least = Math.min(5 * 2 ** n, 500);
+  const [wanted, left] = [chosen ?? least * (1 + Math.random()), until - performance.now()];
+  await sleep(Math.max(0, Math.min(wanted, left)), undefined, { signal }).catch(() => {});
+  return wanted < left && !signal?.aborted;
+}

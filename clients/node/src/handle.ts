@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// The stand-in that a program gets in place of the connection of a branch.
+import { EventEmitter } from "node:events";
+
+import type { Lease } from "./share.ts";
+
+/** These events belong to the branch, which handles the loss of its connection itself. */
+const PRIVATE_EVENTS = new Set<string | symbol>(["error", "end", "newListener", "removeListener"]);
+
+const leases = new WeakMap<object, Lease>();
+
+export function leaseOf(connection: object): Lease | undefined {
+  return leases.get(connection);
+}
+
+/**
+ * Returns an object that looks like the connection, except for `members`.  Whatever the program sets on it, including
+ * listeners, ends with the lease.
+ */
+export function standIn<Connection extends EventEmitter>(connection: Connection, lease: Lease, members: object) {
+  const own = Object.assign(new EventEmitter(), members);
+  own.on("newListener", (event: string | symbol) => {
+    if (PRIVATE_EVENTS.has(event) || own.listenerCount(event) > 0) return;
+    const forward = (...values: unknown[]) => own.emit(event, ...values);
+    connection.on(event, forward);
+    lease.onEnd(() => connection.off(event, forward));
+  });
+
+  const handle = new Proxy(connection, {
+    get: (target, name) => Reflect.get(Object.hasOwn(own, name) ? own : target, name) as unknown,
+    set: (_, name, value) => Reflect.set(own, name, value),
+    deleteProperty: (_, name) => Reflect.deleteProperty(own, name),
+  });
+  leases.set(handle, lease);
+  return handle;
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// Recognises what the program wants to join.
+import { joinMysqlPool, type MysqlPool } from "./mysql.ts";
+import { joinKnex, joinSequelize, type KnexClient, type Sequelize } from "./orms.ts";
+import { joinPgPool, type PgPool } from "./pg.ts";
+
+interface PgModule {
+  Pool: new (...parameters: unknown[]) => object;
+}
+
+interface MysqlModule {
+  createPool(...parameters: unknown[]): object;
+}
+
+const names = new WeakMap<object, string>();
+
+function has<Kind>(value: unknown, ...members: (keyof Kind & string)[]): value is Kind {
+  return Object(value) === value && members.every((member) => member in (value as object));
+}
+
+/** A single connection stays with its owner for longer than a transaction, so it cannot be lent to one. */
+function refuseSingleConnection(): never {
+  throw new TypeError(
+    "txcoord: only pools can join: create a pool, or pass the instance of Sequelize or Knex to " +
+      "joining() in place of the driver",
+  );
+}
+
+function withMembers(module: object, members: object): object {
+  const descriptors = Object.entries(members).map(([name, value]: [string, unknown]) => [
+    name,
+    { value, enumerable: true },
+  ]);
+  return Object.create(module, Object.fromEntries(descriptors) as PropertyDescriptorMap) as object;
+}
+
+function joinPgModule(rm: string, module: PgModule): object {
+  class Pool extends module.Pool {
+    constructor(...parameters: unknown[]) {
+      super(...parameters);
+      joining(rm, this);
+    }
+  }
+  return withMembers(module, { Pool, Client: refuseSingleConnection, native: null, default: undefined });
+}
+
+function joinMysqlModule(rm: string, module: MysqlModule): object {
+  const refused = [
+    "createConnection",
+    "connect",
+    "createConnectionPromise",
+    "createPoolCluster",
+    "createPoolClusterPromise",
+    "createPoolPromise",
+  ].map((name) => [name, refuseSingleConnection]);
+  const createPool = (...parameters: unknown[]) => joining(rm, module.createPool(...parameters));
+  return withMembers(module, { ...Object.fromEntries(refused), createPool, default: undefined });
+}
+
+function joinOnce<Pool extends object>(rm: string, pool: Pool, join: (rm: string, pool: Pool) => void): void {
+  const earlier = names.get(pool);
+  if (earlier === undefined) join(rm, pool);
+  else if (earlier !== rm) throw new TypeError(`txcoord: this pool has already joined as ${JSON.stringify(earlier)}`);
+  names.set(pool, rm);
+}
+
+/**
+ * Makes the statements of `pool` run in the transaction of their asynchronous context, and returns `pool`.  Outside of
+ * a transaction, it works as before.  `rm` is txcoord's name for the database.
+ *
+ * `pool` is a pool of pg or mysql2, or an instance of Sequelize or Knex.  It can also be the module pg or mysql2.  The
+ * result is then a copy of that module whose pools join, for an option such as TypeORM's `driver`.
+ */
+export function joining<Pool extends object>(rm: string, pool: Pool): Pool {
+  if (typeof rm !== "string" || !rm) throw new TypeError("txcoord: joining() needs the name of a database first");
+  const value: unknown = pool;
+
+  if (has<MysqlModule>(value, "createPool")) return joinMysqlModule(rm, value) as Pool;
+  if (has<PgModule>(value, "Pool")) return joinPgModule(rm, value) as Pool;
+
+  if (has<PgPool>(value, "connect", "totalCount")) {
+    joinOnce(rm, value, joinPgPool);
+  } else if (has<MysqlPool>(value, "getConnection", "releaseConnection")) {
+    joinOnce(rm, has<{ pool: MysqlPool }>(value, "pool") ? value.pool : value, joinMysqlPool);
+  } else if (has<Sequelize>(value, "connectionManager", "getDialect")) {
+    joinOnce(rm, value, joinSequelize);
+  } else if (has<{ client: unknown }>(value, "client") && has<KnexClient>(value.client, "acquireConnection")) {
+    joinOnce(rm, value.client, joinKnex);
+  } else {
+    throw new TypeError(
+      "txcoord: joining() needs a pool of pg or mysql2, one of these modules, or an instance of " + "Sequelize or Knex",
+    );
+  }
+  return pool;
+}

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+// HTTP requests to one address of txgate.
+import { readFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
+import { isIPv4 } from "node:net";
+import { createSecureContext } from "node:tls";
+import { urlToHttpOptions } from "node:url";
+
+import { RolledBackError } from "./errors.ts";
+import { type Answer, textOf } from "./protocol.ts";
+
+const IDLE_TIME = 8_000; // txgate may close an idle connection after 10 s.
+
+/** A request has got no answer of txgate. */
+export class Silence extends Error {
+  /** False if the request has certainly not left this machine. */
+  readonly mayHaveArrived: boolean;
+
+  constructor(message: string, mayHaveArrived: boolean) {
+    super(message);
+    this.mayHaveArrived = mayHaveArrived;
+  }
+}
+
+export interface Request {
+  method: string;
+  path: string;
+  body?: object;
+  /** The number of the transaction's try, from which txgate computes the pause before the next one. */
+  attempt?: number;
+  /** A repetition would lose its turn in txgate's queue. */
+  mayQueue?: boolean;
+}
+
+export interface Exchange {
+  /** Fails with a Silence, or with a RolledBackError if the gateway's certificate is refused. */
+  answer: Promise<Answer>;
+  cancel(reason: string): void;
+}
+
+function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "[::1]" || (isIPv4(host) && host.startsWith("127."));
+}
+
+function trustedAuthorities(): https.AgentOptions {
+  const file = process.env.TXCOORD_CA;
+  if (!file) return {};
+
+  let ca;
+  try {
+    ca = readFileSync(file, "utf8");
+  } catch (cause) {
+    throw new TypeError(`txcoord: TXCOORD_CA: ${textOf(cause)}`, { cause });
+  }
+  if (!ca.includes("-----BEGIN CERTIFICATE-----")) {
+    throw new TypeError(`txcoord: TXCOORD_CA: ${JSON.stringify(file)} has no certificate in the format PEM`);
+  }
+  return { secureContext: createSecureContext({ ca }) };
+}
+
+function parse(status: number, text: string): Answer | undefined {
+  if (status === 204) return { status };
+  try {
+    const answer = JSON.parse(text) as Answer;
+    answer.status = status;
+    return status < 300 || answer.retry ? answer : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export class Link {
+  readonly #url: string;
+  readonly #target: http.RequestOptions;
+  readonly #prefix: string;
+  readonly #headers: string[];
+  readonly #module: typeof http | typeof https;
+  readonly #tls: https.AgentOptions;
+  readonly #agent: http.Agent;
+
+  /** Throws a TypeError if the key must not be sent to this URL. */
+  constructor(url: string, key: string) {
+    const parsed = URL.parse(url);
+    if (!parsed || !/^https?:$/.test(parsed.protocol)) {
+      throw new TypeError(`txcoord: the address ${JSON.stringify(url)} of txgate must begin with http:// or https://`);
+    }
+    const isPlain = parsed.protocol === "http:";
+    if (isPlain && !isLoopback(parsed.hostname) && process.env.TXCOORD_PLAIN_TEXT !== "1") {
+      throw new TypeError(
+        `txcoord: the key would cross the network to ${parsed.host} in plain text: use https://, ` +
+          "or set TXCOORD_PLAIN_TEXT=1",
+      );
+    }
+
+    const { hostname, port } = urlToHttpOptions(parsed);
+    this.#url = url;
+    this.#target = { hostname, port };
+    this.#prefix = parsed.pathname.replace(/\/$/, "");
+    this.#headers = ["Host", parsed.host, "Authorization", `Bearer ${key}`, "Content-Type", "application/json"];
+    this.#module = isPlain ? http : https;
+    this.#tls = isPlain ? {} : { ...trustedAuthorities(), rejectUnauthorized: true };
+    this.#agent = this.newAgent({ keepAlive: true, timeout: IDLE_TIME });
+  }
+
+  /** Returns a pool of connections apart from the usual one. */
+  newAgent(options: http.AgentOptions): http.Agent {
+    return new this.#module.Agent({ ...options, ...this.#tls });
+  }
+
+  /** Sends a request once.  A request in the background does not keep the process alive. */
+  send({ method, path, body, attempt }: Request, agent = this.#agent, isInBackground = false): Exchange {
+    const text = body ? JSON.stringify(body) : "";
+    const headers = [...this.#headers, "Content-Length", String(Buffer.byteLength(text))];
+    if (attempt) headers.push("Txcoord-Try", String(attempt));
+    const { promise, resolve, reject } = Promise.withResolvers<Answer>();
+    const request = this.#module.request({ ...this.#target, method, path: this.#prefix + path, headers, agent });
+
+    const fail = (error: NodeJS.ErrnoException) => {
+      if ((request.socket as { authorizationError?: unknown } | null)?.authorizationError) {
+        reject(
+          new RolledBackError(
+            `${this.#url}: ${error.message} (TXCOORD_CA must name the cluster's ca.pem, and ` +
+              "the URL the gateway's address in cluster.cfg)",
+            { cause: error },
+          ),
+        );
+      } else {
+        const hasNotConnected = error.code === "ECONNREFUSED" || error.syscall === "getaddrinfo";
+        reject(new Silence(`${this.#url}: ${error.message || error.code}`, !hasNotConnected));
+      }
+    };
+    request.on("error", fail).on("response", (response) => {
+      let received = "";
+      response
+        .setEncoding("utf8")
+        .on("error", fail)
+        .on("data", (chunk: string) => (received += chunk));
+      response.on("end", () => {
+        const answer = parse(response.statusCode ?? 0, received);
+        if (answer) resolve(answer);
+        else fail(new Error(`the answer has the status ${response.statusCode}, and is not one of txgate`));
+      });
+    });
+    if (isInBackground) request.on("socket", (socket) => socket.unref());
+    request.end(text);
+
+    return { answer: promise, cancel: (reason) => void request.destroy(new Error(reason)) };
+  }
+
+  /** Returns true if the server answers on a new connection, with any status. */
+  probe(limit: AbortSignal): Promise<boolean> {
+    return new Promise((resolve) => {
+      const options = { ...this.#target, path: `${this.#prefix}/healthz`, agent: this.newAgent({}), signal: limit };
+      this.#module
+        .get(options, (response) => {
+          response.on("error", () => {}).resume();
+          resolve(response.statusCode !== 502 && response.statusCode !== 504); // A proxy sends these for a lost server.
+        })
+        .on("error", () => resolve(false));
+    });
+  }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// Serves a request in the transaction of its caller.
+import type { IncomingMessage, ServerResponse } from "node:http";
+
+import { Cluster, reasonOf } from "./cluster.ts";
+import { prepare, rollBack } from "./ending.ts";
+import { RefusedError } from "./errors.ts";
+import { Silence } from "./link.ts";
+import { checkOptions, type Options, timeoutOf } from "./options.ts";
+import { type Answer, codesOf, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
+import { HeldResponse, sendError } from "./response.ts";
+import { busyParts, checkIsolation } from "./run.ts";
+import { bindEvents, within } from "./scope.ts";
+import { Transaction } from "./transaction.ts";
+
+const UNAVAILABLE = 503;
+
+/** A middleware for Express and Connect.  With node:http, pass the handler as `next`. */
+export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => unknown) => void;
+
+type JoinOptions = Pick<Options, "url" | "key" | "timeout" | "isolation" | "readOnly">;
+
+/** A ticket has only one receipt, so a request that passes a second middleware stays in its part. */
+const parts = new WeakMap<IncomingMessage, Transaction>();
+
+/**
+ * Serves each request in the transaction of its caller, and answers a request without a ticket with the status 400.
+ *
+ * The handler's statements on joining pools commit if the caller does.  They are rolled back if the handler throws or
+ * answers with a failure, or if a `run` fails.  The response waits in memory until the work is prepared.
+ */
+export function join(options: JoinOptions = {}): Middleware {
+  const serveTicket = mayJoin(options);
+  return (request, response, next) => {
+    if (request.headers[TICKET_HEADER]) serveTicket(request, response, next);
+    else sendError(response, 400, "this path needs the header Txcoord-Ticket: call it in a global transaction");
+  };
+}
+
+/** Is like `join`, but also serves a request without a ticket, outside of any transaction. */
+export function mayJoin(options: JoinOptions = {}): Middleware {
+  checkOptions(options);
+  return (request, response, next) => {
+    const ticket = request.headers[TICKET_HEADER];
+    const part = parts.get(request);
+    if (part) {
+      checkIsolation(part, options);
+      within(part, next);
+    } else if (ticket) {
+      serve(String(ticket), options, request, response, next).catch((error: unknown) =>
+        response.destroy(error as Error),
+      );
+    } else {
+      next();
+    }
+  };
+}
+
+async function serve(
+  ticket: string,
+  options: Options,
+  request: IncomingMessage,
+  response: ServerResponse,
+  next: () => unknown,
+): Promise<void> {
+  const caller = new AbortController();
+  response.once("close", () => caller.abort(new Error("the caller has closed its connection")));
+  const limit = { until: performance.now() + timeoutOf(options), signal: caller.signal };
+
+  let part: Transaction | Answer;
+  try {
+    part = await Transaction.begin(
+      { cluster: Cluster.of(options), options, limit, attempt: 0, parent: undefined },
+      ticket,
+    );
+  } catch (error) {
+    return sendError(response, UNAVAILABLE, textOf(error));
+  }
+  if (!(part instanceof Transaction)) return sendError(response, part.response_status ?? UNAVAILABLE, reasonOf(part));
+
+  parts.set(request, part);
+  const held = new HeldResponse(response);
+  const { answer, reason } = await handle(part, request, response, held, next);
+
+  const ending = answer instanceof Silence ? undefined : answer;
+  const headers = new Map(ending?.receipt ? [[RECEIPT_HEADER, ending.receipt]] : []);
+  const status = ending?.response_status ?? UNAVAILABLE;
+  if (held.hasEnded && status === held.status) held.send(headers);
+  else held.replace(status, `the call has failed: ${reason}`, headers);
+}
+
+/** Runs the handler, and then prepares its part or rolls it back. */
+async function handle(
+  part: Transaction,
+  request: IncomingMessage,
+  response: ServerResponse,
+  held: HeldResponse,
+  next: () => unknown,
+): Promise<{ answer: Answer | Silence; reason: string }> {
+  const result = await part.perform(async () => {
+    bindEvents(request); // A parser of bodies would otherwise go on in the context of the socket.
+    bindEvents(response);
+    await Promise.race([held.ended, Promise.try(next).then(() => held.ended)]);
+    if (busyParts.has(part)) throw new RefusedError("the handler has answered while its run() was at work");
+  });
+
+  const facts = { method: request.method, status: held.hasEnded ? held.status : 500 };
+  if ("error" in result) {
+    const reason = textOf(result.error);
+    return rollBack(part, facts).then(
+      ({ answer }) => ({ answer, reason }),
+      (mixed: unknown) => ({ answer: new Silence(reason, true), reason: textOf(mixed) }),
+    );
+  }
+
+  const explanation = part.lastError && {
+    error: `it has answered with the status ${held.status}, after this error: ${textOf(part.lastError)}`,
+    ...codesOf(part.lastError),
+  };
+  const answer = await prepare(part, { ...facts, last_error: explanation });
+  return { answer, reason: reasonOf(answer) };
+}

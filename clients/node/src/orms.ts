@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sequelize and Knex have pools of their own, which hold single connections of a driver.
+import { leaseOf } from "./handle.ts";
+import { mysql } from "./mysql.ts";
+import { pg } from "./pg.ts";
+import { type Driver, JoiningPool } from "./pool.ts";
+import { unscoped } from "./scope.ts";
+
+export interface Sequelize {
+  getDialect(): string;
+  options: { native?: boolean };
+  connectionManager: {
+    config: { pool: { max: number } };
+    getConnection(options?: object): Promise<object>;
+    releaseConnection(connection: object): void;
+    destroyConnection(connection: object): Promise<void>;
+  };
+}
+
+export interface KnexClient {
+  driverName: string;
+  pool?: { max?: number };
+  acquireConnection(): Promise<object>;
+  releaseConnection(connection: object): Promise<void>;
+}
+
+function driverFor(name: string, drivers: Record<string, Driver>): Driver {
+  if (Object.hasOwn(drivers, name)) return drivers[name]!;
+  throw new TypeError(
+    `txcoord: the dialect ${JSON.stringify(name)} cannot join: use ${Object.keys(drivers).join(" or ")}`,
+  );
+}
+
+export function joinSequelize(rm: string, sequelize: Sequelize): void {
+  const driver = driverFor(sequelize.options.native ? "pg-native" : sequelize.getDialect(), { postgres: pg, mysql });
+  const manager = sequelize.connectionManager;
+  const get = manager.getConnection.bind(manager);
+  const release = manager.releaseConnection.bind(manager);
+  const destroy = manager.destroyConnection.bind(manager);
+  const joining = new JoiningPool(rm, driver, {
+    size: () => manager.config.pool.max,
+    async borrow() {
+      const connection = await get({ useMaster: true });
+      return {
+        connection,
+        release: () => release(connection),
+        discard: () => void destroy(connection).catch(() => {}),
+      };
+    },
+  });
+
+  manager.getConnection = (options) =>
+    joining.lease() ?? unscoped(() => get(options)).then((own) => joining.lendOutside(own));
+  manager.releaseConnection = (connection) => {
+    const lease = leaseOf(connection);
+    return lease ? lease.release() : unscoped(() => release(connection));
+  };
+  manager.destroyConnection = async (connection) => {
+    const lease = leaseOf(connection);
+    return lease ? lease.release() : unscoped(() => destroy(connection));
+  };
+}
+
+export function joinKnex(rm: string, client: KnexClient): void {
+  const driver = driverFor(client.driverName, { pg, mysql2: mysql });
+  const acquire = client.acquireConnection.bind(client);
+  const release = client.releaseConnection.bind(client);
+  const joining = new JoiningPool(rm, driver, {
+    size: () => client.pool?.max ?? 0,
+    async borrow() {
+      const connection = await acquire();
+      const discard = () => void release(Object.assign(connection, { __knex__disposed: "txcoord has closed it" }));
+      return { connection, release: () => void release(connection), discard };
+    },
+  });
+
+  client.acquireConnection = () => joining.lease() ?? unscoped(acquire).then((own) => joining.lendOutside(own));
+  client.releaseConnection = async (connection) => {
+    const lease = leaseOf(connection);
+    return lease ? lease.release() : unscoped(() => release(connection));
+  };
+}

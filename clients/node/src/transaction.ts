@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: Apache-2.0
+// One try of a global transaction, or the part of a called service, from its begin to the end of the program's work.
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Branch, NO_CONNECTION } from "./branch.ts";
+import { Calls } from "./calls.ts";
+import type { Begun, Cluster } from "./cluster.ts";
+import { Conversation } from "./conversation.ts";
+import { RefusedError, RolledBackError, TimeoutError } from "./errors.ts";
+import type { Limit } from "./gateway.ts";
+import { Silence } from "./link.ts";
+import { type Options, timeoutOf } from "./options.ts";
+import type { JoiningPool } from "./pool.ts";
+import { type Answer, causesOf, detailsOf, isError, noteCodes } from "./protocol.ts";
+import { type Holder, Quota } from "./quota.ts";
+import { endedError, started, within } from "./scope.ts";
+
+const GRACE = 100; // for a running statement of failed work, before its connection is closed
+
+const UNREACHABLE = /^(?:ECONN|ENET|EHOST|ENOENT|EPIPE|ETIMEDOUT|EAI_AGAIN|PROTOCOL_CONNECTION_LOST)/;
+
+export interface Setting {
+  cluster: Cluster;
+  options: Options;
+  limit: Limit;
+  attempt: number;
+  parent: Transaction | undefined;
+}
+
+/** Tells how the program's work has ended.  After an interruption, the work may still be running. */
+export type Result<Value> = { value: Value } | { error: unknown; isInterruption?: boolean };
+
+/** Lets txgate judge why a pool has given no connection.  pg has no code for a connection that just ends. */
+function noteConnectError(pool: JoiningPool, error: unknown): void {
+  for (const cause of causesOf(error)) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const isUnreachable = UNREACHABLE.test(String(code)) || String(message).startsWith("Connection terminated");
+    const codes = isUnreachable ? NO_CONNECTION : pool.driver.codesOf(cause);
+    if (codes) noteCodes(cause, codes);
+  }
+}
+
+export class Transaction implements Holder {
+  /** For the part of a called service, this is the id of its caller's transaction. */
+  readonly id: string;
+  readonly isPart: boolean;
+  readonly isolation: string | undefined;
+  readonly options: Options;
+  readonly parent: Transaction | undefined;
+  readonly conversation: Conversation;
+  readonly calls = new Calls(this);
+  readonly branches = new Map<string, Branch>();
+  readonly quotas = new Set<Quota>();
+
+  isWorking = true;
+  /** After this error, the transaction can only roll back. */
+  failure: Error | undefined;
+  /** The latest error of a statement, which may explain the status of a called service. */
+  lastError: unknown;
+
+  readonly #cluster: Cluster;
+  readonly #limit: Limit;
+  readonly #enlistments = new Map<string, { pool: JoiningPool; branch: Promise<Branch> }>();
+  #waiting = 0; // requests for a connection
+  #isSealed = false; // No statement of the program runs any more, so nothing can change the result.
+  #controller: AbortController | undefined;
+
+  /** Begins a transaction, or with a ticket a part of another one.  Returns txgate's answer if that is a refusal. */
+  static async begin(setting: Setting, ticket?: string): Promise<Transaction | Answer> {
+    const { cluster, options, parent } = setting;
+    const kinds = new Map(cluster.kinds);
+    const shared = {
+      isolation: options.isolation,
+      recorded: options.recorded ?? false,
+      parent: parent?.conversation.id,
+    };
+    const own = ticket
+      ? { ticket }
+      : {
+          name: options.name,
+          traceparent: options.traceparent,
+          independent_calls: options.independentCalls,
+          plans: cluster.wishes(options.readOnly),
+        };
+    const begun = await cluster.begin({ ...shared, ...own }, setting.attempt, setting.limit);
+    return isError(begun.answer) ? begun.answer : new Transaction(setting, begun, kinds);
+  }
+
+  private constructor({ cluster, options, limit, attempt, parent }: Setting, begun: Begun, kinds: Map<string, string>) {
+    this.id = begun.answer.gtrid ?? begun.answer.id!;
+    this.isPart = begun.answer.gtrid !== undefined;
+    this.isolation = begun.answer.isolation ?? options.isolation;
+    this.options = options;
+    this.parent = parent;
+    this.#cluster = cluster;
+    this.#limit = limit;
+    this.conversation = new Conversation(cluster, begun, kinds, attempt, this.branches, () => {
+      if (this.isWorking) this.discardAll(this.fail(this.lossError()));
+    });
+  }
+
+  get canRetry(): boolean {
+    return !this.isPart;
+  }
+
+  /** Is aborted when the transaction can only roll back. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.failure) this.#controller.abort(this.failure);
+    return this.#controller.signal;
+  }
+
+  /** Returns the error, and leaves an open transaction only a rollback. */
+  fail<Failure extends Error>(error: Failure): Failure {
+    if (this.failure || this.#isSealed) return error;
+    this.failure = error;
+    this.#controller?.abort(error);
+    for (const branch of this.branches.values()) branch.share.next();
+    return error;
+  }
+
+  /** Returns the error for a transaction that its gateway has lost, and that cannot commit. */
+  lossError(): RolledBackError {
+    const { lacksReceipt } = this.calls;
+    const warning = lacksReceipt ? ".  A called service has sent no receipt, and may have committed by itself" : "";
+    return new RolledBackError(
+      `the transaction is rolled back, because its gateway has failed or given it up${warning}`,
+      { code: "TXC_ROLLED_BACK", retryable: !lacksReceipt },
+    );
+  }
+
+  discardAll(reason?: Error): void {
+    for (const branch of this.branches.values()) branch.discard(reason);
+  }
+
+  #checkOpen(): void {
+    if (!this.isWorking) throw endedError();
+    if (this.failure) throw this.failure;
+  }
+
+  /** Sends a request of the work.  A refusal is thrown, unless `mayGoOn` is true and the transaction stays active. */
+  async put(path: string, body: object, mayGoOn = false): Promise<Answer> {
+    this.#checkOpen();
+    const answer = await this.conversation.operate("PUT", path, body, this.#limit);
+    if (answer instanceof Silence) throw this.fail(this.lossError());
+    if (!isError(answer) || (mayGoOn && answer.state === "active")) return answer;
+    throw this.fail(new RolledBackError(answer.detail!, detailsOf(answer)));
+  }
+
+  // --- branches
+
+  /** Returns the branch in the pool's database, which begins with the first call. */
+  async branchIn(pool: JoiningPool): Promise<Branch> {
+    this.#checkOpen();
+    const enlistment = this.#enlistments.getOrInsertComputed(pool.rm, () => ({ pool, branch: this.#enlist(pool) }));
+    if (enlistment.pool !== pool) {
+      throw this.fail(new RefusedError(`the transaction already uses ${pool.rm} through another pool`));
+    }
+
+    this.#waiting++;
+    try {
+      return await enlistment.branch;
+    } catch (error) {
+      throw this.fail(error as Error);
+    } finally {
+      this.#waiting--;
+    }
+  }
+
+  async #enlist(pool: JoiningPool): Promise<Branch> {
+    await pool.quota.admit(this);
+    const loan = await pool.borrow().catch((error: unknown) => {
+      noteConnectError(pool, error);
+      throw error;
+    });
+    if (!this.isWorking || this.failure) pool.release(loan);
+    this.#checkOpen();
+
+    const branch = new Branch(this, pool, loan);
+    this.branches.set(pool.rm, branch);
+    if (!(await this.conversation.beginByPlan(branch))) await this.#askForBranch(branch);
+    branch.hasBegun = true;
+    return branch;
+  }
+
+  async #askForBranch(branch: Branch): Promise<void> {
+    const { pool } = branch;
+    const body = { ...branch.description(), read_only: this.options.readOnly };
+    try {
+      const { kind } = await this.put(`/connections/${encodeURIComponent(pool.rm)}`, body);
+      if (kind === undefined) return;
+      branch.setKind(this.#cluster, kind);
+      this.#cluster.kinds.set(pool.rm, kind);
+    } catch (error) {
+      if (branch.hasRunStep && (error as RolledBackError).retryable) pool.renew();
+      throw error;
+    }
+  }
+
+  // --- the work
+
+  /** Calls work in the transaction, and takes the connections back.  Only a result with a value may commit. */
+  async perform<Value>(work: () => Value | PromiseLike<Value>): Promise<Result<Value>> {
+    const { signal, until } = this.#limit;
+    const { promise, resolve } = Promise.withResolvers<Result<Value>>();
+    const abort = () => resolve({ error: signal?.reason, isInterruption: true });
+    const timer = setTimeout(
+      () => resolve({ error: this.#timeoutError(), isInterruption: true }),
+      until - performance.now(),
+    );
+    signal?.addEventListener("abort", abort);
+
+    if (signal?.aborted) abort();
+    else {
+      within(this, () => Promise.try(() => started(work()) as Promise<Value>)).then(
+        (value) => resolve({ value }),
+        (error: unknown) => resolve({ error }),
+      );
+    }
+    let result = await promise;
+    if ("value" in result && performance.now() >= until) result = { error: this.#timeoutError(), isInterruption: true };
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", abort);
+
+    // Work that nobody awaits may be some promises away from its statement.  It must be seen, and not just left out.
+    if ("value" in result) await new Promise((done) => process.nextTick(done));
+    const unfinished = this.#closeShares();
+    if ("value" in result && (this.failure ?? unfinished)) result = { error: this.failure ?? unfinished };
+    if ("error" in result) await this.#stopStatements(result.error);
+    else result = (await this.#finishStreams()) ?? result;
+    this.#isSealed = true;
+    return result;
+  }
+
+  #timeoutError(): TimeoutError {
+    return new TimeoutError(
+      `the transaction is rolled back, because it has taken longer than its timeout of ` +
+        `${timeoutOf(this.options)} ms`,
+      { code: "TXC_ETIMEDOUT" },
+    );
+  }
+
+  /** Returns an error if some work is unfinished. */
+  #closeShares(): Error | undefined {
+    this.isWorking = false;
+    let unfinished: Error | undefined;
+    if (this.#waiting > 0) {
+      unfinished = new RefusedError(
+        "a statement was still waiting for its connection: await it, or start it in alone()",
+      );
+    }
+    for (const branch of this.branches.values()) unfinished = branch.share.close() ?? unfinished;
+    return unfinished;
+  }
+
+  async #stopStatements(error: unknown): Promise<void> {
+    const reason = (this.failure ??= Error.isError(error) ? error : new Error("the work has failed", { cause: error }));
+    this.#controller?.abort(reason);
+    for (const branch of this.branches.values()) {
+      const idle = branch.share.whenIdle();
+      if (idle && (await Promise.race([idle, sleep(GRACE, true)]))) branch.discard(reason);
+    }
+  }
+
+  /** Reads open streams to their ends, and lets the checks after the last statement finish. */
+  async #finishStreams(): Promise<Result<never> | undefined> {
+    for (const { share } of this.branches.values()) {
+      share.readAhead();
+      const idle = share.whenIdle();
+      if (!idle) continue;
+      const timer = setTimeout(() => this.discardAll(this.#timeoutError()), this.#limit.until - performance.now());
+      await idle;
+      clearTimeout(timer);
+    }
+    return this.failure && { error: this.failure };
+  }
+
+  /** Returns the connections that txgate's last answer lists to their pools, and discards the others. */
+  release(answer?: Answer): void {
+    for (const [rm, branch] of this.branches) {
+      // A server that has refused the branch may be a former primary.
+      const isReusable = answer?.last || answer?.reusable?.includes(rm);
+      if (!branch.hasRunStep || (isReusable && branch.hasBegun)) branch.release();
+      else branch.discard();
+    }
+    Quota.leave(this);
+  }
+}

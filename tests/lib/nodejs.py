@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Gives programs for Node.js txcoord's package, and the libraries of tests/system/clients/node/package-lock.json."""
+import fcntl
+import functools
+import hashlib
+import shutil
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+from ecosystem import call
+from paths import TOP
+from programs import downloads
+
+PACKAGE, TESTS = Path(TOP, "clients/node"), Path(TOP, "tests/system/clients/node")
+
+
+def _made_once(name: str, sources: Iterable[Path], make: Callable[[Path], None]) -> Path:
+    """Returns a directory among the downloads, which `make` fills once for each content of the sources."""
+    digest = hashlib.sha256(b"".join(source.read_bytes() for source in sources)).hexdigest()[:16]
+    directory = downloads() / "node" / f"{name}-{digest}"
+    directory.parent.mkdir(exist_ok=True)
+    with open(directory.parent / f"{name}.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / "complete").exists():
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir()
+            make(directory)
+            (directory / "complete").touch()
+    return directory
+
+
+@functools.cache
+def libraries() -> Path:
+    """Returns a directory node_modules."""
+    files = TESTS / "package.json", TESTS / "package-lock.json"
+
+    def install(directory: Path) -> None:
+        for file in files:
+            shutil.copy(file, directory)
+        call("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", cwd=directory)
+
+    return _made_once("libraries", files, install) / "node_modules"
+
+
+def tool(name: str) -> Path:
+    return libraries() / ".bin" / name
+
+
+@functools.cache
+def _compiled() -> Path:
+    def compile_into(directory: Path) -> None:
+        shutil.copy(PACKAGE / "package.json", directory)
+        call(tool("tsc"), "--project", PACKAGE, "--outDir", directory / "dist", "--typeRoots", libraries() / "@types")
+
+    return _made_once("txcoord", [*sorted(PACKAGE.glob("src/*.ts")), *sorted(PACKAGE.glob("*.json"))], compile_into)
+
+
+def project(directory: Path, *sources: Path) -> Path:
+    """Copies files that have no package of their own into a new project, and returns that."""
+    home = directory / "project"
+    shutil.copytree(_compiled(), home / "node_modules/txcoord")
+    (directory / "node_modules").symlink_to(libraries())
+    (home / "package.json").write_text('{"type": "module"}\n', "ascii")
+    for source in sources:
+        shutil.copy(source, home)
+    return home
+
+
+def command(directory: Path, source: Path) -> list[str]:
+    """Returns the command that runs a program of one file."""
+    return ["node", str(project(directory, source) / source.name)]

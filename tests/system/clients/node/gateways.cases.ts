@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+// Faults between the program and its gateways.  Each gateway is real, and stands behind a relay that can fail.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import http from "node:http";
+import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+import { test, type TestContext } from "node:test";
+
+import { fetchFor, resolve, RolledBackError, run, UnknownError } from "txcoord";
+
+import { admin, ignore, Job, newPools, until } from "./bank.ts";
+
+/** The relay passes the request on or not, and then drops its answer, dies, or falls silent. */
+type Fault = { delivers: boolean; end: "drop" | "die" | "hang" };
+
+class Relay {
+  url = "";
+  readonly requests: string[] = [];
+  faultOf: (path: string, body: string) => Fault | undefined = () => undefined;
+  readonly #server = http.createServer(
+    (request, response) => void this.#pass(request, response).catch(() => response.destroy()),
+  );
+  readonly #target: string;
+  readonly #stopped = new AbortController();
+  #hangs = false;
+
+  constructor(target: string) {
+    this.#target = target;
+  }
+
+  async start(t: TestContext): Promise<this> {
+    await once(this.#server.listen(0, "127.0.0.1"), "listening");
+    this.url = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    t.after(() => {
+      this.die();
+      this.#stopped.abort();
+    });
+    return this;
+  }
+
+  /** The gateway does not learn of this, as if the network had failed. */
+  die(): void {
+    this.#server.close().closeAllConnections();
+  }
+
+  async #pass(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    const [path, body] = [request.url!, await text(request)];
+    if (this.#hangs) return;
+    if (path.startsWith("/v1/transactions")) this.requests.push(path.split("/")[4] ?? "begin");
+
+    const fault = this.faultOf(path, body);
+    const headers = { authorization: request.headers.authorization!, "content-type": "application/json" };
+    const answer =
+      fault?.delivers === false
+        ? undefined
+        : await fetch(this.#target + path, {
+            method: request.method!,
+            headers,
+            body: body || null,
+            signal: this.#stopped.signal,
+          });
+    const content = (await answer?.text())?.replaceAll(this.#target, this.url);
+
+    if (fault?.end === "hang") this.#hangs = true;
+    else if (fault?.end === "die") this.die();
+    else if (fault) response.destroy();
+    else response.writeHead(answer!.status).end(content);
+  }
+}
+
+/** Returns two relays.  The client stays with `first`, and has learnt its plans there. */
+async function site(t: TestContext) {
+  const relays = await Promise.all(
+    [process.env.TXGATE!, process.env.OTHER_TXGATE!].map((url) => new Relay(url).start(t)),
+  );
+  const options = { url: relays.map(({ url }) => url).join(", ") };
+  const { both } = newPools();
+  for (let round = 0; round < 3; round++) await run(() => new Job().write(both), options);
+  const [first, second] = relays[0]!.requests.length > 0 ? relays : relays.toReversed();
+  assert.deepEqual(second!.requests, []);
+  return { first: first!, second: second!, options, both };
+}
+
+function onceAt(pattern: RegExp, fault: Fault): Relay["faultOf"] {
+  let isDue = true;
+  return (path, body) => {
+    if (!isDue || !pattern.test(`${path} ${body}`)) return undefined;
+    isDue = false;
+    return fault;
+  };
+}
+
+const nothingIsPrepared = () =>
+  until(
+    "nothing is prepared",
+    async () =>
+      (await admin.pg.values("TABLE pg_prepared_xacts")).length + (await admin.my.values("XA RECOVER")).length === 0,
+  );
+
+test("the usual transaction waits for two requests", async (t) => {
+  const { first, options, both } = await site(t);
+  const job = new Job();
+  await run(async () => {
+    first.requests.length = 0;
+    await job.write(both);
+  }, options);
+  assert.deepEqual(first.requests, ["commit"]);
+  await job.has([1]);
+  await until("the last replies are sent", () => first.requests.length === 2);
+});
+
+const FAULTS = (["drop", "die", "hang"] as const).flatMap((end) =>
+  [false, true].map((delivers) => ({ delivers, end })),
+);
+
+test("each run commits once", { concurrency: true }, async (t) => {
+  const moments = { begin: /transactions \{/, connection: /connections/, commit: /commit (?!.*"done")/ };
+  await Promise.all(
+    Object.entries(moments).map(([moment, pattern]) =>
+      t.test(`at the ${moment}`, async (outer) => {
+        await Promise.all(
+          FAULTS.map((fault) =>
+            outer.test(JSON.stringify(fault), async (inner) => {
+              const { first, options, both } = await site(inner);
+              const job = new Job();
+              const pools = moment === "connection" ? newPools().both : both; // A new connection has no plan.
+              first.faultOf = onceAt(pattern, fault);
+              await run(() => job.write(pools), options);
+              assert.equal(
+                first.faultOf("/v1/transactions {/connections/commit ", ""),
+                undefined,
+                "the fault has happened",
+              );
+              await job.has([1]);
+            }),
+          ),
+        );
+      }),
+    ),
+  );
+  await nothingIsPrepared();
+});
+
+for (const index of [0, 1]) {
+  test(`a commit in one phase happens once in database ${index}`, async (t) => {
+    for (const delivers of [false, true]) {
+      const { first, options, both } = await site(t);
+      const job = new Job();
+      first.faultOf = onceAt(/commit (?!.*"done")/, { delivers, end: "die" });
+      await run(() => job.write([both[index]!]), options);
+      await job.hasIn(both[index]!, [1]);
+    }
+  });
+}
+
+test("a rollback without any gateway is told as certain", async (t) => {
+  const { first, second, options, both } = await site(t);
+  const job = new Job();
+  await assert.rejects(
+    run(
+      async ({ signal }) => {
+        await job.write(both);
+        first.die();
+        second.die();
+        await once(signal, "abort");
+      },
+      { ...options, timeout: 2000 },
+    ),
+    (error) => error instanceof RolledBackError && !/not known/.test(error.message),
+  );
+  await job.has([]);
+});
+
+test("a commit without any answer is unknown, and resolve() tells its outcome", async (t) => {
+  for (const delivers of [true, false]) {
+    const { first, second, options, both } = await site(t);
+    const job = new Job();
+    first.faultOf = onceAt(/commit (?!.*"done")/, { delivers, end: "die" });
+    second.die();
+    const error: unknown = await run(() => job.write(both), { ...options, timeout: 1500 }).catch((failure) => failure);
+    assert.ok(error instanceof UnknownError && !error.retryable, String(error));
+    assert.equal(await resolve(error.id), delivers);
+    await nothingIsPrepared();
+    await job.has(delivers ? [1] : []);
+  }
+});
+
+test("the loss of the gateway brings no other try if a service may have committed by itself", async (t) => {
+  const { first, options } = await site(t);
+  let calls = 0;
+  const service = http.createServer((_, response) => {
+    calls++;
+    first.die();
+    response.end();
+  });
+  await once(service.listen(0, "127.0.0.1"), "listening");
+  t.after(() => service.close());
+
+  const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}`;
+  await assert.rejects(
+    run(() => fetchFor([url])(url).catch(ignore), options),
+    /may have committed by itself/,
+  );
+  assert.equal(calls, 1);
+});
+
+test("the key does not cross the network in plain text", async () => {
+  // A connection to 0.0.0.0 stays on this machine, but the address is not one of the loopback interface.
+  await assert.rejects(run(ignore, { url: process.env.TXGATE!.replace("127.0.0.1", "0.0.0.0") }), /plain text/);
+});

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+// The ORMs and query builders, without faults of the servers.
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+
+import { alone, run } from "txcoord";
+
+import { closedAtTheEnd, ignore, isPlanned, Job, planned } from "./bank.ts";
+import { ORMS, type Writer } from "./orms.ts";
+
+for (const [name, open] of Object.entries(ORMS)) {
+  describe(name, async () => {
+    const stores = [closedAtTheEnd(await open("pg")), closedAtTheEnd(await open("my"))];
+    const inBoth = (work: (store: Writer) => Promise<unknown>) => Promise.all(stores.map(work));
+
+    test("commits and rolls back with the run, from its first statement on", async () => {
+      const rows = new Job();
+      const job = rows.id;
+      const work = (step: number) =>
+        inBoth(async (store) => {
+          await store.insert({ job, step });
+          await store.transaction((inner) => inner.insert({ job, step: step + 1 }));
+        });
+      await assert.rejects(
+        run(() => work(1).then(() => Promise.reject(planned))),
+        isPlanned,
+      );
+      await run(() => work(3));
+      await work(5);
+      await rows.has([3, 4, 5, 6]);
+    });
+
+    test("keeps concurrent and nested transactions apart", async () => {
+      const job = new Job();
+      await run(() =>
+        inBoth((store) =>
+          Promise.allSettled(
+            [1, 2, 3, 4].map((step) =>
+              store.transaction(async (inner) => {
+                await inner.insert({ job: job.id, step });
+                if (name !== "kysely") {
+                  // Kysely has no nested transactions.
+                  await inner
+                    .transaction((nested) =>
+                      nested.insert({ job: job.id, step: 9 }).then(() => Promise.reject(planned)),
+                    )
+                    .catch(ignore);
+                }
+                if (step % 2) throw planned;
+              }),
+            ),
+          ),
+        ),
+      );
+      await job.has([2, 4]);
+    });
+
+    test("runs a query that is only returned in the right scope", async () => {
+      const job = new Job();
+      await assert.rejects(
+        run(async () => {
+          await alone(() => stores[0]!.insert({ job: job.id, step: 1 }));
+          throw planned;
+        }),
+        isPlanned,
+      );
+      await assert.rejects(run(() => stores[0]!.insert({ job: job.id, step: 2 }), { readOnly: true }));
+      await job.has([1], []);
+    });
+
+    test("serves more runs than connections on one busy row", async () => {
+      const job = new Job();
+      await Promise.all(
+        Array.from({ length: 24 }, (_, step) =>
+          run(async () => {
+            for (const store of stores) await store.raw("UPDATE acct SET bal = bal + 1 WHERE id = 6");
+            await inBoth((store) => store.insert({ job: job.id, step }));
+          }),
+        ),
+      );
+      await job.has([...Array(24).keys()]);
+    });
+
+    test("tries again after a deadlock in its own transaction", async () => {
+      const job = new Job();
+      const locked = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      await Promise.all(
+        [0, 1].map((me) =>
+          run(() =>
+            stores[1]!.transaction(async (inner) => {
+              await inner.insert({ job: job.id, step: me });
+              await inner.raw(`UPDATE acct SET bal = bal + 1 WHERE id = ${7 + me}`);
+              locked[me]!.resolve();
+              await locked[1 - me]!.promise;
+              await inner.raw(`UPDATE acct SET bal = bal - 1 WHERE id = ${8 - me}`);
+            }),
+          ),
+        ),
+      );
+      await job.has([], [0, 1]);
+    });
+  });
+}

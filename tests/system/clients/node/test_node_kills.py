@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Programs in Node.js while they themselves, their gateways and their databases are killed."""
+import collections
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from cluster import balances, poll
+
+pytestmark = pytest.mark.damages
+
+ORMS = ["typeorm", "sequelize", "knex", "kysely", "drizzle"]
+ORDERS_BETWEEN_KILLS = 30
+
+
+def prepared(cluster):
+    return cluster.postgres.prepared() + cluster.mariadb.prepared()
+
+
+def test_the_rows_of_a_killed_program_are_free_before_its_gateway_would_miss_it(cluster, project):
+    with subprocess.Popen(["node", "doomed.ts"], cwd=project, env=cluster.environment(), text=True,
+                          stdout=subprocess.PIPE) as program:
+        try:
+            assert program.stdout.readline() == "prepared\n"
+            assert prepared(cluster) == 2
+            before = balances(cluster, 50)
+        finally:
+            program.kill()
+    killed = time.monotonic()
+
+    poll(lambda: prepared(cluster) == 0, 60, "the rows are free")
+    print(f"\n    free after {time.monotonic() - killed:.2f} s")
+    assert "has lost its program" in cluster.tail("txgate", 20)
+    assert balances(cluster, 50) == before
+
+
+class Load:
+    """One process of load.ts."""
+
+    def __init__(self, cluster, project, orm, job):
+        self.job, self.log = job, Path(cluster.write(f"{job}.orders", ""))
+        gateways = {"TXGATE": f"{cluster.gate.url},{cluster.other_gate.url}"}
+        self.process = subprocess.Popen(["node", "load.ts", orm, job, self.log], cwd=project, stdin=subprocess.PIPE,
+                                        env=cluster.environment() | gateways)
+
+    def ends(self):
+        return dict(line.split() for line in self.log.read_text("ascii").splitlines())
+
+    def books_more(self):
+        def committed():
+            assert self.process.poll() is None, "the program has died"
+            return list(self.ends().values()).count("committed")
+
+        goal = committed() + ORDERS_BETWEEN_KILLS
+        poll(lambda: committed() >= goal, 120, "more orders are booked")
+
+    def stop(self):
+        self.process.kill()
+        self.process.communicate()
+
+
+def check_orders(cluster, load):
+    """An order without a line was under way when its program was killed."""
+    query = f"SELECT step FROM work WHERE job = '{load.job}' ORDER BY step"
+    in_pg, in_my = ([row[0] for row in server.rows(query)] for server in (cluster.postgres, cluster.mariadb))
+    assert in_pg == in_my and len(set(in_pg)) == len(in_pg), "an order is torn or doubled"
+    for step, end in load.ends().items():
+        assert end == ("committed" if step in in_pg else "rolled_back"), "a false answer"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("orm", ORMS)
+def test_an_orm_with_its_default_settings_is_atomic_through_kills(cluster, project, orm, request):
+    def start(number):
+        load = Load(cluster, project, orm, f"{orm}-{number}")
+        request.addfinalizer(load.process.kill)
+        load.books_more()
+        return load
+
+    killed = start(1)
+    killed.stop()
+    load = start(2)
+    for gate in cluster.gate, cluster.other_gate:
+        gate.kill()
+        load.books_more()
+        gate.start()
+    assert set(load.ends().values()) == {"committed"}, "no run fails while a gateway is left"
+
+    for name in "postgres", "mariadb":
+        getattr(cluster, name).kill()
+        cluster.restart(name)
+        load.books_more()
+    load.process.communicate(timeout=120)
+    assert load.process.returncode == 0
+
+    poll(lambda: prepared(cluster) == 0, 120, "nothing is prepared")
+    for one in killed, load:
+        check_orders(cluster, one)
+    print(f"\n    {dict(collections.Counter(load.ends().values()))}")
+
+    cluster.mariadb.sql(f"DELETE FROM work WHERE job = '{load.job}' AND step = 1")  # The checker must notice this.
+    pytest.raises(AssertionError, check_orders, cluster, load).match("torn")
