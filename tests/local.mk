@@ -1,7 +1,8 @@
 # make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
 EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/go.mod tests/go.sum tests/lint/eslint.json
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
-	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
+	$(addprefix $(srcdir)/$(directory)/*.,py java go ts cpp pml)))
+EXTRA_DIST += tests/system/clients/node/package.json tests/system/clients/node/package-lock.json
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \

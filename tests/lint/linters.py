@@ -219,7 +219,7 @@ def tsc(top, files, scratch):
             project = nodejs.project(scratch / str(number), *directory.glob("*.ts"))
             (project / "tsconfig.json").write_text(json.dumps(
                 {"extends": str(nodejs.PACKAGE / "tsconfig.json"), "include": ["*.ts"],
-                 "compilerOptions": {"rootDir": ".", "declaration": False}}), "utf-8")
+                 "compilerOptions": {"rootDir": ".", "declaration": False, "verbatimModuleSyntax": True}}), "utf-8")
         found = _findings(nodejs.tool("tsc"), "--noEmit", "--typeRoots", nodejs.libraries() / "@types", cwd=project)
         findings += _without_others(found, group, r"([^(]+\.ts)\(\d+,\d+\)")
     return findings

@@ -135,7 +135,7 @@ export class Branch {
     const codes = this.pool.driver.codesOf(error);
     if (codes) noteCodes(error, codes);
     if ((error as { fatal?: boolean }).fatal) this.#onError(error as Error);
-    else if (this.#loss) noteCodes(error, codes ?? LOST_CONNECTION);
+    else if (this.#loss && error !== this.#loss) noteCodes(error, codes ?? LOST_CONNECTION);
     return error;
   }
 

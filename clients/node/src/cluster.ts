@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The gateways of one cluster, and the requests that any of them can answer.
+import { randomUUID } from "node:crypto";
+
 import { RolledBackError } from "./errors.ts";
 import { asSilence, Gateway, type Limit, pause } from "./gateway.ts";
 import { type Request, Silence } from "./link.ts";
 import type { Options } from "./options.ts";
 import { type Answer, isError, textOf } from "./protocol.ts";
+
+const MAX_PLANS = 8; // A program with many shards uses few of them in one transaction.
 
 const clusters = new Map<string, Cluster>();
 
@@ -27,6 +31,7 @@ export class Cluster {
   readonly kinds = new Map<string, string>();
 
   readonly #key: string;
+  readonly #program = randomUUID(); // With this name, txgate finds the transactions of a process that has died.
   readonly #listed: Gateway[];
   readonly #byUrl = new Map<string, Gateway>(); // also those behind a load balancer
 
@@ -47,7 +52,7 @@ export class Cluster {
   }
 
   #gatewayAt(url: string): Gateway {
-    return this.#byUrl.getOrInsertComputed(url, () => new Gateway(url, this.#key));
+    return this.#byUrl.getOrInsertComputed(url, () => new Gateway(url, this.#key, this.#program));
   }
 
   /** Returns the gateway whose latest failure is longest ago.  So the client stays with one until that fails. */
@@ -98,7 +103,7 @@ export class Cluster {
   async begin(body: object, attempt: number, limit: Limit): Promise<Begun> {
     const requestFor = (gateway: Gateway) => {
       const timeout = Math.max(1, Math.ceil((limit.until - performance.now()) / 1000));
-      const members = { ...body, timeout, program: Gateway.program, reports: gateway.reportsForBegin() };
+      const members = { ...body, timeout, program: this.#program, reports: gateway.reportsForBegin() };
       return { method: "POST", path: "/v1/transactions", body: members, attempt, mayQueue: true };
     };
     const { answer, gateway } = await this.#ask(requestFor, limit, isFinal);
@@ -109,6 +114,12 @@ export class Cluster {
 
     const url = answer.url ?? "";
     return { answer, home: isError(answer) ? gateway : this.#gatewayAt(url.slice(0, url.lastIndexOf("/v1/"))) };
+  }
+
+  noteKind(rm: string, kind: string): void {
+    this.kinds.delete(rm);
+    this.kinds.set(rm, kind);
+    if (this.kinds.size > MAX_PLANS) this.kinds.delete(this.kinds.keys().next().value!);
   }
 
   /** Returns the member `plans` of a begin. */

@@ -75,6 +75,31 @@ function follow(hop: Hop, status: number, location: string): Hop {
   return { ...next, method: "GET", body: null };
 }
 
+/** Each hop of a redirect is a call with a ticket of its own, and no ticket may follow one to another address. */
+async function fetchHops(
+  transaction: Transaction,
+  origins: Set<string>,
+  base: typeof fetch,
+  request: Request,
+  init?: RequestInit,
+): Promise<Response> {
+  const send: Send = ({ url, ...rest }) =>
+    unscoped(() => base(url, { ...init, ...rest, signal: request.signal, redirect: "manual" }));
+  const body = request.body && (await request.arrayBuffer());
+  let hop: Hop = { url: new URL(request.url), method: request.method, headers: new Headers(request.headers), body };
+  hop.headers.delete(TICKET_HEADER);
+
+  for (let redirects = 0; ; redirects++) {
+    const response = await (origins.has(hop.url.origin) ? call(transaction, hop, send) : send(hop));
+    const location = REDIRECTS.has(response.status) ? response.headers.get("location") : null;
+    if (location === null || request.redirect === "manual") return response;
+
+    await response.body?.cancel();
+    if (request.redirect === "error" || redirects === MAX_REDIRECTS) throw new TypeError("fetch failed: a redirect");
+    hop = follow(hop, response.status, location);
+  }
+}
+
 /**
  * Returns a `fetch` that takes the transaction of its context along to `services`, which are URLs without a path.
  * Other addresses get no ticket.  Outside of a transaction, it is the same as `base`.
@@ -92,22 +117,7 @@ export function fetchFor(services: readonly string[], base: typeof fetch = fetch
     if (hasTicket && !(transaction && isNamed)) throw new RefusedError("do not pass the header Txcoord-Ticket on");
     if (!transaction) return base(input, init);
 
-    // Each hop of a redirect is a call with a ticket of its own, and no ticket may follow one to another address.
-    const request = new Request(input, init);
-    const send: Send = ({ url, ...rest }) =>
-      unscoped(() => base(url, { ...init, ...rest, signal: request.signal, redirect: "manual" }));
-    const body = request.body && (await request.arrayBuffer());
-    let hop: Hop = { url: new URL(request.url), method: request.method, headers: new Headers(request.headers), body };
-    hop.headers.delete(TICKET_HEADER);
-
-    for (let redirects = 0; ; redirects++) {
-      const response = await (origins.has(hop.url.origin) ? call(transaction, hop, send) : send(hop));
-      const location = REDIRECTS.has(response.status) ? response.headers.get("location") : null;
-      if (location === null || request.redirect === "manual") return response;
-
-      await response.body?.cancel();
-      if (request.redirect === "error" || redirects === MAX_REDIRECTS) throw new TypeError("fetch failed: a redirect");
-      hop = follow(hop, response.status, location);
-    }
+    const response = fetchHops(transaction, origins, base, new Request(input, init), init);
+    return isNamed ? transaction.expect(response) : response;
   };
 }

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // One txgate, and whether it lives.
-import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Exchange, Link, type Request, Silence } from "./link.ts";
 import { type Answer, isError, type Round } from "./protocol.ts";
 import { unscoped } from "./scope.ts";
 
-const PATIENCE = 1000; // before a probe, and again for its answer
+const PROBE_DELAY = 500; // without an answer to a request
+const PROBE_TIME = 1000;
 const PROBE_TICKS = 10;
 const REQUEST_TIME = 15_000; // A request that waits for longer may be lost, and is repeated.
 const REPORT_DELAY = 20;
+const REPORT_TIME = 1000;
+const PRESENCE_PAUSE = 1000; // after an error
 const PRESENCE_TIME = 60_000; // after the last transaction
 
 /** Limits a request and its repetitions.  `until` is a time of performance.now(). */
@@ -29,14 +31,12 @@ export function pathOf(id: string): string {
 }
 
 export class Gateway {
-  /** With this name, txgate knows which transactions to roll back when this process dies. */
-  static readonly program = randomUUID();
-
   readonly url: string;
   /** The time of the latest failure. */
   failedAt = -Infinity;
 
   readonly #link: Link;
+  readonly #program: string;
   readonly #exchanges = new Set<Exchange>();
   readonly #transactions = new Set<() => void>(); // their handlers for the loss of the gateway
   #probe: Promise<boolean> | undefined;
@@ -45,8 +45,9 @@ export class Gateway {
   #reports = new Map<string, Report>();
   #reportTimer: NodeJS.Timeout | undefined;
 
-  constructor(url: string, key: string) {
+  constructor(url: string, key: string, program: string) {
     this.url = url;
+    this.#program = program;
     this.#link = new Link(url, key);
   }
 
@@ -54,7 +55,7 @@ export class Gateway {
   async send(request: Request, limit: Limit): Promise<Answer> {
     const exchange = unscoped(() => this.#link.send(request));
     const until = request.mayQueue ? limit.until : Math.min(limit.until, performance.now() + REQUEST_TIME);
-    const nextLook = () => Math.max(1, Math.min(PATIENCE, until - performance.now()));
+    const nextLook = () => Math.max(1, Math.min(PROBE_DELAY, until - performance.now()));
     const look = () => {
       if (performance.now() >= until) return exchange.cancel("no answer has come in time");
       void this.isAlive();
@@ -80,7 +81,7 @@ export class Gateway {
       // The probe counts ticks, so that a program that blocks its event loop does not blame the gateway.
       const limit = new AbortController();
       let ticks = 0;
-      const timer = setInterval(() => ++ticks === PROBE_TICKS && limit.abort(), PATIENCE / PROBE_TICKS);
+      const timer = setInterval(() => ++ticks === PROBE_TICKS && limit.abort(), PROBE_TIME / PROBE_TICKS);
       const isAlive = await this.#link.probe(limit.signal);
       clearInterval(timer);
       this.#probe = undefined;
@@ -108,7 +109,7 @@ export class Gateway {
 
   /** Keeps a request waiting.  Its connection closes when this process dies, and txgate then frees the locks. */
   async #stayPresent(): Promise<void> {
-    const request = { method: "PUT", path: `/v1/programs/${Gateway.program}`, body: {} };
+    const request = { method: "PUT", path: `/v1/programs/${this.#program}`, body: {} };
     const agent = this.#link.newAgent({ keepAlive: true });
     this.#isPresent = true;
 
@@ -116,7 +117,7 @@ export class Gateway {
       const answer = await this.#link.send(request, agent, true).answer.catch(() => undefined);
       if (answer && !isError(answer)) continue;
       if (!answer && this.#transactions.size > 0) void this.isAlive();
-      await sleep(PATIENCE, undefined, { ref: false });
+      await sleep(PRESENCE_PAUSE, undefined, { ref: false });
     } while (this.#transactions.size > 0 || performance.now() < this.#usedAt + PRESENCE_TIME);
 
     this.#isPresent = false;
@@ -131,7 +132,7 @@ export class Gateway {
       setTimeout(() => {
         this.#reportTimer = undefined;
         for (const [unsent, body] of this.#takeReports()) {
-          const limit = { until: performance.now() + PATIENCE };
+          const limit = { until: performance.now() + REPORT_TIME };
           this.send({ method: "POST", path: `${pathOf(unsent)}/commit`, body }, limit).catch(() => {});
         }
       }, REPORT_DELAY),

@@ -4,11 +4,18 @@ import { leaseOf } from "./handle.ts";
 import { mysql } from "./mysql.ts";
 import { pg } from "./pg.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
-import { unscoped } from "./scope.ts";
+import { currentScope, unscoped } from "./scope.ts";
+
+interface InsertOptions {
+  exception?: boolean;
+  transaction?: object | undefined;
+}
 
 export interface Sequelize {
   getDialect(): string;
   options: { native?: boolean };
+  getQueryInterface(): { insert(instance: unknown, table: unknown, values: unknown, options?: InsertOptions): unknown };
+  transaction(options: InsertOptions, work: (transaction: object) => unknown): unknown;
   connectionManager: {
     config: { pool: { max: number } };
     getConnection(options?: object): Promise<object>;
@@ -31,8 +38,25 @@ function driverFor(name: string, drivers: Record<string, Driver>): Driver {
   );
 }
 
+/**
+ * To survive a duplicate key, findOrCreate inserts through a temporary function, after which PostgreSQL cannot prepare.
+ * A savepoint has the same effect.
+ */
+function avoidTemporaryFunctions(sequelize: Sequelize): void {
+  const queries = sequelize.getQueryInterface();
+  const insert = queries.insert.bind(queries);
+  queries.insert = (instance, table, values, options) => {
+    if (!options?.exception || !currentScope().transaction) return insert(instance, table, values, options);
+    return sequelize.transaction({ transaction: options.transaction }, (transaction) =>
+      insert(instance, table, values, { ...options, transaction, exception: false }),
+    );
+  };
+}
+
 export function joinSequelize(rm: string, sequelize: Sequelize): void {
   const driver = driverFor(sequelize.options.native ? "pg-native" : sequelize.getDialect(), { postgres: pg, mysql });
+  if (driver === pg) avoidTemporaryFunctions(sequelize);
+
   const manager = sequelize.connectionManager;
   const get = manager.getConnection.bind(manager);
   const release = manager.releaseConnection.bind(manager);

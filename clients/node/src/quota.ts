@@ -80,6 +80,7 @@ export class Quota {
   }
 
   #grant(holder: Holder): boolean {
+    if (!this.#hasRoom() && !holder.quotas.has(this)) return false;
     const needed = this.#neededBy(holder);
     if (!needed.every((quota) => quota.#hasRoom())) return false;
     for (const quota of needed) {

@@ -15,6 +15,7 @@ export class HeldResponse {
   readonly #own: Pick<ServerResponse, "writeHead" | "write" | "end" | "flushHeaders">;
   readonly #earlierHeaders: OutgoingHttpHeaders;
   readonly #chunks: Uint8Array[] = [];
+  #hasHead = false;
   #status: number | undefined; // from the end of the response
 
   constructor(response: ServerResponse) {
@@ -57,6 +58,7 @@ export class HeldResponse {
 
   #keepHead(status: number, rest: unknown[]): ServerResponse {
     const response = this.#response;
+    this.#hasHead = true;
     response.statusCode = status;
     if (typeof rest[0] === "string") response.statusMessage = rest[0];
 
@@ -72,6 +74,7 @@ export class HeldResponse {
   /** Returns the callback among the parameters of `write` or `end`. */
   #keepChunk([chunk, encoding, ...rest]: unknown[]): (() => void) | undefined {
     const isOpen = this.#status === undefined;
+    if (!this.#hasHead) this.#response.writeHead(this.#response.statusCode); // Later middlewares wait for this call.
     if (isOpen && chunk instanceof Uint8Array) this.#chunks.push(Buffer.from(chunk));
     if (isOpen && typeof chunk === "string") {
       this.#chunks.push(Buffer.from(chunk, typeof encoding === "string" ? (encoding as BufferEncoding) : "utf8"));
@@ -82,7 +85,8 @@ export class HeldResponse {
   /** Sends the handler's response, with further headers. */
   send(headers: Map<string, string>): void {
     const response = Object.assign(this.#response, this.#own).setHeaders(headers);
-    response.writeHead(this.status).end(Buffer.concat(this.#chunks));
+    response.statusCode = this.status;
+    response.end(Buffer.concat(this.#chunks));
   }
 
   /** Sends an error in place of the handler's response.  Whatever the handler still writes is dropped. */

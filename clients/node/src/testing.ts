@@ -15,11 +15,11 @@ export interface TestCluster extends AsyncDisposable {
 
 /**
  * Starts `txcoord dev --temporary`, and sets `$TXGATE` and `$TXGATE_KEY` until it stops.  `databases` has the URL of an
- * administrator for each name, and the tests must log in with the same accounts.  `program` is the path of txcoord.
+ * administrator for each name, and the tests must log in with the same accounts.  `program` is its path.
  */
-export async function startTxcoord(databases: Record<string, string>, program = "txcoord"): Promise<TestCluster> {
+export async function startTxcoord(databases: Record<string, string>, program = "txcoord-dev"): Promise<TestCluster> {
   const pairs = Object.entries(databases).map(([name, url]) => `${name}=${url}`);
-  const child = spawn(program, ["dev", "--temporary", ...pairs], { detached: true }); // It must outlive a Ctrl-C.
+  const child = spawn(program, ["--temporary", ...pairs], { detached: true }); // It must outlive a Ctrl-C.
   let complaints = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => (complaints += text));
   await once(child, "spawn").catch((cause: unknown) => {

@@ -61,7 +61,7 @@ export class Transaction implements Holder {
   readonly #cluster: Cluster;
   readonly #limit: Limit;
   readonly #enlistments = new Map<string, { pool: JoiningPool; branch: Promise<Branch> }>();
-  #waiting = 0; // requests for a connection
+  #waiting = 0; // requests for a connection, and calls
   #isSealed = false; // No statement of the program runs any more, so nothing can change the result.
   #controller: AbortController | undefined;
 
@@ -147,6 +147,16 @@ export class Transaction implements Holder {
     throw this.fail(new RolledBackError(answer.detail!, detailsOf(answer)));
   }
 
+  /** Makes the transaction roll back if its work ends before this promise. */
+  async expect<Value>(pending: Promise<Value>): Promise<Value> {
+    this.#waiting++;
+    try {
+      return await pending;
+    } finally {
+      this.#waiting--;
+    }
+  }
+
   // --- branches
 
   /** Returns the branch in the pool's database, which begins with the first call. */
@@ -157,13 +167,10 @@ export class Transaction implements Holder {
       throw this.fail(new RefusedError(`the transaction already uses ${pool.rm} through another pool`));
     }
 
-    this.#waiting++;
     try {
-      return await enlistment.branch;
+      return await this.expect(enlistment.branch);
     } catch (error) {
       throw this.fail(error as Error);
-    } finally {
-      this.#waiting--;
     }
   }
 
@@ -190,7 +197,7 @@ export class Transaction implements Holder {
       const { kind } = await this.put(`/connections/${encodeURIComponent(pool.rm)}`, body);
       if (kind === undefined) return;
       branch.setKind(this.#cluster, kind);
-      this.#cluster.kinds.set(pool.rm, kind);
+      this.#cluster.noteKind(pool.rm, kind);
     } catch (error) {
       if (branch.hasRunStep && (error as RolledBackError).retryable) pool.renew();
       throw error;
@@ -218,7 +225,7 @@ export class Transaction implements Holder {
       );
     }
     let result = await promise;
-    if ("value" in result && performance.now() >= until) result = { error: this.#timeoutError(), isInterruption: true };
+    if (performance.now() >= until) result = { error: this.#timeoutError(), isInterruption: true };
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);
 
@@ -245,9 +252,7 @@ export class Transaction implements Holder {
     this.isWorking = false;
     let unfinished: Error | undefined;
     if (this.#waiting > 0) {
-      unfinished = new RefusedError(
-        "a statement was still waiting for its connection: await it, or start it in alone()",
-      );
+      unfinished = new RefusedError("a statement or a call was still waiting: await it, or start it in alone()");
     }
     for (const branch of this.branches.values()) unfinished = branch.share.close() ?? unfinished;
     return unfinished;

@@ -178,7 +178,9 @@ test("a commit without any answer is unknown, and resolve() tells its outcome", 
     const job = new Job();
     first.faultOf = onceAt(/commit (?!.*"done")/, { delivers, end: "die" });
     second.die();
-    const error: unknown = await run(() => job.write(both), { ...options, timeout: 1500 }).catch((failure) => failure);
+    const error: unknown = await run(() => job.write(both), { ...options, timeout: 1500, recorded: true }).catch(
+      (failure) => failure,
+    );
     assert.ok(error instanceof UnknownError && !error.retryable, String(error));
     assert.equal(await resolve(error.id), delivers);
     await nothingIsPrepared();

@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { alone, run } from "txcoord";
+import { DataTypes, Sequelize } from "sequelize";
+import { alone, joining, run } from "txcoord";
 
-import { closedAtTheEnd, ignore, isPlanned, Job, planned } from "./bank.ts";
+import { closedAtTheEnd, ignore, isPlanned, Job, newPools, pgSettings, planned, until, admin } from "./bank.ts";
 import { ORMS, type Writer } from "./orms.ts";
 
 for (const [name, open] of Object.entries(ORMS)) {
@@ -101,3 +102,27 @@ for (const [name, open] of Object.entries(ORMS)) {
     });
   });
 }
+
+test("Sequelize's findOrCreate works in PostgreSQL, also if another transaction creates the row first", async (t) => {
+  const settings = { ...pgSettings, username: "app", dialect: "postgres", logging: false } as const;
+  const orm = joining("bank_pg", new Sequelize(settings));
+  t.after(() => orm.close());
+  const columns = { job: DataTypes.STRING, step: DataTypes.INTEGER };
+  const model = orm.define("work", columns, { tableName: "work", timestamps: false });
+  const inMy = newPools().both[1];
+  const job = new Job();
+  const findOrCreate = async (id: number) => {
+    await job.write([inMy], -id);
+    return (await model.findOrCreate({ where: { id }, defaults: { job: job.id, step: -id } }))[1];
+  };
+  assert.equal(await run(() => findOrCreate(-1)), true);
+
+  let second: Promise<boolean> | undefined;
+  await run(async () => {
+    await findOrCreate(-2);
+    second = alone(() => run(() => findOrCreate(-2)));
+    await until("it waits", async () => (await admin.pg.values("SELECT 1 FROM pg_locks WHERE NOT granted")).length > 0);
+  });
+  assert.equal(await second, false);
+  await job.has([1, 2], [1, 2, 2]);
+});

@@ -4,8 +4,10 @@ import subprocess
 
 import pytest
 
+import examples
 import nodejs
-from cluster import poll
+from cluster import balances, poll
+from ecosystem import call
 
 pytestmark = pytest.mark.damages
 
@@ -17,3 +19,12 @@ def test_the_cases(cluster, project, cases, seed, rounds):
                           env=cluster.environment() | {"SEED": str(seed), "ROUNDS": str(rounds or "")})
     assert done.returncode == 0
     poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 30, "nothing is prepared")
+
+
+def test_the_first_program_of_the_guide_moves_money(cluster, project):
+    (project / "transfer.js").write_text(examples.blocks("doc/guide/node.md", "js")[0])
+    pg, my = balances(cluster)
+    call("node", "transfer.js", cwd=project, **cluster.gate.environment(),
+         PG_URL=f"postgres://app@127.0.0.1:{cluster.variables['PG_PORT']}/bank",
+         MYSQL_URL=f"mysql://app@127.0.0.1:{cluster.variables['MY_PORT']}/bank")
+    assert balances(cluster) == (pg - 5, my + 5)

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+// What is special about calls in Node.js.  tests/system/clients/propagation has the cases for all languages.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import http from "node:http";
+import type { AddressInfo } from "node:net";
+import { Readable } from "node:stream";
+import { test, type TestContext } from "node:test";
+
+import express from "express";
+import { fetchFor, join, mayJoin, run } from "txcoord";
+
+import { ignore, isPlanned, isRefusal, Job, newPools, planned } from "./bank.ts";
+
+const [inPg, inMy] = newPools().both;
+
+async function listen(t: TestContext, listener: http.RequestListener): Promise<string> {
+  const server = http.createServer(listener);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function joined(handler: http.RequestListener, middleware = join()): http.RequestListener {
+  return (request, response) => middleware(request, response, () => handler(request, response));
+}
+
+test("the listeners of a request keep its transaction", async (t) => {
+  const job = new Job();
+  const url = await listen(
+    t,
+    joined((request, response) => {
+      request.resume().on("end", () => void job.write([inMy]).then(() => response.end()));
+    }),
+  );
+  await assert.rejects(
+    run(async () => {
+      assert.ok((await fetchFor([url])(url, { method: "POST", body: "x".repeat(1 << 20) })).ok);
+      throw planned;
+    }),
+    isPlanned,
+  );
+  await job.has([]);
+});
+
+test("a held response arrives as the handler has written it", async (t) => {
+  const job = new Job();
+  const app = express()
+    .use(mayJoin())
+    .post("/", join(), express.json(), async (request, response) => {
+      await job.write([inMy], request.body.step);
+      response.writeHead(201, "Made", { "set-cookie": ["a=1", "b=2"] });
+      Readable.from(["one ", Buffer.from("two")]).pipe(response);
+    });
+  const url = await listen(t, app);
+  const request = { method: "POST", headers: { "content-type": "application/json" }, body: '{"step": 7}' };
+  const response = await run(() => fetchFor([url])(url, request));
+
+  assert.deepEqual([response.status, response.statusText, await response.text()], [201, "Made", "one two"]);
+  assert.deepEqual(response.headers.getSetCookie(), ["a=1", "b=2"]);
+  await job.has([], [7]);
+  assert.equal((await fetch(url, request)).status, 400);
+});
+
+test("a handler that throws fails the call", async (t) => {
+  const job = new Job();
+  const url = await listen(
+    t,
+    joined(() => job.write([inMy]).then(() => Promise.reject(planned))),
+  );
+  await assert.rejects(
+    run(async () => {
+      await job.write([inPg]);
+      assert.equal((await fetchFor([url])(url, { method: "POST" })).status, 500);
+    }),
+    /planned failure/,
+  );
+  await job.has([]);
+});
+
+test("each hop of a redirect has its own ticket, and a stranger gets none", async (t) => {
+  const job = new Job();
+  const stranger = await listen(t, (request, response) => response.end(String(request.headers["txcoord-ticket"])));
+  const url = await listen(
+    t,
+    joined(async (request, response) => {
+      if (request.url === "/last") await job.write([inMy]);
+      response.writeHead(307, { location: request.url === "/last" ? stranger : "/last" }).end();
+    }),
+  );
+  const call = fetchFor([url]);
+  assert.equal(await run(async () => (await call(url, { method: "POST", body: "x" })).text()), "undefined");
+  await job.has([], [1]);
+  await assert.rejects(call(stranger, { headers: { "txcoord-ticket": "x" } }), isRefusal(/do not pass/));
+});
+
+test("a call that nobody awaits does not commit", async (t) => {
+  const job = new Job();
+  const url = await listen(
+    t,
+    joined((_, response) => job.write([inMy]).then(() => response.end())),
+  );
+  let unawaited: Promise<unknown> | undefined;
+  await assert.rejects(
+    run(async () => {
+      await job.write([inPg]);
+      unawaited = fetchFor([url])(url, { method: "POST", body: "x" }).catch(ignore);
+    }),
+  );
+  await unawaited;
+  await job.has([]);
+});
