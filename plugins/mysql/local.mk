@@ -22,7 +22,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
 	plugins/shared/party.c plugins/shared/party.h src/dialect/sql_mask.c src/dialect/sql_mask.h \
 	src/dialect/sql_tokens.c src/dialect/sql_tokens.h \
-	src/dialect/my_url.c src/dialect/my_url.h \
+	plugins/mysql/admin/settings.c src/dialect/my_url.c src/dialect/my_url.h \
 	src/dialect/my_options.c src/dialect/my_options.h \
 	plugins/mysql/admin/tables.c plugins/shared/table_list.c plugins/shared/table_list.h \
 	plugins/mysql/branch/denial.c plugins/shared/denial.c plugins/shared/denial.h \

@@ -22,6 +22,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/shared/party.c plugins/shared/party.h src/dialect/sql_mask.c src/dialect/sql_mask.h \
 	src/dialect/sql_tokens.c src/dialect/sql_tokens.h \
 	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h \
+	plugins/pgsql/admin/conninfo.c plugins/pgsql/admin/search_path.c \
 	plugins/pgsql/admin/tables.c plugins/shared/table_list.c plugins/shared/table_list.h \
 	plugins/pgsql/branch/denial.c plugins/shared/denial.c plugins/shared/denial.h \
 	plugins/pgsql/admin/logins.c plugins/pgsql/admin/grants.c plugins/pgsql/admin/rights.c \

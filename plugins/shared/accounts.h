@@ -59,13 +59,14 @@ typedef struct accounts {
     account_t *chosen[ACCOUNT_KINDS]; /* The work account and that of a key can be NULL. */
 } accounts_t;
 
-/* Texts for the administrator.  The first and the third are formats. */
+/* Texts for the administrator.  Those with %s are formats. */
 #define ACCOUNT_LACKS_RIGHT                                                                                  \
     "a right of txcoord was revoked or lost. To give it back, run:\n    GRANT %s TO %s;"
 #define ACCOUNT_GRANT_GROUP "For each application that enlists its own connections, run:"
 #define ACCOUNT_GRANT_TABLES                                                                                 \
     "For each table that applications use through the agent, run:\n"                                         \
     "    GRANT SELECT, INSERT, UPDATE, DELETE ON your_table TO %s;"
+#define ACCOUNT_OWN_CREDENTIAL  "The agent has a login of its own, so it does not get the URL's %s."
 #define ACCOUNT_NOBODY_TO_GRANT "there is no account to grant the tables to: give --work or --account"
 #define ACCOUNT_NO_WORK                                                                                      \
     "The agent has no account for the SQL of applications. To add one, run txctl setup with --work NAME."

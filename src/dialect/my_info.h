@@ -36,6 +36,18 @@ static inline my_info_t my_info (MYSQL *my)
 #endif
 }
 
+/* Where a connection has led, after the option files and the environment.  The texts belong to it. */
+typedef struct my_server {
+    const char *socket; /* NULL: the connection uses TCP */
+    const char *host;
+    unsigned int port;
+} my_server_t;
+
+static inline my_server_t my_server (const MYSQL *my)
+{
+    return (my_server_t){.socket = my->unix_socket, .host = my->host, .port = my->port};
+}
+
 /* True if the program has not read all rows of its last statement.  Neither library has a function for
  * this. */
 static inline bool my_has_unread_rows (const MYSQL *my)

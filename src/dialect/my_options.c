@@ -45,6 +45,8 @@ static void s_note_option (my_options_t *self, const char *line)
         option = strchr (option, '-') + 1;
     if (s_is_among (option, "host") && *value && !link_is_loopback (value, strlen (value)))
         self->names_remote_host = true;
+    if (s_is_among (option, "init-command"))
+        self->has_init_command = true;
     if (!s_begins (option, "ssl") && !s_begins (option, "tls"))
         return;
 

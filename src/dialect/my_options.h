@@ -12,6 +12,7 @@ typedef struct my_options {
     bool chooses_plain_text; /* skip-ssl, ssl = 0, or ssl-mode = DISABLED */
     bool chooses_unverified; /* ssl-verify-server-cert = 0, or ssl-mode = REQUIRED */
     bool names_remote_host;
+    bool has_init_command;
 } my_options_t;
 
 /* Reads a file and those that it includes, or the standard files if file is NULL.  Besides the groups of all

@@ -10,12 +10,13 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/unit.h"
 
 /* The keys from S_FIRST_PARAMETER can follow the question mark. */
 static const char *const s_keys[MY_URL_KEYS] = {
     "user",          "password",        "host",          "port",   "database", "socket",
     "password_file", "default_file",    "default_group", "ssl_ca", "ssl_cert", "ssl_key",
-    "ssl_verify",    "connect_timeout", "sslmode"};
+    "ssl_verify",    "connect_timeout", "sslmode",       "charset"};
 enum { S_USER, S_PASSWORD, S_HOST, S_PORT, S_DATABASE, S_FIRST_PARAMETER };
 
 __attribute__ ((format (printf, 2, 3))) static bool s_refuse (txc_rm_error_t *error, const char *format, ...)
@@ -77,8 +78,6 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
         if (!*key)
             continue;
         char *value = s_cut (strchr (key, '='));
-        if (strcmp (key, "charset") == 0) /* SQLAlchemy's URLs often have it; the agent always uses utf8mb4 */
-            continue;
         const char *name = strcmp (key, "unix_socket") == 0 ? "socket" : key;
         int i = S_FIRST_PARAMETER;
         while (i < MY_URL_KEYS && strcmp (s_keys[i], name) != 0)
@@ -91,6 +90,27 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
                 key);
         self->values[i] = value;
     }
+    return true;
+}
+
+/* The URLs of drivers have seconds without a unit. */
+static bool s_read_timeout (my_url_t *self, txc_rm_error_t *error)
+{
+    enum { MS_MIN = 100, MS_MAX = 600000 };
+    const char *text = my_url_value (self, "connect_timeout");
+    int64_t ms = 0;
+    if (!text)
+        return true;
+
+    if (unit_parse (text, UNIT_NONE, &ms))
+        ms *= 1000;
+    else if (!unit_parse (text, UNIT_MS, &ms))
+        ms = 0;
+    if (ms < MS_MIN || ms > MS_MAX)
+        return s_refuse (
+            error, "connect_timeout must be from 1 to 600 seconds, or a time with its unit, such as 500ms");
+
+    self->connect_timeout_ms = (uint32_t) ms;
     return true;
 }
 
@@ -107,6 +127,9 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
     for (int i = 0; i < MY_URL_KEYS; i++)
         if (self->values[i] && !s_decode (self->values[i]))
             return s_refuse (error, "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
+
+    if (!s_read_timeout (self, error))
+        return false;
 
     const char *mode = my_url_value (self, "sslmode");
     if (mode && strcmp (mode, "disable") != 0)

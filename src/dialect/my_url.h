@@ -9,11 +9,12 @@
 
 #include <txcoord/txc_rm.h>
 
-enum { MY_URL_KEYS = 15 };
+enum { MY_URL_KEYS = 16 };
 
 typedef struct my_url {
     char *text; /* has the values; the caller frees it, also after a failure */
     char *values[MY_URL_KEYS];
+    uint32_t connect_timeout_ms; /* 0: the URL has none */
 } my_url_t;
 
 /* False, with error, if the URL is not valid.  localhost_is_tcp: localhost means 127.0.0.1, as in PyMySQL. */

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "dialect/pg_tls.h"
 
 #include <string.h>
@@ -60,6 +62,15 @@ static PQconninfoOption *s_effective_options (const char *conninfo)
     PQconninfoOption *options = PQconninfo (unconnected);
     PQfinish (unconnected);
     return options;
+}
+
+char *pg_session_options (const char *conninfo)
+{
+    PQconninfoOption *options = s_effective_options (conninfo);
+    const char *value = s_value (options, NULL, "options");
+    char *copy = value ? strdup (value) : NULL;
+    PQconninfoFree (options);
+    return copy;
 }
 
 static bool s_is_exposed (const PQconninfoOption *options)

@@ -28,6 +28,10 @@ const char *pg_tls_check_conninfo (const char *conninfo);
 /* Decides how to connect, by all that libpq will use.  It does not connect. */
 pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text);
 
+/* Returns the parameter `options` of a connection string, its service or PGOPTIONS, which the caller frees;
+ * or NULL if it is missing or empty. */
+char *pg_session_options (const char *conninfo);
+
 /* True if a connection has failed because it demands TLS, which its server does not offer. */
 bool pg_tls_is_missing (const PGconn *pg);
 

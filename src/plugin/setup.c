@@ -398,19 +398,20 @@ static int s_check_options (const setup_options_t *options, url_t *url, errinfo_
         return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
                           options->rm);
 
-    if (!url_split (database->url, url) || *url->driver)
+    if (!url_split (database->url, url))
         return error_set (error, TXC_EINVAL, URL_SCHEME_REMEDY);
     if (url->is_ambiguous)
         return error_set (error, TXC_EINVAL, "the URL is ambiguous: %s", URL_AMBIGUITY_REMEDY);
     return TXC_OK;
 }
 
-static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *error)
+static int s_call (setup_t *self, const txc_rm_switch_t *plugin, const char *url, errinfo_t *error)
 {
     if (!plugin->setup)
         return error_set (error, TXC_EVERSION, "the plugin %s cannot set a database up", plugin->name);
 
     txc_rm_setup_t database = self->options->database;
+    database.url = url;
     database.accepts_plain_text = accept_has (self->options->accepted, LINK_PLAIN_TEXT);
     database.arg = self;
     database.login = s_login;
@@ -456,8 +457,11 @@ int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *err
     int rc = s_check_options (options, &url, error);
     if (rc == TXC_OK)
         rc = module_load (&module, options->plugins, url.plugin, error);
-    if (rc == TXC_OK)
-        rc = s_call (&self, module.plugin, error);
+    if (rc == TXC_OK) {
+        char *plain_url = url_without_driver (&url, 0);
+        rc = s_call (&self, module.plugin, plain_url, error);
+        free (plain_url);
+    }
 
     explicit_bzero (self.password, sizeof self.password);
     module_unload (&module);

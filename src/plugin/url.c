@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/mem.h"
+
 static bool s_is_local (const char *address)
 {
     static const char *const beginnings[] = {"/",    "?",     ":",          "%2F",
@@ -56,6 +58,13 @@ bool url_split (const char *text, url_t *url)
     url->has_password = s_has_password (url->address);
     url->is_ambiguous = s_is_ambiguous (url->address);
     return head_size == scheme_size || *url->driver;
+}
+
+char *url_without_driver (const url_t *url, size_t room)
+{
+    char *text = mem_alloc (strlen (url->scheme) + sizeof "://" + strlen (url->address) + room);
+    sprintf (text, "%s://%s", url->scheme, url->address);
+    return text;
 }
 
 size_t url_server_size (const char *text)

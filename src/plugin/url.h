@@ -29,6 +29,10 @@ typedef struct url {
 /* Returns the length of the part of a URL that names its account and its server.  Any thread. */
 size_t url_server_size (const char *text);
 
+/* Returns the URL as the client libraries take it, with room for so many further bytes.  The caller frees it.
+ * Any thread. */
+char *url_without_driver (const url_t *url, size_t room);
+
 /* Returns false if the text does not begin with the scheme of a plugin.  Any thread. */
 bool url_split (const char *text, url_t *url);
 

@@ -160,7 +160,9 @@ static const char *s_tls_parameters (const database_t *database)
         authority = "";
     else if (!*authority && strcmp (verify, "1") == 0)
         authority = "&ssl_capath=/etc/ssl/certs";
-    return text_of ("%s%s", authority, s_parameter (database, "ssl_check_hostname", "ssl_verify"));
+    return text_of ("%s%s%s%s", authority, s_parameter (database, "ssl_check_hostname", "ssl_verify"),
+                    s_parameter (database, "ssl_cert", "ssl_cert"),
+                    s_parameter (database, "ssl_key", "ssl_key"));
 }
 
 /* Returns SQLAlchemy's URL for the work account.  With it, the example needs none of the user's passwords. */
@@ -284,9 +286,10 @@ static const char *s_tutorial_sql (const database_t *database)
                "999)"
                " SELECT id, 1000 AS bal FROM n";
     return "DO $$ BEGIN\n"
-           "    CREATE TABLE public.acct " S_TUTORIAL_COLUMNS ";\n"
-           "    INSERT INTO public.acct SELECT id, 1000 FROM generate_series(0, 999) AS id;\n"
-           "EXCEPTION WHEN duplicate_table THEN NULL;\n"
+           "    IF pg_catalog.to_regclass('acct') IS NULL THEN\n"
+           "        CREATE TABLE acct " S_TUTORIAL_COLUMNS ";\n"
+           "        INSERT INTO acct SELECT id, 1000 FROM pg_catalog.generate_series(0, 999) AS id;\n"
+           "    END IF;\n"
            "END $$";
 }
 

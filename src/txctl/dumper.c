@@ -121,12 +121,11 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (!word[size] || size > RM_NAME_MAX || !name_is_valid (self->rm))
         return ctl_refuse ("write each database as NAME=URL, with the name that txctl status shows");
 
-    self->url = mem_calloc (strlen (word) + sizeof S_REQUIRE, 1);
-    strcpy (self->url, word + size + 1);
     url_t url;
-    if (!url_split (self->url, &url) || *url.driver)
+    if (!url_split (word + size + 1, &url))
         return ctl_refuse ("%s: " URL_SCHEME_REMEDY, self->rm);
 
+    self->url = url_without_driver (&url, strlen (S_REQUIRE));
     bool is_postgresql = strcmp (url.plugin, "pgsql") == 0;
     if (url.has_password)
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
@@ -326,8 +325,18 @@ char *dumper_ask (const dumper_t *self, const char *sql)
 {
     text_t database;
     fprintf (text_open (&database), "--database=%s", dumper_view (self).database);
-    const char *const words[] = {
-        self->maker->shell, "--batch", "--skip-column-names", text_close (&database), "--execute", sql, NULL};
+
+    /* The dump programs have no such option, but this connection comes before theirs. */
+    char timeout[48];
+    snprintf (timeout, sizeof timeout, "--connect-timeout=%u", (self->my.connect_timeout_ms + 999) / 1000);
+    const char *const words[] = {self->maker->shell,
+                                 "--batch",
+                                 "--skip-column-names",
+                                 text_close (&database),
+                                 "--execute",
+                                 sql,
+                                 self->my.connect_timeout_ms ? timeout : NULL,
+                                 NULL};
     char *rows = s_capture (self, words);
     free (database.bytes);
     return rows;

@@ -8,6 +8,8 @@
 #define MYSQL_ADMINISTRATOR_H
 
 #include "mysql/admin/admin.h"
+#include "base/unit.h"
+#include "dialect/my_options.h"
 #include "dialect/my_url.h"
 
 /* The arguments of a CONCAT that quotes the value of a column. */
@@ -22,7 +24,9 @@
 typedef struct administrator {
     const txc_rm_setup_t *request;
     my_url_t url;
-    txc_rm_conn_t *conn; /* NULL: the request is for a script, and no query finds anything */
+    char connect_timeout[UNIT_TEXT_SIZE]; /* of the URL, with its unit; "": it has none */
+    my_options_t options;                 /* of the URL's option files */
+    txc_rm_conn_t *conn;                  /* NULL: the request is for a script, and no query finds anything */
     bool is_mariadb;
     char database[ACCOUNT_NAME_SIZE];
 
@@ -110,5 +114,11 @@ void administrator_remove (administrator_t *self);
 
 /* Fails if the database is already set up. */
 void administrator_require_new (administrator_t *self);
+
+/* Parses the URL, and fails if the agent cannot obey a part of it.  It needs no connection (settings.c). */
+void administrator_read_url (administrator_t *self);
+
+/* Gives the agent's keys to the caller of the setup (settings.c). */
+void administrator_tell_settings (administrator_t *self);
 
 #endif

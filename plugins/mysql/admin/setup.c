@@ -478,22 +478,7 @@ static void s_check_request (administrator_t *self)
     if (request->kill_procedure && !my_is_procedure_name (request->kill_procedure))
         my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "--kill-procedure must be DATABASE.PROCEDURE");
     else if (request->script != TXC_RM_SCRIPT_SCHEMA)
-        my_url_parse (&self->url, request->url, request->is_development, self->error);
-}
-
-/* The agent reaches and verifies the server as the administrator did, but has its own credentials. */
-static void s_tell_settings (administrator_t *self)
-{
-    static const char *const shared[] = {"host", "port", "socket", "ssl_ca", "ssl_verify", "database"};
-    const txc_rm_setup_t *request = self->request;
-    for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
-        if (my_url_value (&self->url, shared[i]))
-            request->setting (request->arg, shared[i], my_url_value (&self->url, shared[i]));
-    if (my_url_value (&self->url, "sslmode") && !request->accepts_plain_text)
-        request->setting (request->arg, "accept", LINK_PLAIN_TEXT);
-
-    if (self->accounts.chosen[ACCOUNT_WORK])
-        request->setting (request->arg, "user", self->accounts.chosen[ACCOUNT_WORK]->name);
+        administrator_read_url (self);
 }
 
 static void s_tell_restart (administrator_t *self)
@@ -568,7 +553,7 @@ static void s_set_up (administrator_t *self)
     if (self->request->extra_sql)
         administrator_change (self, "%s", self->request->extra_sql);
 
-    s_tell_settings (self);
+    administrator_tell_settings (self);
     administrator_grant (self);
     administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_REQUIRED);
     s_make_binlog_repair (self); /* This comes last, so that a script is complete without it. */
@@ -611,6 +596,8 @@ static const char *s_config (void *arg, const char *key)
     administrator_t *self = arg;
     if (strcmp (key, LINK_PLAIN_TEXT) == 0)
         return self->request->accepts_plain_text ? "1" : my_url_value (&self->url, "sslmode");
+    if (strcmp (key, "connect_timeout") == 0)
+        return *self->connect_timeout ? self->connect_timeout : NULL;
     return strcmp (key, "recovery_user") == 0 ? "unused" : my_url_value (&self->url, key);
 }
 

@@ -11,13 +11,19 @@
 #ifndef PGSQL_ADMINISTRATOR_H
 #define PGSQL_ADMINISTRATOR_H
 
+#include "base/buffer.h"
 #include "pgsql/admin/admin.h"
+
+/* With this path, no user of the database can make the administrator call a function of that user. */
+#define ADMINISTRATOR_SAFE_PATH "SET LOCAL search_path = pg_catalog, pg_temp"
 
 typedef struct administrator {
     const txc_rm_setup_t *request;
     PGconn *pg; /* NULL: the request is for a script, and no query finds anything */
     char database[ACCOUNT_NAME_SIZE];
     accounts_t accounts;
+    buffer_t conninfo;     /* the agent's, with a blank before each parameter */
+    PGresult *path;        /* what search_path.c has read; NULL: nothing */
     txc_rm_error_t *error; /* its code is TXC_OK until a step fails */
 } administrator_t;
 
@@ -48,6 +54,35 @@ void administrator_run_script (administrator_t *self, const char *script);
  * values. That list ends with NULL. */
 bool administrator_finds (administrator_t *self, const char *table, const char *column,
                           const char *const *harmless);
+
+/* --- conninfo.c --- */
+
+/* Fails if libpq or the agent cannot use the URL.  It needs no connection. */
+void administrator_check_url (administrator_t *self);
+
+/* Returns the parameters of the connection, or else those of the URL, for PQconninfoFree. */
+PQconninfoOption *administrator_parameters (const administrator_t *self);
+
+/* Makes the agent's connection string, or fails.  Call it before the first change. */
+void administrator_make_conninfo (administrator_t *self);
+
+/* Adds the work role to that string, and gives it to the caller of the setup. */
+void administrator_tell_conninfo (administrator_t *self);
+
+/* --- search_path.c --- */
+
+/* Reads the search_path with which the session has begun.  Returns the path that the agent must set to find
+ * the same schemas, which self owns; or NULL if the agent has it anyway. */
+const char *administrator_read_path (administrator_t *self, bool is_in_options);
+
+/* Returns the application's schemas in that path, in their order, as the text of an array. */
+const char *administrator_schemas (const administrator_t *self);
+
+/* Like administrator_change, but with these schemas as the path.  The statement must qualify its functions.
+ */
+void administrator_change_in_path (administrator_t *self, const char *sql);
+
+/* --- the other parts --- */
 
 /* Chooses the roles, and creates those that are new (logins.c). */
 void administrator_make_logins (administrator_t *self);

@@ -18,7 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buffer.h"
 #include "base/mem.h"
 #include "os/embed.h"
 #include "shared/schema.h"
@@ -100,107 +99,11 @@ static void s_require_prepared_transactions (administrator_t *self)
     pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "max_prepared_transactions is 0; nothing was changed");
 }
 
-static void s_add_option (buffer_t *conninfo, const char *keyword, const char *value)
-{
-    buffer_add (conninfo, " ", 1);
-    buffer_add (conninfo, keyword, strlen (keyword));
-    buffer_add (conninfo, "=", 1);
-    for (; *value; value++) {
-        if (strchr (" '\\", *value))
-            buffer_add (conninfo, "\\", 1);
-        buffer_add (conninfo, value, 1);
-    }
-}
-
-/* True if the options name several hosts, and do not say which of them is wanted. */
-static bool s_lists_any_server (const PQconninfoOption *options)
-{
-    bool several = false, chooses = false;
-    for (const PQconninfoOption *at = options; at && at->keyword; at++) {
-        if (!at->val || !*at->val)
-            continue;
-        bool lists_hosts = strcmp (at->keyword, "host") == 0 || strcmp (at->keyword, "hostaddr") == 0;
-        if (lists_hosts && strchr (at->val, ','))
-            several = true;
-        if (strcmp (at->keyword, "target_session_attrs") == 0)
-            chooses = strcmp (at->val, "any") != 0;
-    }
-    return several && !chooses;
-}
-
-static bool s_is_default (const PQconninfoOption *option)
-{
-    if (!option->val || !*option->val)
-        return true;
-    return option->compiled && strcmp (option->val, option->compiled) == 0;
-}
-
-/* The caller frees the result with PQconninfoFree. */
-static PQconninfoOption *s_options (const administrator_t *self)
-{
-    return self->pg ? PQconninfo (self->pg) : PQconninfoParse (self->request->url, NULL);
-}
-
-/* The agent reaches and verifies the server as the administrator did, but has its own credentials. */
-static void s_tell_conninfo (const administrator_t *self)
-{
-    static const char *const shared[] = {"host",
-                                         "hostaddr",
-                                         "port",
-                                         "dbname",
-                                         "sslmode",
-                                         "sslrootcert",
-                                         "sslcrl",
-                                         "sslcrldir",
-                                         "channel_binding",
-                                         "gssencmode",
-                                         "target_session_attrs"};
-
-    buffer_t conninfo = {0};
-    PQconninfoOption *options = s_options (self);
-    for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
-        for (const PQconninfoOption *at = options; at && at->keyword; at++)
-            if (strcmp (at->keyword, shared[i]) == 0 && !s_is_default (at))
-                s_add_option (&conninfo, at->keyword, at->val);
-
-    /* Without this option, the agent would stay with a standby that comes first in the list. */
-    if (s_lists_any_server (options))
-        s_add_option (&conninfo, "target_session_attrs", "read-write");
-    PQconninfoFree (options);
-
-    const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
-    if (work)
-        s_add_option (&conninfo, "user", work->name);
-
-    buffer_add (&conninfo, "", 1);
-    self->request->setting (self->request->arg, "conninfo", (const char *) conninfo.bytes + 1);
-    free (conninfo.bytes);
-}
-
 /* --- the run ---------------------------------------------------------------------------------- */
-
-/* libpq's messages quote the faulty part of a URL, or all of it, and so can show the password.  Only the name
- * of a parameter is safe to show. */
-static void s_check_url (administrator_t *self)
-{
-    char *why = NULL;
-    PQconninfoFree (PQconninfoParse (self->request->url, &why));
-    bool is_safe = why && strstr (why, "invalid URI query parameter: ") == why;
-
-    if (is_safe)
-        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
-                 "the URL is not valid (%.*s): leave it out, or use libpq's name for it, such as sslmode",
-                 (int) strcspn (why, "\n"), why);
-    else if (why)
-        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
-                 "the URL is not valid (%.*s...): write %% as %%25, and an IPv6 address in brackets",
-                 (int) strcspn (why, ":\"\n"), why);
-    PQfreemem (why);
-}
 
 static void s_connect (administrator_t *self)
 {
-    s_check_url (self);
+    administrator_check_url (self);
     if (administrator_failed (self) || self->request->script)
         return;
 
@@ -226,7 +129,7 @@ static void s_connect (administrator_t *self)
 static void s_name_database (administrator_t *self)
 {
     PGresult *name = administrator_query (self, "1n", "SELECT current_database()", 0, NULL);
-    PQconninfoOption *options = s_options (self);
+    PQconninfoOption *options = administrator_parameters (self);
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
         if (strcmp (at->keyword, "dbname") == 0 && at->val)
             copy_text (self->database, sizeof self->database, name ? PQgetvalue (name, 0, 0) : at->val);
@@ -238,12 +141,10 @@ static void s_name_database (administrator_t *self)
                  "the URL must name the database, as in postgres:///bank");
 }
 
-/* With this search_path, no user of the database can make the administrator call a function of that user.
- * With row_security off, COPY fails instead of running the code of a policy. */
+/* With row_security off, COPY fails instead of running the code of a policy. */
 static void s_begin (administrator_t *self)
 {
-    static const char *const statements[] = {"BEGIN", "SET LOCAL search_path = pg_catalog, pg_temp",
-                                             "SET LOCAL row_security = off",
+    static const char *const statements[] = {"BEGIN", ADMINISTRATOR_SAFE_PATH, "SET LOCAL row_security = off",
                                              "SET LOCAL client_min_messages = warning"};
     for (size_t i = 0; i < sizeof statements / sizeof *statements; i++) {
         administrator_change (self, "%s", statements[i]);
@@ -313,6 +214,7 @@ static void s_drop_if_empty (administrator_t *self, const char *table, const cha
 static void s_set_up (administrator_t *self)
 {
     const txc_rm_setup_t *request = self->request;
+    administrator_make_conninfo (self);
     if (request->is_development)
         s_require_prepared_transactions (self);
     if (request->script)
@@ -329,7 +231,7 @@ static void s_set_up (administrator_t *self)
         administrator_run_script (self, pg_schema_sql);
 
     if (request->extra_sql)
-        administrator_change (self, "%s", request->extra_sql);
+        administrator_change_in_path (self, request->extra_sql);
     administrator_grant (self, &earlier);
 
     s_tell_jobs (self);
@@ -367,9 +269,11 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
         s_set_up (&self);
 
     administrator_change (&self, "COMMIT");
-    if (!administrator_failed (&self))
-        s_tell_conninfo (&self);
+    if (!administrator_failed (&self) && !request->remove)
+        administrator_tell_conninfo (&self);
 
+    free (self.conninfo.bytes);
+    PQclear (self.path);
     accounts_fini (&self.accounts);
     PQfinish (self.pg);
     return administrator_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tables.c - grants the application's tables that the administrator has named. */
+/* tables.c - grants the application's tables that the administrator has named, with their schemas. */
 #include <config.h>
 
 #include "administrator.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/mem.h"
 #include "shared/table_list.h"
 
 /* clang-format off */
@@ -26,8 +28,8 @@
     " FROM used JOIN pg_namespace n ON n.oid = relnamespace ORDER BY 2, 3"
 
 /* Partitions and other children are left out, because the row security of their parent does not hold for them. */
-#define S_IN_PUBLIC                                                                                          \
-    "nspname = 'public' AND c.oid NOT IN (SELECT inhrelid FROM pg_inherits)"                                 \
+#define S_IN_SCHEMAS                                                                                         \
+    "nspname = ANY ($1::name[]) AND c.oid NOT IN (SELECT inhrelid FROM pg_inherits)"                         \
     " AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')"
 
 static const char s_one_relation[] = S_GRANTS (
@@ -35,14 +37,33 @@ static const char s_one_relation[] = S_GRANTS (
     " AND nspname NOT IN ('txcoord', 'information_schema') AND NOT starts_with(nspname, 'pg_')");
 
 /* A view reads with the privileges of its owner, and so can pass the row security. */
-static const char s_all_tables[] = S_GRANTS (S_IN_PUBLIC " AND relkind IN ('r', 'p')");
-static const char s_all_relations[] = S_GRANTS (S_IN_PUBLIC " AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')");
+static const char s_all_tables[] = S_GRANTS (S_IN_SCHEMAS " AND relkind IN ('r', 'p')");
+static const char s_all_relations[] = S_GRANTS (S_IN_SCHEMAS " AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')");
 
-/* Lists the roles whose later tables the administrator can grant. */
+/* The server skips a schema of the path that a role may not use, and would take a table of the next one.  Nothing follows
+ * the last schema, so a last `public` is left as the administrator has set it. */
+static const char s_path_usage[] =
+    "SELECT 'USAGE ON SCHEMA', '', nspname, pg_has_role(nspowner, 'USAGE') FROM pg_namespace"
+    " WHERE nspname = ANY ($1::name[]) AND (nspname <> 'public' OR nspname <> ($1)[cardinality($1)])"
+    " AND NOT has_schema_privilege(coalesce((SELECT rolname FROM pg_roles WHERE rolname = $2), 'public'), oid, 'USAGE')";
+
+/* Finds the schema of a table as the server would. */
+static const char s_schema_of_table[] =
+    "SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace"
+    " WHERE nspname = ANY ($1::name[]) AND relname::text = $2 ORDER BY array_position($1, nspname) LIMIT 1";
+
+/* Lists `public` if $3, and the other schemas of the path in which the role $2 gets no later tables yet. */
+static const char s_new_schemas[] =
+    "SELECT nspname, ARRAY[nspname]::text, has_schema_privilege('public', n.oid, 'USAGE') FROM pg_namespace n"
+    " WHERE CASE nspname WHEN 'public' THEN $3::bool ELSE nspname = ANY ($1::name[]) AND NOT EXISTS"
+    "     (SELECT FROM pg_default_acl, aclexplode(defaclacl) JOIN pg_roles r ON r.oid = grantee"
+    "      WHERE defaclnamespace = n.oid AND rolname = $2) END ORDER BY 1";
+
+/* Lists the roles whose later tables in a schema the administrator can grant. */
 static const char s_creators[] =
-    "SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'USAGE') AND to_regnamespace('public') IS NOT NULL"
+    "SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'USAGE')"
     " AND (rolname = current_user OR oid IN (SELECT datdba FROM pg_database WHERE datname = current_database()"
-    "     UNION SELECT relowner FROM pg_class WHERE relnamespace = to_regnamespace('public'))) ORDER BY 1";
+    "     UNION SELECT relowner FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1)) ORDER BY 1";
 /* clang-format on */
 
 enum { S_PRIVILEGES, S_SCHEMA, S_NAME, S_MAY_GRANT };
@@ -73,50 +94,88 @@ static void s_grant (administrator_t *self, const account_t *role, const char *q
     PQclear (grants);
 }
 
-/* The accounts of txcoord dev belong to the developer, who will also create further tables. */
-static void s_grant_everything (administrator_t *self, const account_t *work)
+static void s_grant_later_tables (administrator_t *self, const account_t *work, const char *schema)
 {
-    s_grant (self, work, s_all_relations, 0, NULL);
-    if (administrator_ask (
-            self, "SELECT NOT has_schema_privilege('public', to_regnamespace('public'), 'USAGE')", NULL))
-        administrator_change (self, "GRANT USAGE ON SCHEMA public TO %s", work->sql);
-
     static const char *const later[] = {"SELECT, INSERT, UPDATE, DELETE ON TABLES",
                                         "USAGE, SELECT ON SEQUENCES"};
-    PGresult *creators = administrator_query (self, "*n", s_creators, 0, NULL);
-    for (int row = 0; row < PQntuples (creators); row++)
+    PGresult *creators = administrator_query (self, "*n", s_creators, 1, &schema);
+    for (int row = 0; row < PQntuples (creators); row++) {
+        const char *creator = QUOTE (PG_NAME, PQgetvalue (creators, row, 0));
         for (size_t i = 0; i < sizeof later / sizeof *later; i++)
-            administrator_change (self,
-                                  "ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA public GRANT %s TO %s",
-                                  QUOTE (PG_NAME, PQgetvalue (creators, row, 0)), later[i], work->sql);
+            administrator_change (self, "ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA %s GRANT %s TO %s",
+                                  creator, QUOTE (PG_NAME, schema), later[i], work->sql);
+
+        /* If the developer drops this schema and creates it again, the agent's sessions must not skip it. */
+        if (strcmp (schema, "public") != 0)
+            administrator_change (self, "ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT USAGE ON SCHEMAS TO %s",
+                                  creator, work->sql);
+    }
     PQclear (creators);
+}
+
+/* The accounts of txcoord dev belong to the developer, who will also create further tables, and can change
+ * the path of the URL. */
+static void s_grant_everything (administrator_t *self, const account_t *work, bool is_first)
+{
+    enum { NAME, AS_ARRAY, IS_OPEN_TO_ALL };
+    const char *params[] = {administrator_schemas (self), work->name, is_first ? "t" : "f"};
+    PGresult *schemas = administrator_query (self, "*ntb", s_new_schemas, 3, params);
+    for (int row = 0; row < PQntuples (schemas); row++) {
+        const char *schema = PQgetvalue (schemas, row, NAME);
+        s_grant (self, work, s_all_relations, 1, (const char *[]){PQgetvalue (schemas, row, AS_ARRAY)});
+        if (*PQgetvalue (schemas, row, IS_OPEN_TO_ALL) != 't')
+            administrator_change (self, "GRANT USAGE ON SCHEMA %s TO %s", QUOTE (PG_NAME, schema), work->sql);
+        s_grant_later_tables (self, work, schema);
+    }
+    PQclear (schemas);
+}
+
+/* Like table_list_next.  A name without a schema gets that of the table which the path finds, if there is
+ * one. */
+static bool s_next_table (administrator_t *self, const char **list, table_name_t *name)
+{
+    if (!table_list_next (list, name, self->error))
+        return false;
+    if (*name->schema)
+        return true;
+
+    const char *params[] = {administrator_schemas (self), name->table};
+    PGresult *found = administrator_query (self, "?n", s_schema_of_table, 2, params);
+    if (PQntuples (found) > 0)
+        copy_text (name->schema, sizeof name->schema, PQgetvalue (found, 0, 0));
+    PQclear (found);
+    return true;
 }
 
 void administrator_grant_tables (administrator_t *self, const earlier_t *earlier)
 {
     const txc_rm_setup_t *request = self->request;
-    const account_t *runner = accounts_runner (&self->accounts);
+    const account_t *runner = accounts_runner (&self->accounts), *work = self->accounts.chosen[ACCOUNT_WORK];
     if (!runner && (request->grants_tables || request->tables) && !administrator_failed (self))
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, ACCOUNT_NOBODY_TO_GRANT);
     if (!runner)
         return;
 
     table_name_t name;
-    for (const char *list = request->tables; table_list_next (&list, &name, self->error);) {
-        const char *params[] = {*name.schema ? name.schema : "public", name.table};
+    for (const char *list = request->tables; s_next_table (self, &list, &name);) {
+        const char *params[] = {name.schema, name.table};
         PGresult *grants = administrator_query (self, NULL, s_one_relation, 2, params);
         if (PQntuples (grants) == 0)
             table_list_refuse (&name, self->error);
         PQclear (grants);
     }
 
-    bool is_first = account_is_arriving (runner) || !earlier->has_schema;
-    if (request->grants_tables && is_first && request->is_development)
-        s_grant_everything (self, runner);
-    else if (request->grants_tables && is_first)
-        s_grant (self, runner, s_all_tables, 0, NULL);
+    const char *schemas = administrator_schemas (self);
+    s_grant (self, runner, s_path_usage, 2, (const char *[]){schemas, runner->name});
+    if (work && work != runner)
+        s_grant (self, work, s_path_usage, 2, (const char *[]){schemas, work->name});
 
-    for (const char *list = request->tables; table_list_next (&list, &name, self->error);)
-        s_grant (self, runner, s_one_relation, 2,
-                 (const char *[]){*name.schema ? name.schema : "public", name.table});
+    bool is_first = account_is_arriving (runner) || !earlier->has_schema;
+    if (request->grants_tables && request->is_development)
+        s_grant_everything (self, runner, is_first);
+    else if (request->grants_tables && is_first)
+        s_grant (self, runner, s_all_tables, 1, &schemas);
+
+    for (const char *list = request->tables; s_next_table (self, &list, &name);)
+        s_grant (self, runner, s_one_relation, 2, (const char *[]){name.schema, name.table});
 }

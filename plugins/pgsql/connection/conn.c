@@ -27,7 +27,7 @@
     "tcp_user_timeout=60000 -c idle_session_timeout=0"
 
 /* The recovery role can change markers.  So it must never find a function or an operator that an application
- * has put into a schema.  S_RECOVERY_SETTINGS repeats this setting, because conninfo may override the
+ * has put into a schema.  S_RECOVERY_SETTINGS repeats this setting, because a pooler may drop the
  * options. */
 #define S_RECOVERY_PATH " -c search_path=pg_catalog,pg_temp"
 
@@ -57,6 +57,29 @@ static bool s_may_be_wrong_password (const PGconn *pg)
            !s_is_full (PQerrorMessage (pg));
 }
 
+/* Returns the agent's options, and behind them those of conninfo, its service or PGOPTIONS; the caller frees
+ * them.  The server takes them as the session's defaults, so RESET ALL and DISCARD ALL keep them. */
+static char *s_session_options (const txc_rm_t *rm, bool recovers)
+{
+    char *given = pg_session_options (rm->conninfo), *all;
+    if (asprintf (&all, S_SERVER_OPTIONS " %s%s", given ? given : "", recovers ? S_RECOVERY_PATH : "") < 0)
+        NEVER();
+    free (given);
+    return all;
+}
+
+/* An empty parameter is the way to connect through a pooler that refuses all options. */
+static bool s_wants_no_options (const txc_rm_t *rm)
+{
+    bool is_empty = false;
+    PQconninfoOption *options = PQconninfoParse (rm->conninfo, NULL);
+    for (const PQconninfoOption *at = options; at && at->keyword; at++)
+        if (strcmp (at->keyword, "options") == 0 && at->val)
+            is_empty = !*at->val;
+    PQconninfoFree (options);
+    return is_empty;
+}
+
 /* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
  * those after it.  The server must read statements in UTF-8, as our parser does. */
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
@@ -84,7 +107,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         return NULL;
     }
 
-    char *hosts[PG_HOST_LISTS];
+    char *hosts[PG_HOST_LISTS], *session = s_wants_no_options (rm) ? NULL : s_session_options (rm, recovers);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
 
@@ -96,9 +119,9 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         {"keepalives_interval", "1"},
         {"keepalives_count", "3"},
         {"tcp_user_timeout", "5000"},
-        {"options", recovers ? S_SERVER_OPTIONS S_RECOVERY_PATH : S_SERVER_OPTIONS},
         {"dbname", rm->conninfo}, /* libpq expands the first dbname */
         {"dbname", rm->database},
+        {"options", session},
         {"host", hosts[PG_HOST]},
         {"hostaddr", hosts[PG_HOSTADDR]},
         {"port", hosts[PG_PORT]},
@@ -135,6 +158,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     }
 
     explicit_bzero (password, sizeof password);
+    free (session);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         free (hosts[i]);
     if (pg == NULL)
@@ -207,6 +231,37 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     }
 
     PQclear (result);
+    return status;
+}
+
+/* Finds a schema of the path that the role may not use, and behind which the path goes on. */
+#define S_SKIPPED_SCHEMA                                                                                     \
+    "WITH path AS (SELECT n, s.oid, nspname FROM pg_catalog.regexp_matches("                                 \
+    "pg_catalog.current_setting('search_path'), '" PG_PATH_WORD "', 'g') WITH ORDINALITY AS found (m, n)"    \
+    " JOIN pg_catalog.pg_namespace s ON nspname OPERATOR(pg_catalog.=) " PG_PATH_NAME ")"                    \
+    " SELECT nspname FROM path WHERE NOT pg_catalog.has_schema_privilege(oid, 'USAGE')"                      \
+    " AND n OPERATOR(pg_catalog.<) (SELECT pg_catalog.max(n) FROM path) LIMIT 1"
+
+/* The server would silently skip such a schema, and a statement would change a table of the next one. */
+static txc_rm_status_t s_check_path (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const char *options = PQoptions (conn->pg);
+    if (conn->account == TXC_RM_RECOVERY || !options || !strcasestr (options, "path="))
+        return TXC_RM_OK;
+
+    PGresult *skipped = pg_run_in_time (conn, "?n", S_SKIPPED_SCHEMA, 0, NULL);
+    if (skipped == NULL)
+        return pg_fail_lost (conn, error);
+
+    txc_rm_status_t status = TXC_RM_OK;
+    if (!pg_ok (skipped))
+        status = pg_fail_result (error, TXC_RM_LOST, TXC_ERMFAIL, skipped);
+    else if (PQntuples (skipped) > 0)
+        status =
+            pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                     "the role may not use a schema of its search_path: GRANT USAGE ON SCHEMA %.80s TO %.80s",
+                     QUOTE (PG_NAME, PQgetvalue (skipped, 0, 0)), QUOTE (PG_NAME, conn->user));
+    PQclear (skipped);
     return status;
 }
 
@@ -286,6 +341,8 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_path (conn, error);
     if (status == TXC_RM_OK && account != TXC_RM_RECOVERY)
         pg_allow_pauses (pg);
     if (status == TXC_RM_OK)

@@ -332,6 +332,12 @@ txc_rm_status_t pg_query_own (txc_rm_conn_t *conn, unsigned own, PGresult **resu
 txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                                const char *const *params, PGresult **result, txc_rm_error_t *error);
 
+/* A regular expression for one word of search_path, and the schema that its match `m` names. */
+#define PG_PATH_WORD "\"((?:[^\"]|\"\")*)\"|([^,[:space:]]+)"
+#define PG_PATH_NAME                                                                                         \
+    "coalesce(pg_catalog.replace(m[1], '\"\"', '\"'), pg_catalog.lower(m[2] COLLATE "                        \
+    "pg_catalog.\"C\"))::pg_catalog.name"
+
 bool pg_has_shape (const PGresult *result, const char *shape);
 
 #define PG_LOCK_TIMEOUT "55P03" /* an SQLSTATE */

@@ -165,6 +165,14 @@ static bool s_has_same_setup (const described_database_t *one, const described_d
     return strcmp (one->url, other->url) == 0 && strcmp (one->work, other->work) == 0;
 }
 
+/* True if a setup of version 0.6 has written the section, and has left the URL's options out. */
+static bool s_lacks_options (const described_database_t *database)
+{
+    const char *options = strstr (database->url, "options=");
+    bool has_value = options && !strchr ("&", options[strlen ("options=")]);
+    return has_value && !strstr (database->section, " options=");
+}
+
 /* Plans a database with a new name.  Its accounts may exist under a former name, whose passwords it then
  * needs. While agents have that name, a second one for the same database and accounts is refused. */
 static bool s_plan_new_database (planner_t *self, described_database_t database)
@@ -267,6 +275,8 @@ static bool s_plan_database (planner_t *self, described_database_t database)
         database.section = old->section;
     else if (verified && s_has_same_setup (verified, &database))
         database.section = verified->section;
+    if (s_lacks_options (&database))
+        database.section = "";
     database.verified_agents = old->verified_agents;
     database.granted_tables = s_granted_tables (old, &database, self->region);
 
