@@ -16,14 +16,13 @@
 #define MUTANT_MAP(X)                                                                                                \
     X (ABANDONED_KEEPS_LEASE, "a prepared branch of a disconnected session waits for the lease")                     \
     X (ABANDONED_STAYS_OPEN, "an open branch of a disconnected session waits for the lease")                         \
-    X (ABANDONED_UNANNOUNCED, "agents look for abandoned branches only at their usual times")                        \
     X (SETTLE_ABORTS_OPEN, "a question about an open branch of a disconnected session proves its rollback")          \
     X (SETTLE_ABORT_PROVES, "another process's Abort proves a rollback, although a branch may commit in one phase")  \
     X (SETTLE_IGNORES_SWEEP, "the leader believes a missing marker that a sweep may have deleted")                   \
     X (SETTLE_NAMES_READER, "any enlisted branch counts as the deciding one")                                        \
     X (OFFER_LATE_EPOCH, "an early vote gets the epoch of the commit request")                                       \
     X (OFFER_ONE_PHASE, "a branch that may have voted early commits in one phase")                                   \
-    X (OFFER_UNREPORTED_IS_OPEN, "an offer without a report counts as not prepared")                                 \
+    X (OFFER_UNREPORTED_IS_NO, "an offer without a report counts as rolled back")                                 \
     X (OFFER_ROLLS_BACK_ALONE, "a branch that may have voted early is rolled back without the leader")               \
     X (LEADER_NO_BACK_OFF, "each election has the same time-out")                                                    \
     X (LEADER_IGNORES_DISK, "a leader whose disk hangs keeps leading")                                               \

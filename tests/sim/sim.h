@@ -178,6 +178,8 @@ struct sim {
     bool trace;  /* print as it happens */
     bool calm;   /* a seed without faults: everything must succeed */
     bool healed; /* faults are over: everything must end */
+
+    epoch_t newest_epoch; /* the highest one in a message of a replica */
     bool finished;
     bool quiet; /* only standbys and primaries fail, so the daemons learn of a change within seconds */
     uint32_t rate[SIM_FAULTS]; /* this seed's, per million; 0: not enabled */

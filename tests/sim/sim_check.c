@@ -421,6 +421,9 @@ static void s_given (sim_t *sim, const msg_t *message)
 
 void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message)
 {
+    if (epoch_compare (message->epoch, sim->newest_epoch) > 0)
+        sim->newest_epoch = message->epoch;
+
     s_given (sim, message);
     sim_tx_t *tx = gtrid_is_none (&message->gtrid) ? NULL : sim_tx_get (sim, &message->gtrid);
     if (message->type == MSG_DECISION ||
@@ -719,6 +722,13 @@ static void s_library_votes (sim_t *sim, const msg_t *message, const branch_ref_
                            sim_branch_name (branch));
         if (refs[i].vote == VOTE_READ_ONLY && branch->wrote)
             sim_violation (sim, "read-only-wrote", "read-only for %s, which wrote", sim_branch_name (branch));
+        if (refs[i].vote == VOTE_NO && branch->is_early && sim_branch_state (branch) == SIM_BRANCH_PREPARED &&
+            !branch->ended_at && !branch->reappeared)
+            sim_violation (sim, "no-of-prepared", "the owner's no for %s is false", sim_branch_name (branch));
+        if (refs[i].vote == VOTE_YES && branch->is_early &&
+            epoch_compare (refs[i].vote_epoch, branch->early_epoch) > 0)
+            sim_violation (sim, "vote-postdated", "the yes for %s has an epoch that began after its prepare",
+                           sim_branch_name (branch));
 
         /* The answer to an earlier ROLLBACK, which lacked this yes, may already be on its way. */
         branch->awaited |= refs[i].vote == VOTE_YES && !branch->tx->rollback_asked;
@@ -754,6 +764,8 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
     case MSG_OUTCOME_NOTICE:
         if (message->outcome_notice.code == TXC_ROLLED_BACK)
             tx->owner_told_rollback = true;
+        if (message->token)
+            tx->deciding_token = message->token;
         break;
     case MSG_BRANCH_COMMIT:
         tx->one_phase_sent = true;

@@ -180,6 +180,10 @@ static void s_check_one_phase (sim_t *sim, const sim_branch_t *branch)
         sim_violation (sim, "one-phase-of-several",
                        "%s commits in one phase, the transaction has more branches",
                        sim_branch_name (branch));
+    if (tx->deciding_token && tx->deciding_token != branch->token)
+        sim_violation (sim, "one-phase-of-unnamed",
+                       "%s commits in one phase, another branch was named as deciding",
+                       sim_branch_name (branch));
     for (uint32_t i = 0; i < tx->n_issued; i++) {
         const sim_issued_t *issued = &tx->issued[i];
         if (issued->ok && issued->statement.writes && !s_has_statement (branch, issued->statement.id))

@@ -403,8 +403,10 @@ static void s_prepare_early (sim_t *sim, sim_client_t *self, uint32_t index, sim
     job->is_early = true;
     s_slot (job)->waiting++;
     sim_branch_t *branch = sim_rm_branch (sim, &job->request);
-    if (branch)
+    if (branch) {
         branch->is_early = true;
+        branch->early_epoch = sim->newest_epoch;
+    }
     sim_trace (sim, self->proc.name, "prepares early at %s", rm->proc.name);
     s_launch (sim, job);
 }
@@ -426,7 +428,7 @@ bool sim_enlisted_end_offers (sim_t *sim, sim_client_t *self, uint32_t index)
     bool prepares = !slot->failed && sim_percent (sim, 70);
     for (uint32_t i = 0; i < sim->n_rms && self->proc.up; i++) {
         sim_own_t *own = &slot->own[i];
-        if (own->has_vote && sim_strikes (sim, SIM_FAULT_HOST_VANISHED))
+        if (own->has_vote && !sim->calm && sim_percent (sim, 10))
             s_lose_report (sim, self, index, sim->rms[i]);
         else if (own->is_offered && own->begun && prepares) {
             own->is_offered = false;

@@ -137,11 +137,12 @@ struct sim_branch {
     size_t position;      /* the server's number of changes after the prepare, or a last resource's commit */
     uint64_t objected_at; /* us; when health last objected while it was prepared */
     bool committed;
-    bool one_phase;   /* the branch was committed in one phase */
-    bool ended_by_op; /* a request ended it, not a crash or a lost session */
-    bool by_hand;     /* a person has ended the branch, in the database or through the agent */
-    bool by_library;  /* the application has committed the branch by its own SQL */
-    bool is_early;    /* its application has sent the prepare before the library asked for it */
+    bool one_phase;      /* the branch was committed in one phase */
+    bool ended_by_op;    /* a request ended it, not a crash or a lost session */
+    bool by_hand;        /* a person has ended the branch, in the database or through the agent */
+    bool by_library;     /* the application has committed the branch by its own SQL */
+    bool is_early;       /* its application has sent the prepare before the library asked for it */
+    epoch_t early_epoch; /* the newest epoch at that moment */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
     bool unserved;    /* prepared only on a server other than the accepted one */
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
@@ -222,6 +223,7 @@ struct sim_tx {
     bool ap_rollback;         /* the AP rolled back */
     uint64_t has_time_until;  /* us; until then its application still works on it, within its time-out */
     bool rollback_asked;      /* the library has sent ROLLBACK to a replica */
+    uint64_t deciding_token;  /* of the branch that the library has named to a replica; 0: none */
     bool owner_told_rollback; /* the library has told a replica that it has rolled it back by itself */
     bool final_no;            /* an agent's final no is out */
     bool told_committed;      /* to any client */

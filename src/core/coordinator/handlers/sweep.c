@@ -259,8 +259,7 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
     }
 }
 
-/* The marker of a one-phase commit tells its outcome after a lost reply, so it stays while anybody may ask.
- */
+/* The marker of a one-phase commit tells its outcome, so it stays while anybody may ask. */
 static void s_list_one_phase (s_sweep_t *sweep)
 {
     const blob_t *body = sweep->request->body;

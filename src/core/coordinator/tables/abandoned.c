@@ -71,8 +71,9 @@ void abandoned_heard (abandoned_t *self, const state_session_t *session, uint64_
 {
     owner_t *owner = s_owner (self, session->number);
     owner->is_disconnected = false;
-    if (!route) /* A slow leader gets relayed requests, too.  The client's direct connection then stays open.
-                 */
+
+    /* A slow leader gets relayed requests, too.  The client's direct connection then stays open. */
+    if (!route)
         return;
     owner->route = route;
     owner->has_key = has_key;

@@ -28,7 +28,7 @@ from shop import Gateway, send
 LANGUAGES = ["libpq_libmariadb", "psycopg2_pymysql", "jdbc"]
 SECONDS = 2 + 8  # A busy machine gets more time, but far less than any lease or time-out.
 UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = 1"
-DEFAULTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "10s"}  # of the agents
+AGENTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "120s"}  # Only the leader's notice starts a scan in time.
 
 
 @pytest.fixture(scope="module", params=["ipc_1", pytest.param("tcp_3", marks=pytest.mark.slow)])
@@ -42,7 +42,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
     variables = {"TXCOORD_KEY": keys.key("operator"), "TXCOORD_KEYRING": keys.keyring} if keys else {}
     with (jdbc_cluster(rows=2, agents=("both",), replicas=3 if keys else 1, network=keys,
-                       settings={"lease": "120s", "lock_timeout": "120s"} | DEFAULTS) as cluster,
+                       settings={"lease": "120s", "lock_timeout": "120s"} | AGENTS) as cluster,
           unittest.mock.patch.dict(os.environ, variables)):
         cluster.ports = {database: int(re.search(r":(\d+)/", cluster.properties[name])[1])
                          for database, name in zip(DATABASES, ("test.postgres", "test.mariadb"))}

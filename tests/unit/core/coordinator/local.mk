@@ -8,7 +8,8 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_presumed_abort tests/unit/core/coordinator/test_core_closed \
 	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage \
 	tests/unit/core/coordinator/test_core_barrier tests/unit/core/coordinator/test_core_by_hand \
-	tests/unit/core/coordinator/test_core_time_outs tests/unit/core/coordinator/test_core_key_holders
+	tests/unit/core/coordinator/test_core_time_outs tests/unit/core/coordinator/test_core_key_holders \
+	tests/unit/core/coordinator/test_core_abandoned
 endif
 
 tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
@@ -91,3 +92,8 @@ tests_unit_core_coordinator_test_core_key_holders_SOURCES = tests/unit/core/coor
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_key_holders_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_key_holders_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_abandoned_SOURCES = tests/unit/core/coordinator/test_core_abandoned.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_abandoned_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_abandoned_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
