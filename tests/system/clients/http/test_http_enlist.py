@@ -397,11 +397,10 @@ def test_txgate_is_killed_with_prepared_branches(shop):
     assert (recorded.tx.state(), decided.tx.state()) == ("rolled_back", "committed"), "another txgate tells both ends"
     assert (undecided.outcome()["state"], decided.outcome()["state"]) == ("rolled_back", "committed")
 
-    def late_enlist():
-        return alone.send("PUT", "/connections/bank_my", dialect="mariadb")
-
-    for answer in threads.map(lambda ask: ask(), (alone.commit, alone.rollback, alone.tx.rollback, late_enlist)):
-        assert answer.body["state"] == "unknown", "a commit in one phase is never called rolled back"
+    assert alone.commit().body["state"] == "committed", "the marker tells the outcome of a commit in one phase"
+    for answer in alone.rollback(), alone.tx.rollback(), alone.send("PUT", "/connections/bank_my", dialect="mariadb"):
+        assert (answer.status, answer.body["retry"]) == (409, "no")
+        assert answer.body.get("state", "committed") == "committed"
 
 
 class Interrupted(Own):
