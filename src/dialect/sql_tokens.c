@@ -33,13 +33,21 @@ static const char *s_skip_comment (const char *at, bool nests)
     return NULL;
 }
 
+/* In MySQL, two dashes begin a comment only before a space or a control character. */
+static bool s_at_line_comment (const char *at, bool is_mysql)
+{
+    if (at[0] == '-' && at[1] == '-')
+        return !is_mysql || (unsigned char) at[2] <= ' ';
+    return is_mysql && at[0] == '#';
+}
+
 /* Comments count as space. */
 static const char *s_skip_space (const char *at, bool is_mysql)
 {
     while (at) {
         if (*at == ' ' || (*at >= '\t' && *at <= '\r'))
             at++;
-        else if ((at[0] == '-' && at[1] == '-') || (is_mysql && at[0] == '#'))
+        else if (s_at_line_comment (at, is_mysql))
             at += strcspn (at, "\n\r");
         else if (at[0] == '/' && at[1] == '*')
             at = s_skip_comment (at, !is_mysql);
@@ -90,7 +98,8 @@ static sql_token_t s_read (sql_token_t previous)
     if (at == NULL || *at == '\0')
         return s_token (TOKEN_END, at, at);
     if (previous.is_mysql && strchr ("`'\"", *at))
-        return s_token (*at == '\'' ? TOKEN_STRING : TOKEN_NAME, at, s_skip_quoted (at, *at != '`'));
+        return s_token (*at == '\'' ? TOKEN_STRING : TOKEN_NAME, at,
+                        s_skip_quoted (at, *at != '`' && !previous.has_plain_backslashes));
     if (*at == '"')
         return s_token (TOKEN_NAME, at, s_skip_quoted (at, false));
     if (*at == '\'' && previous.type == TOKEN_ESCAPED) /* a string can continue on the next line */
@@ -114,6 +123,7 @@ sql_token_t sql_next (sql_token_t previous)
 {
     sql_token_t token = s_read (previous);
     token.is_mysql = previous.is_mysql;
+    token.has_plain_backslashes = previous.has_plain_backslashes;
     return token;
 }
 

@@ -27,6 +27,7 @@ typedef struct sql_token {
     const char *text; /* the next token begins at or after text + size */
     size_t size;
     bool is_mysql;
+    bool has_plain_backslashes; /* MySQL's mode NO_BACKSLASH_ESCAPES */
 } sql_token_t;
 
 /* Returns the first token that is no semicolon. */

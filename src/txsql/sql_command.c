@@ -19,6 +19,7 @@
 #include "admin/admin.h"
 #include "cli/terminal.h"
 #include "txsql/sql_interrupt.h"
+#include "txsql/sql_settings.h"
 
 enum { WORDS_MAX = 2 + SNAPSHOT_RMS_MAX, ADMIN_TIMEOUT_MS = 5000 };
 
@@ -29,10 +30,7 @@ typedef struct s_words {
 
 static sql_status_t s_wrong (sql_shell_t *shell, const char *text)
 {
-    fprintf (shell->errors, "%serror:%s ", tool_colour (shell->errors, TOOL_RED),
-             tool_colour (shell->errors, TOOL_PLAIN));
-    tool_print (shell->errors, "%s\n", text);
-    return SQL_FAILED;
+    return sql_shell_fail (shell, NULL, "%s", text);
 }
 
 /* --- the end of a transaction ------------------------------------------------------- */
@@ -64,8 +62,29 @@ static sql_status_t s_outcome_status (int outcome)
     return outcome == TXC_ROLLED_BACK ? SQL_ROLLED_BACK : SQL_UNKNOWN;
 }
 
+void sql_command_drop (sql_shell_t *shell)
+{
+    int outcome = txc_tx_report (shell->tx)->outcome;
+    sql_settings_end (shell, outcome == TXC_PENDING ? TXC_ROLLED_BACK : outcome);
+    txc_tx_destroy (&shell->tx);
+    shell->doomed = shell->is_snapshot = shell->is_alone = false;
+}
+
+void sql_command_end (sql_shell_t *shell)
+{
+    if (shell->tx && !shell->is_snapshot) { /* A snapshot loses no work. */
+        tool_print (shell->errors, "the transaction %s was still open, and is rolled back\n",
+                    txc_tx_gtrid (shell->tx));
+        txc_tx_rollback (shell->tx);
+        sql_shell_note (shell, SQL_ROLLED_BACK);
+    }
+    if (shell->tx)
+        sql_command_drop (shell);
+}
+
 sql_status_t sql_command_commit (sql_shell_t *shell)
 {
+    sql_settings_read_all (shell);
     tool_progress_start ("committing, which cannot be canceled");
     int rc = txc_tx_commit (shell->tx);
     tool_progress_stop();
@@ -99,7 +118,7 @@ static sql_status_t s_commit (sql_shell_t *shell, const s_words_t *words)
     sql_status_t status = sql_command_commit (shell);
     if (status == SQL_FAILED)
         return status; /* nothing happened: it is still open */
-    sql_shell_drop (shell);
+    sql_command_drop (shell);
     return status;
 }
 
@@ -107,6 +126,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
 
+    sql_settings_read_all (shell);
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
@@ -114,7 +134,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
         sql_shell_tell (shell, txc_tx_error (shell->tx));
     else if (!shell->quiet)
         tool_print (shell->out, "%s rolled back\n", txc_tx_gtrid (shell->tx));
-    sql_shell_drop (shell);
+    sql_command_drop (shell);
     return rc == TXC_OK ? SQL_OK : SQL_FAILED;
 }
 
@@ -198,7 +218,7 @@ static sql_status_t s_snapshot (sql_shell_t *shell, const s_words_t *words)
     if (s_open (shell, &options) != SQL_OK)
         return SQL_FAILED;
     if (s_take_snapshot (shell, rms[0] ? rms : NULL) != SQL_OK) {
-        sql_shell_drop (shell);
+        sql_command_drop (shell);
         return SQL_FAILED;
     }
 
@@ -248,10 +268,16 @@ static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, 
         return s_wrong (shell, "the command needs a resource manager and the name of a savepoint");
 
     const char *rm = words->words[1];
-    if (function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) == TXC_OK)
-        return SQL_OK;
+    sql_database_t *database = sql_database_find (shell, *rm == '@' ? rm + 1 : rm);
+    if (sql_settings_restore (shell, database) != SQL_OK) /* A rollback to the savepoint must keep them. */
+        return SQL_FAILED;
 
-    return sql_shell_tell (shell, txc_tx_error (shell->tx));
+    database->has_failed = function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) != TXC_OK;
+    if (database->has_failed)
+        return sql_shell_tell (shell, txc_tx_error (shell->tx));
+    if (function == txc_tx_rollback_to_savepoint)
+        sql_settings_rewind (database);
+    return SQL_OK;
 }
 
 static sql_status_t s_savepoint (sql_shell_t *shell, const s_words_t *words)
@@ -278,11 +304,9 @@ static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
     tool_progress_start ("asking the coordinator");
     int rc = txc_client_outcome (shell->client, words->words[1], TXC_DEFAULT_WAIT);
     tool_progress_stop();
-    if (rc < 0) {
-        tool_print (shell->errors, "error: %s: %s [%s]\n", words->words[1], txc_strerror (rc),
-                    txc_code_name (rc));
-        return SQL_FAILED;
-    }
+    if (rc < 0)
+        return sql_shell_fail (shell, NULL, "%s: %s [%s]", words->words[1], txc_strerror (rc),
+                               txc_code_name (rc));
     tool_print (shell->out, "%s %s\n", words->words[1], s_outcome_text (rc));
     return s_outcome_status (rc);
 }
@@ -315,7 +339,7 @@ static const void *s_ask (sql_shell_t *shell, const char *command, fields_t fiel
     tool_progress_stop();
 
     if (!answer)
-        tool_print (shell->errors, "error: %s [%s]\n", error.text, txc_code_name (error.code));
+        sql_shell_fail (shell, NULL, "%s [%s]", error.text, txc_code_name (error.code));
     return answer;
 }
 
@@ -420,6 +444,7 @@ static void s_unknown (sql_shell_t *shell, const char *word)
     if (guess.best)
         snprintf (text, sizeof text, "unknown command; did you mean %s?", guess.best);
     s_wrong (shell, text);
+    shell->is_astray = true; /* It may be a setting of another client, such as \connect. */
 }
 
 sql_status_t sql_command_run (sql_shell_t *shell, const char *text)

@@ -76,7 +76,6 @@ sql_prompt_t *sql_prompt_new (void)
     el_set (self->editor, EL_SIGNAL, 1);
     el_set (self->editor, EL_HIST, history, self->history);
     el_set (self->editor, EL_ADDFN, "complete-command", "complete a command", s_complete);
-    el_set (self->editor, EL_BIND, "^I", "complete-command", NULL);
     el_source (self->editor, NULL);
     return self;
 }
@@ -118,11 +117,12 @@ static const char *s_gets (sql_prompt_t *self, int *size)
     return line;
 }
 
-const char *sql_prompt_read (sql_prompt_t *self, const char *prompt, bool *interrupted)
+const char *sql_prompt_read (sql_prompt_t *self, const char *prompt, bool is_data, bool *interrupted)
 {
     int size = 0;
     HistEvent event;
     self->prompt = prompt;
+    el_set (self->editor, EL_BIND, "^I", is_data ? "ed-insert" : "complete-command", NULL);
     const char *line = s_gets (self, &size);
     *interrupted = s_interrupted && (!line || size <= 0); /* else it came before anything was read */
     if (*interrupted) {
@@ -132,7 +132,7 @@ const char *sql_prompt_read (sql_prompt_t *self, const char *prompt, bool *inter
     if (!line || size <= 0)
         return NULL;
 
-    if (strspn (line, " \t\r\n") < (size_t) size)
+    if (!is_data && strspn (line, " \t\r\n") < (size_t) size)
         history (self->history, &event, H_ENTER, line);
     free (self->line);
     self->line = mem_strdup (line);

@@ -3,8 +3,13 @@
 
 #include "txsql/sql_shell.h"
 
+#include <inttypes.h>
+
+#include <txcoord/txc_control.h>
+
 #include "cli/output.h"
 #include "cli/terminal.h"
+#include "txsql/sql_interrupt.h"
 
 sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
 {
@@ -13,12 +18,20 @@ sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
     return status;
 }
 
-sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
+static void s_begin_error (sql_shell_t *self, const char *rm)
 {
+    fflush (self->out);
+    if (self->file)
+        tool_print (self->errors, "%s:%" PRIu64 ": ", self->file, self->line);
     fprintf (self->errors, "%serror:%s ", tool_colour (self->errors, TOOL_RED),
              tool_colour (self->errors, TOOL_PLAIN));
-    if (*error.rm)
-        tool_print (self->errors, "@%s: ", error.rm);
+    if (rm && *rm)
+        tool_print (self->errors, "@%s: ", rm);
+}
+
+sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
+{
+    s_begin_error (self, error.rm);
     tool_print (self->errors, "%s", error.text);
     if (*error.sqlstate || error.native)
         fprintf (self->errors, " (");
@@ -32,22 +45,50 @@ sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
     return SQL_FAILED;
 }
 
-void sql_shell_drop (sql_shell_t *self)
+sql_status_t sql_shell_fail (sql_shell_t *self, const char *rm, const char *format, ...)
 {
-    txc_tx_destroy (&self->tx);
-    self->doomed = self->is_snapshot = false;
+    va_list args;
+    s_begin_error (self, rm);
+    va_start (args, format);
+    tool_vprint (self->errors, format, args);
+    va_end (args);
+    fputc ('\n', self->errors);
+    return SQL_FAILED;
 }
 
-void sql_shell_end (sql_shell_t *self)
+/* The statement may have finished before the interrupt, but its transaction cannot commit in either case. */
+sql_status_t sql_shell_tell_canceled (sql_shell_t *self)
 {
-    if (self->is_snapshot) /* no work is lost */
-        sql_shell_drop (self);
-    if (!self->tx)
-        return;
+    self->doomed = true;
+    if (self->is_loading)
+        fputs ("\ncanceled\n", self->errors);
+    else if (self->is_alone)
+        fputs ("\ncanceled: the statement's transaction is rolled back\n", self->errors);
+    else
+        tool_print (self->errors,
+                    "\ncanceled: nothing of the transaction %s will be committed; end it with \\rollback\n",
+                    txc_tx_gtrid (self->tx));
+    return SQL_FAILED;
+}
 
-    tool_print (self->errors, "the transaction %s was still open, and is rolled back\n",
-                txc_tx_gtrid (self->tx));
-    txc_tx_rollback (self->tx);
-    txc_tx_destroy (&self->tx);
-    sql_shell_note (self, SQL_ROLLED_BACK);
+void sql_shell_wait (sql_shell_t *self)
+{
+    if (!self->is_loading) /* A load shows its own progress. */
+        tool_progress_start ("running the statement");
+    sql_interrupt_watch (self->tx);
+}
+
+sql_status_t sql_shell_check (sql_shell_t *self, int rc)
+{
+    bool is_canceled = sql_interrupt_unwatch();
+    if (!self->is_loading)
+        tool_progress_stop();
+    if (is_canceled)
+        return sql_shell_tell_canceled (self);
+    if (rc == TXC_OK)
+        return SQL_OK;
+
+    sql_shell_tell (self, txc_tx_error (self->tx));
+    self->doomed = txc_tx_is_rollback_only (self->tx);
+    return SQL_FAILED;
 }

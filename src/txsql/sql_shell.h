@@ -18,33 +18,58 @@ typedef enum sql_status {
     SQL_UNKNOWN = 4      /* an outcome is unknown, or heuristic */
 } sql_status_t;
 
+/* The statements that a load skips. */
+typedef enum sql_skipped {
+    SQL_SKIPPED_LOCK,
+    SQL_SKIPPED_UNLOCK,
+    SQL_SKIPPED_DISABLE_KEYS,
+    SQL_SKIPPED_ENABLE_KEYS,
+    SQL_SKIPPED_AUTOCOMMIT,
+    SQL_SKIPPED_BEGIN,
+    SQL_SKIPPED_COMMIT,
+    SQL_SKIPPED_CREATE_DATABASE,
+    SQL_SKIPPED_KINDS
+} sql_skipped_t;
+
+typedef struct sql_database sql_database_t;
+
 typedef struct sql_shell {
     const char *endpoints;
     txc_client_t *client;
     txc_tx_t *tx;     /* NULL: none is open */
     bool doomed;      /* a statement of it failed: only \rollback is left */
     bool is_snapshot; /* the open transaction reads a snapshot */
+    bool is_alone;    /* the open transaction was begun for one statement */
+    bool is_loading;  /* the open transaction runs native files */
     bool quit;
-    bool quiet; /* tells nothing but results and errors */
+    bool is_astray; /* a setting or a statement's end is missing, so the rest of a script must not run */
+    bool quiet;     /* tells nothing but results and errors */
     tool_format_t format;
     const char *null; /* the text for NULL in a table */
     FILE *out, *errors;
     sql_status_t status; /* the highest so far */
+    const char *file;    /* the place that errors name; NULL: none */
+    uint64_t line;
+    sql_database_t *databases;           /* those that the input has named */
+    uint64_t skipped[SQL_SKIPPED_KINDS]; /* in the file that is being loaded */
 } sql_shell_t;
-
-/* Runs one command or statement from sql_split_next.  Prints its result on `out`, and errors on `errors`. */
-sql_status_t sql_shell_run (sql_shell_t *self, const char *text);
 
 /* Raises self->status to this status, and returns the argument. */
 sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status);
 
-/* Destroys the open transaction. */
-void sql_shell_drop (sql_shell_t *self);
-
-/* Rolls the open transaction back, and tells the user so.  A snapshot ends silently. */
-void sql_shell_end (sql_shell_t *self);
-
 /* Tells an error of the library, and returns SQL_FAILED. */
 sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error);
+
+/* Tells an error of txsql itself, and returns SQL_FAILED.  rm can be NULL. */
+sql_status_t sql_shell_fail (sql_shell_t *self, const char *rm, const char *format, ...)
+    __attribute__ ((format (printf, 3, 4)));
+
+/* Put these two around a call of the library that runs SQL in the open transaction.  They show progress, and
+ * let an interrupt cancel the call.  The second one takes the call's result, and tells its error. */
+void sql_shell_wait (sql_shell_t *self);
+sql_status_t sql_shell_check (sql_shell_t *self, int rc);
+
+/* Tells that an interrupt has canceled the open transaction, and returns SQL_FAILED. */
+sql_status_t sql_shell_tell_canceled (sql_shell_t *self);
 
 #endif

@@ -1,24 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "txsql/sql_split.h"
 
-#include <ctype.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bounds.h"
 #include "base/mem.h"
+#include "txsql/sql_scan.h"
 
 struct sql_split {
-    char *text; /* the input that has not been returned yet; each line ends with '\n' */
-    size_t size, capacity;
-    size_t searched; /* the search for the end of the first statement continues at this offset */
-    bool finished;
+    sql_input_t *input;
+    sql_syntax_fn *syntax_of;
+    void *arg;
+    sql_scan_t scan;
+    bool is_line_neutral; /* the current line has no quote or comment about which the dialects differ */
+    char *kept_line;      /* the rest of a line, while the data of a COPY is read */
+    char rm[RM_NAME_MAX + 1];
 };
 
-sql_split_t *sql_split_new (void)
+sql_split_t *sql_split_new (sql_input_t *input, const char *rm, sql_syntax_fn *syntax_of, void *arg)
 {
-    sql_split_t *self = mem_calloc (1, sizeof *self);
-    self->text = mem_strdup ("");
-    self->capacity = 1;
+    sql_split_t *self = mem_alloc (sizeof *self);
+    *self = (sql_split_t){.input = input, .syntax_of = syntax_of, .arg = arg};
+    self->scan = (sql_scan_t){.is_native = rm != NULL, .delimiter = ";"};
+    self->scan.at = self->scan.end = "";
+    copy_text (self->rm, sizeof self->rm, rm);
     return self;
 }
 
@@ -26,168 +35,237 @@ void sql_split_destroy (sql_split_t **self_p)
 {
     if (!*self_p)
         return;
-    free ((*self_p)->text);
+    free ((*self_p)->scan.text.bytes);
+    free ((*self_p)->kept_line);
     free (*self_p);
     *self_p = NULL;
 }
 
-void sql_split_feed (sql_split_t *self, const char *line)
+/* --- lines ----------------------------------------------------------------------------- */
+
+static bool s_is_neutral (const sql_line_t *line)
 {
-    size_t length = strlen (line);
-    if (self->size + length + 2 > self->capacity) {
-        self->capacity = (self->size + length + 2) * 2;
-        self->text = mem_realloc (self->text, self->capacity);
+    for (const char *at = line->text; at < line->text + line->size; at++) {
+        bool is_comment = *at == '#' || (*at == '-' && at[1] == '-') || (*at == '/' && at[1] == '*');
+        if (is_comment || *at == '\\' || *at == '`' || *at == '$')
+            return false;
     }
-    memcpy (self->text + self->size, line, length);
-    memcpy (self->text + self->size + length, "\n", 2);
-    self->size += length + 1;
+    return line->end_size < 2;
 }
 
-void sql_split_finish (sql_split_t *self)
+static bool s_read_line (sql_split_t *self, sql_purpose_t purpose)
 {
-    self->finished = true;
+    sql_scan_t *scan = &self->scan;
+    if (!sql_input_read (self->input, purpose, &scan->line)) {
+        sql_split_drop_line (self);
+        return false;
+    }
+
+    free (self->kept_line);
+    self->kept_line = NULL;
+    scan->at = scan->line.text;
+    scan->end = scan->at + scan->line.size;
+    self->is_line_neutral = !scan->is_native && s_is_neutral (&scan->line);
+    return true;
 }
 
-/* --- scanning ------------------------------------------------------------------------ */
-
-/* Each s_skip_ function takes the text behind the opening of a quote or a comment.  It returns the text
- * behind the end, or NULL if the end has not been fed yet. */
-
-static const char *s_skip_quoted (const char *text, char quote)
+void sql_split_drop_line (sql_split_t *self)
 {
-    const char *end = strchr (text, quote);
-    return end ? end + 1 : NULL;
+    self->scan.at = self->scan.end = "";
+    self->scan.line.end_size = 0;
 }
 
-static const char *s_skip_comment (const char *text)
+sql_input_t *sql_split_lend_input (sql_split_t *self)
 {
-    int depth = 1;
-    while (*text) {
-        if (text[0] == '/' && text[1] == '*') {
-            depth++;
-            text += 2;
-        } else if (text[0] == '*' && text[1] == '/') {
-            text += 2;
-            if (--depth == 0)
-                return text;
+    sql_scan_t *scan = &self->scan;
+    size_t size = (size_t) (scan->end - scan->at);
+    if (!self->kept_line) {
+        self->kept_line = mem_calloc (size + scan->line.end_size + 1, 1);
+        scan->at = memcpy (self->kept_line, scan->at, size + scan->line.end_size);
+        scan->end = scan->at + size;
+    }
+    return self->input;
+}
+
+/* --- between the statements of a script ---------------------------------------------------- */
+
+/* An executable comment is a statement, which here lacks its "@rm". */
+static bool s_at_plain_comment (const sql_scan_t *scan)
+{
+    return sql_scan_begins (scan, "/*") && !sql_scan_begins (scan, "/*!") && !sql_scan_begins (scan, "/*M!");
+}
+
+/* Skips blanks, stray semicolons and comments.  False: the input has ended. */
+static bool s_skip_to_item (sql_split_t *self)
+{
+    sql_scan_t *scan = &self->scan;
+    for (;;) {
+        if (scan->at == scan->end) {
+            if (!s_read_line (self, scan->now.comments > 0 ? SQL_FOR_REST : SQL_FOR_START))
+                return false;
+        } else if (scan->now.comments > 0) {
+            sql_scan_nested_comments (scan);
+        } else if (sql_is_blank (*scan->at) || *scan->at == ';') {
+            scan->at++;
+        } else if (*scan->at == '#' || sql_scan_begins (scan, "--")) {
+            scan->at = sql_scan_line_break (scan);
+        } else if (s_at_plain_comment (scan)) {
+            scan->now.comments = 1;
+            scan->now.open_line = scan->line.number;
+            scan->at += 2;
         } else {
-            text++;
+            return true;
         }
     }
-    return NULL;
 }
 
-static bool s_is_word (char c)
+/* Reads "@rm".  Without a name, the statement is scanned as SQL_OTHER, so that it can be refused as a whole.
+ */
+static void s_read_rm (sql_split_t *self)
 {
-    return isalnum ((unsigned char) c) || c == '_' || (unsigned char) c >= 128;
-}
+    sql_scan_t *scan = &self->scan;
+    size_t size = 0;
+    if (*scan->at == '@')
+        while (size <= RM_NAME_MAX && scan->at + 1 + size < scan->end && scan->at[1 + size] != ';' &&
+               !sql_is_blank (scan->at[1 + size]))
+            size++;
+    if (size > RM_NAME_MAX)
+        size = 0;
 
-/* The text begins with '$'.  If that opens a dollar quote, the whole quote is skipped, and otherwise only the
- * '$'. */
-static const char *s_skip_dollar (const char *text)
-{
-    size_t tag = 1;
-    while (s_is_word (text[tag]))
-        tag++;
-    if (text[tag] != '$' || isdigit ((unsigned char) text[1]))
-        return text + 1;
-
-    tag++;
-    for (const char *end = text + tag; (end = strchr (end, '$')) != NULL; end++)
-        if (strncmp (end, text, tag) == 0)
-            return end + tag;
-    return NULL;
-}
-
-/* Returns the semicolon that ends the statement at `start`, or NULL if it has not been fed yet.  The search
- * does not begin again with each line, because a statement can have many thousands of lines. */
-static const char *s_find_end (sql_split_t *self, size_t start)
-{
-    const char *text = self->text + (self->searched > start ? self->searched : start);
-    char before = ' ';
-    while (text && *text && *text != ';') {
-        char c = *text;
-        self->searched = (size_t) (text - self->text);
-        if (c == '\'' || c == '"' || c == '`')
-            text = s_skip_quoted (text + 1, c);
-        else if (c == '-' && text[1] == '-')
-            text = s_skip_quoted (text + 2, '\n');
-        else if (c == '/' && text[1] == '*')
-            text = s_skip_comment (text + 2);
-        else if (c == '$' && !s_is_word (before))
-            text = s_skip_dollar (text);
-        else
-            text++;
-        before = c;
+    memcpy (self->rm, scan->at + 1, size);
+    self->rm[size] = '\0';
+    if (size > 0) {
+        scan->at += 1 + size;
+        sql_scan_skip_blanks (scan);
+        return;
     }
-    return text && *text == ';' ? text : NULL;
+
+    scan->now.has_syntax = true;
+    scan->now.first_line = scan->line.number;
 }
 
-/* --- taking -------------------------------------------------------------------------- */
+/* --- statements ------------------------------------------------------------------------------ */
 
-static size_t s_blank (const char *text)
+static bool s_needs_syntax (sql_split_t *self)
 {
-    return strspn (text, " \t\r\n");
+    sql_scan_t *scan = &self->scan;
+    if (!self->is_line_neutral || strcmp (scan->delimiter, ";") != 0)
+        return true;
+    if (scan->now.first_line)
+        return false;
+
+    sql_scan_skip_blanks (scan);
+    return sql_scan_begins_word (scan, "delimiter") || sql_scan_begins_word (scan, "use");
 }
 
-/* Returns the offset of the next command or statement, behind blanks, stray semicolons and comments. */
-static size_t s_start (const char *text)
+static sql_step_t s_scan_line (sql_split_t *self)
 {
-    const char *at = text;
+    sql_statement_scan_t *now = &self->scan.now;
+    if (!now->has_syntax) {
+        sql_step_t step = s_needs_syntax (self) ? SQL_STEP_ASK : sql_scan_psql (&self->scan);
+        if (step != SQL_STEP_ASK)
+            return step;
+
+        now->syntax =
+            self->syntax_of (self->arg, self->rm, now->first_line ? now->first_line : self->scan.line.number);
+        now->has_syntax = true;
+        if (now->syntax.dialect == SQL_MYSQL || !now->escapes) /* A quote may be open already. */
+            now->escapes = now->quote == '"' ? now->syntax.double_escapes : now->syntax.single_escapes;
+    }
+    return now->syntax.dialect == SQL_MYSQL ? sql_scan_mariadb (&self->scan) : sql_scan_psql (&self->scan);
+}
+
+/* An unfinished statement must not run, because its WHERE clause may be in the part that is missing. */
+static sql_step_t s_end_input (sql_split_t *self)
+{
+    sql_scan_t *scan = &self->scan;
+    const char *failure = sql_input_failure (self->input);
+    if (failure) {
+        scan->line.number++;
+        scan->now.first_line = 0;
+        return sql_scan_fail (scan, "cannot read the input: %s", failure);
+    }
+
+    if (sql_input_is_terminal (self->input))
+        scan->now.first_line = 0;
+    else if (scan->now.quote || scan->now.comments > 0 || scan->now.executable != SQL_OUTSIDE) {
+        if (!scan->now.first_line)
+            scan->now.first_line = scan->now.open_line;
+        return sql_scan_fail (scan, "the %s that begins in line %" PRIu64 " has no end",
+                              scan->now.quote ? "quote" : "comment", scan->now.open_line);
+    }
+    return SQL_STEP_DONE;
+}
+
+static sql_step_t s_scan_statement (sql_split_t *self, bool *has_ended)
+{
+    sql_scan_t *scan = &self->scan;
     for (;;) {
-        at += s_blank (at);
-        const char *behind = at;
-        if (*at == ';')
-            behind = at + 1;
-        else if (at[0] == '-' && at[1] == '-')
-            behind = s_skip_quoted (at + 2, '\n');
-        else if (at[0] == '/' && at[1] == '*')
-            behind = s_skip_comment (at + 2);
-        if (!behind || behind == at)
-            return (size_t) (at - text);
-        at = behind;
+        sql_step_t step = s_scan_line (self);
+        if (step != SQL_STEP_ERROR && scan->text.size > SQL_INPUT_MAX)
+            return sql_scan_fail (scan, "the statement has more than 1 GiB; is a quote missing?");
+        if (step != SQL_STEP_ON)
+            return step;
+
+        *has_ended = !s_read_line (self, SQL_FOR_REST);
+        if (*has_ended)
+            return s_end_input (self);
     }
 }
 
-/* Copies what lies between start and end, without blanks at its end, and drops everything up to `next`. */
-static char *s_take (sql_split_t *self, size_t start, size_t end, size_t next)
+/* Scans the next statement of a script.  *line receives the line of its "@rm". */
+static sql_step_t s_scan_script (sql_split_t *self, uint64_t *line, bool *has_ended)
 {
-    while (end > start && isspace ((unsigned char) self->text[end - 1]))
-        end--;
-    char *taken = mem_alloc (end - start + 1);
-    copy_text (taken, end - start + 1, self->text + start);
-    memmove (self->text, self->text + next, self->size - next + 1);
-    self->size -= next;
-    self->searched = 0;
-    return taken;
-}
+    sql_scan_t *scan = &self->scan;
+    *has_ended = !s_skip_to_item (self);
+    if (*has_ended)
+        return s_end_input (self);
 
-char *sql_split_next (sql_split_t *self)
-{
-    size_t start = s_start (self->text);
-    const char *text = self->text + start;
-    if (!*text)
-        return NULL;
-    if (*text == '\\') {
-        size_t end = start + strcspn (text, "\n");
-        return s_take (self, start, end, end);
+    *line = scan->line.number;
+    if (*scan->at == '\\')
+        return SQL_STEP_COMMAND;
+    if (sql_scan_begins_word (scan, "delimiter")) {
+        scan->at += strlen ("delimiter");
+        return sql_scan_delimiter (scan);
     }
 
-    const char *semicolon = s_find_end (self, start);
-    if (semicolon) {
-        size_t end = (size_t) (semicolon - self->text);
-        return s_take (self, start, end, end + 1);
+    s_read_rm (self);
+    sql_step_t step = s_scan_statement (self, has_ended);
+    return step == SQL_STEP_COMMAND ? sql_scan_refuse_command (scan) : step;
+}
+
+static sql_item_t s_item (sql_split_t *self, sql_item_kind_t kind, uint64_t line)
+{
+    buffer_t *text = &self->scan.text;
+    while (text->size > 0 && sql_is_blank ((char) text->bytes[text->size - 1]))
+        text->size--;
+    buffer_add (text, "", 1);
+    return (sql_item_t){kind, self->rm, (const char *) text->bytes, text->size - 1, line};
+}
+
+sql_item_t sql_split_next (sql_split_t *self)
+{
+    sql_scan_t *scan = &self->scan;
+    for (bool has_ended = false; !has_ended;) {
+        scan->text.size = 0;
+        scan->now = (sql_statement_scan_t){0};
+        uint64_t line = 0;
+        sql_step_t step =
+            scan->is_native ? s_scan_statement (self, &has_ended) : s_scan_script (self, &line, &has_ended);
+        if (!line || sql_input_failure (self->input))
+            line = scan->now.first_line ? scan->now.first_line : scan->line.number;
+
+        if (step == SQL_STEP_ERROR)
+            return (sql_item_t){SQL_UNREADABLE, "", scan->error, strlen (scan->error), line};
+        if (step == SQL_STEP_COMMAND) {
+            const char *start = scan->at;
+            scan->at = sql_scan_line_break (scan);
+            scan->text.size = 0;
+            buffer_add (&scan->text, start, (size_t) (scan->at - start));
+            return s_item (self, SQL_COMMAND, line);
+        }
+        if (scan->now.first_line)
+            return s_item (self, SQL_STATEMENT, line);
     }
-    return self->finished ? s_take (self, start, self->size, self->size) : NULL;
-}
-
-bool sql_split_is_open (const sql_split_t *self)
-{
-    return self->text[s_start (self->text)] != '\0';
-}
-
-void sql_split_reset (sql_split_t *self)
-{
-    self->size = self->searched = 0;
-    self->text[0] = '\0';
+    return (sql_item_t){SQL_END, "", "", 0, scan->line.number};
 }

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txsql/sql_input.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/buffer.h"
+#include "base/mem.h"
+
+enum { CHUNK_SIZE = 64 << 10 };
+
+struct sql_input {
+    int fd; /* -1: nothing more can be read from a file */
+    sql_ask_fn *ask;
+    sql_progress_fn *progress;
+    void *arg;       /* of either function */
+    buffer_t unread; /* from `start` on; a NUL byte follows */
+    size_t start;
+    const char *line_ends; /* the bytes that end a line */
+    uint64_t lines, offset;
+    const char *failure;
+};
+
+static void s_add (sql_input_t *self, const char *bytes, size_t size)
+{
+    if (self->start > 0) {
+        self->unread.size -= self->start;
+        memmove (self->unread.bytes, self->unread.bytes + self->start, self->unread.size);
+        self->start = 0;
+    }
+    buffer_add (&self->unread, bytes, size);
+    buffer_add (&self->unread, "", 1);
+    self->unread.size--;
+}
+
+static sql_input_t *s_new (int fd, const char *text)
+{
+    sql_input_t *self = mem_alloc (sizeof *self);
+    *self = (sql_input_t){.fd = fd, .line_ends = "\r\n"};
+    s_add (self, text, strlen (text));
+    return self;
+}
+
+sql_input_t *sql_input_of_file (int fd)
+{
+    return s_new (fd, "");
+}
+
+sql_input_t *sql_input_of_text (const char *text)
+{
+    return s_new (-1, text);
+}
+
+sql_input_t *sql_input_of_terminal (sql_ask_fn *ask, void *arg)
+{
+    sql_input_t *self = s_new (-1, "");
+    self->ask = ask;
+    self->arg = arg;
+    return self;
+}
+
+void sql_input_destroy (sql_input_t **self_p)
+{
+    if (!*self_p)
+        return;
+    free ((*self_p)->unread.bytes);
+    free (*self_p);
+    *self_p = NULL;
+}
+
+/* Adds more bytes to the unread ones.  False: there are none. */
+static bool s_fill (sql_input_t *self, sql_purpose_t purpose)
+{
+    const char *typed = self->ask ? self->ask (self->arg, purpose) : NULL;
+    if (typed) {
+        s_add (self, typed, strlen (typed));
+        s_add (self, "\n", 1);
+        return true;
+    }
+    if (self->fd < 0)
+        return false;
+
+    if (self->progress)
+        self->progress (self->arg, self->offset);
+
+    char chunk[CHUNK_SIZE];
+    ssize_t size = TEMP_FAILURE_RETRY (read (self->fd, chunk, sizeof chunk));
+    if (size < 0)
+        self->failure = strerror (errno);
+    if (size > 0)
+        s_add (self, chunk, (size_t) size);
+    else
+        self->fd = -1;
+    return size > 0;
+}
+
+/* Reads until the next line is whole, and returns the offset of the first byte that can end it. */
+static size_t s_find_end (sql_input_t *self, sql_purpose_t purpose)
+{
+    for (size_t size = 0;;) {
+        const char *text = (const char *) self->unread.bytes + self->start;
+        size_t unread = self->unread.size - self->start;
+        size += strcspn (text + size, self->line_ends);
+        if (size < unread && text[size] == '\0')
+            self->failure = "it has a NUL byte; it must be text in UTF-8, and not compressed";
+        if (size > SQL_INPUT_MAX)
+            self->failure = "a line has more than 1 GiB";
+
+        bool is_whole = size < unread && (text[size] == '\n' || size + 1 < unread); /* LF may follow a CR */
+        if (self->failure || is_whole || !s_fill (self, purpose))
+            return size;
+    }
+}
+
+bool sql_input_read (sql_input_t *self, sql_purpose_t purpose, sql_line_t *line)
+{
+    static const char mark[] = "\xEF\xBB\xBF";
+    size_t size = self->failure ? 0 : s_find_end (self, purpose);
+    const char *text = (const char *) self->unread.bytes + self->start;
+    if (self->failure || !*text)
+        return false;
+
+    if (size > 0 && text[size] == '\n' && text[size - 1] == '\r')
+        size--;
+    size_t end_size = text[size] == '\r' && text[size + 1] == '\n' ? 2 : text[size] != '\0';
+    if (self->lines == 0 && end_size > 0 && text[size + end_size - 1] == '\n')
+        self->line_ends = "\n";
+    self->start += size + end_size;
+    self->offset += size + end_size;
+
+    size_t skipped = self->lines == 0 && strncmp (text, mark, strlen (mark)) == 0 ? strlen (mark) : 0;
+    *line = (sql_line_t){text + skipped, size - skipped, end_size, ++self->lines};
+    return true;
+}
+
+const char *sql_input_failure (const sql_input_t *self)
+{
+    return self->failure;
+}
+
+bool sql_input_is_terminal (const sql_input_t *self)
+{
+    return self->ask != NULL;
+}
+
+void sql_input_watch (sql_input_t *self, sql_progress_fn *progress, void *arg)
+{
+    self->progress = progress;
+    self->arg = arg;
+}
+
+bool sql_line_ends_data (const sql_line_t *line)
+{
+    return line->size == 2 && memcmp (line->text, "\\.", 2) == 0;
+}

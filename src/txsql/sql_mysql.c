@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql_mysql.c - the statements that change settings and variables in MariaDB and MySQL. */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/quote.h"
+#include "txsql/sql_dialects.h"
+#include "txsql/sql_scan.h"
+#include "txsql/sql_words.h"
+
+/* --- variables ----------------------------------------------------------------------- */
+
+/* If *token begins @name, copies the name, steps over it, and returns true. */
+static bool s_take_variable (sql_token_t *token, char name[SQL_NAME_SIZE])
+{
+    if (token->type != '@' || token->text[1] == '@')
+        return false;
+
+    sql_token_t word = sql_next (*token);
+    if (word.type != TOKEN_NAME && word.type != TOKEN_STRING) { /* Such a name can have dots. */
+        word.text = token->text + 1;
+        for (word.size = 0; sql_is_letter (word.text[word.size]) || sql_is_digit (word.text[word.size]) ||
+                            word.text[word.size] == '.' || word.text[word.size] == '$';)
+            word.size++;
+    }
+    sql_copy_name (word, name);
+    *token = sql_next (word);
+    return true;
+}
+
+/* Steps over "@@", "@@SESSION.", SESSION or LOCAL.  Returns true if there was one of these. */
+static bool s_take_scope (sql_token_t *token)
+{
+    if (token->type != '@' || token->text[1] != '@')
+        return sql_take (token, "session local");
+    *token = sql_next (sql_next (*token));
+    if (sql_is (*token, "session local") && sql_next (*token).type == '.')
+        *token = sql_next (sql_next (*token));
+    return true;
+}
+
+/* Goes through the variables of a statement.  Before it runs, those that it reads must not be lost.
+ * Afterwards, those that it may have assigned are noted. */
+static sql_status_t s_walk (sql_shell_t *shell, sql_database_t *database, sql_token_t token, bool has_run)
+{
+    bool is_set = sql_is (token, "set"), is_call = sql_is (token, "call");
+    bool is_after_into = false, may_be_target = false;
+    sql_status_t status = SQL_OK;
+    for (long depth = 0; token.type != TOKEN_END && status == SQL_OK;) {
+        char name[SQL_NAME_SIZE];
+        if (s_take_variable (&token, name)) {
+            bool is_target =
+                is_after_into || token.type == ':' || (is_set && may_be_target && token.type == '=');
+            if (has_run && (is_target || is_call) && *name)
+                status = sql_settings_note (shell, database, SQL_VARIABLE, name);
+            else if (!has_run && !is_target)
+                status = sql_settings_require (shell, database, SQL_VARIABLE, name);
+            continue;
+        }
+
+        if (sql_is (token, "last_insert_id identity")) {
+            bool has_argument = sql_next (token).type == '(' && sql_next (sql_next (token)).type != ')';
+            if (has_run && (has_argument || is_set))
+                status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
+            else if (!has_run && !has_argument && sql_is (token, "last_insert_id"))
+                status = sql_settings_require (shell, database, SQL_INSERT_ID, "");
+        } else if (!has_run && database->has_lost_counts && sql_is (token, "row_count found_rows") &&
+                   sql_next (token).type == '(') {
+            status = sql_shell_fail (shell, database->rm,
+                                     "ROW_COUNT() and FOUND_ROWS() must directly follow their statement, "
+                                     "after the same \\begin");
+        }
+
+        depth += (token.type == '(') - (token.type == ')');
+        is_after_into = sql_is (token, "into") || (is_after_into && token.type == ',');
+        may_be_target = depth == 0 && (token.type == ',' || sql_is (token, "set"));
+        token = token.type == '@' ? sql_next (sql_next (token)) : sql_next (token);
+    }
+    return status;
+}
+
+/* --- SET ------------------------------------------------------------------------------- */
+
+/* One of the assignments between the commas of a SET. */
+typedef struct s_assignment {
+    const char *text;
+    int size;
+    char name[SQL_NAME_SIZE]; /* "names" for a character set */
+    bool is_variable;
+    sql_token_t value; /* the first token */
+    sql_token_t end;   /* the comma, or the statement's end */
+} s_assignment_t;
+
+static s_assignment_t s_read_assignment (sql_token_t token)
+{
+    s_assignment_t self = {.text = token.text};
+    self.is_variable = s_take_variable (&token, self.name);
+    if (!self.is_variable) {
+        s_take_scope (&token);
+        sql_copy_name (token, self.name);
+        if (sql_is (token, "character char charset")) {
+            strcpy (self.name, "names");
+            if (sql_is (sql_next (token), "set"))
+                token = sql_next (token);
+        }
+        token = sql_next (token);
+    }
+    while (token.type == ':' || token.type == '=')
+        token = sql_next (token);
+
+    self.value = token;
+    const char *end = token.text;
+    for (long depth = 0; token.type != TOKEN_END && (depth > 0 || token.type != ',');
+         token = sql_next (token)) {
+        depth += (token.type == '(') - (token.type == ')');
+        end = token.type == TOKEN_UNFINISHED ? self.text + strlen (self.text) : token.text + token.size;
+    }
+    self.end = token;
+    self.size = self.value.type == TOKEN_END || self.value.type == TOKEN_UNFINISHED ? (int) strlen (self.text)
+                                                                                    : (int) (end - self.text);
+    return self;
+}
+
+static bool s_is_named (const s_assignment_t *self, const char *names)
+{
+    return !self->is_variable && words_have (names, " ", self->name);
+}
+
+static bool s_is_end (sql_token_t token)
+{
+    return token.type == TOKEN_END || token.type == ',';
+}
+
+/* Returns the size of the value's text. */
+static int s_value_size (const s_assignment_t *self)
+{
+    return s_is_end (self->value) || !*self->value.text ? 0
+                                                        : (int) (self->text + self->size - self->value.text);
+}
+
+/* True for @saved = @@name, with which a dump saves a setting.  An agent refuses a SET with some of these
+ * names. */
+static bool s_saves (const s_assignment_t *self)
+{
+    sql_token_t token = self->value;
+    return self->is_variable && token.type == '@' && s_take_scope (&token) && s_is_end (sql_next (token));
+}
+
+static bool s_is_character_set (const s_assignment_t *self)
+{
+    return s_is_named (self, "names character_set_client character_set_results character_set_connection");
+}
+
+static sql_status_t s_set_character_set (sql_shell_t *shell, sql_database_t *database,
+                                         const s_assignment_t *self)
+{
+    char name[SQL_NAME_SIZE];
+    sql_copy_exact (self->value, name);
+    sql_token_t rest = sql_next (self->value);
+    if (self->value.type == '@') {
+        txc_result_t *result;
+        if (sql_database_ask (shell, database, &result, "SELECT %.*s LIMIT 1", s_value_size (self),
+                              self->value.text) != SQL_OK)
+            return SQL_FAILED;
+        copy_text (name, sizeof name, txc_result_is_null (result, 0, 0) ? "NULL" : sql_value (result, 0));
+        txc_result_destroy (&result);
+        rest = self->end;
+    }
+    if (sql_dialect_encode (shell, database, name) != SQL_OK)
+        return SQL_FAILED;
+
+    bool has_collation = sql_take (&rest, "collate") && !sql_take (&rest, "default");
+    if (!s_is_end (has_collation ? sql_next (rest) : rest))
+        return sql_shell_fail (shell, database->rm, "the character set must be a name or a variable");
+    if (!s_is_named (self, "names"))
+        return SQL_OK;
+    if (!has_collation)
+        return sql_settings_reset_one (shell, database, "collation_connection");
+
+    sql_copy_name (rest, name);
+    if (sql_database_ask (shell, database, NULL, "SET collation_connection = %s", QUOTE (MY_STRING, name)) !=
+        SQL_OK)
+        return SQL_FAILED;
+    return sql_settings_note (shell, database, SQL_PARAMETER, "collation_connection");
+}
+
+/* Runs the assignment by itself if it must not be a part of the statement, and sets *is_done. */
+static sql_status_t s_run_apart (sql_shell_t *shell, sql_database_t *database, const s_assignment_t *self,
+                                 bool *is_done)
+{
+    *is_done = true;
+    if (s_saves (self))
+        return sql_database_ask (shell, database, NULL, "SELECT %.*s LIMIT 1 INTO @%s", s_value_size (self),
+                                 self->value.text, QUOTE (MY_NAME, self->name));
+    if (s_is_character_set (self))
+        return s_set_character_set (shell, database, self);
+    if (s_is_named (self, "autocommit") && shell->is_loading) {
+        shell->skipped[SQL_SKIPPED_AUTOCOMMIT]++;
+        return SQL_OK;
+    }
+
+    *is_done = false;
+    bool is_off = sql_is (self->value, "off false default") || *self->value.text == '0';
+    if (s_is_named (self, "tx_read_only transaction_read_only") && !is_off)
+        return sql_dialect_refuse_default (shell, database, self->name);
+    if (s_is_named (self, "insert_id rand_seed1 rand_seed2"))
+        return sql_dialect_need_transaction (shell, database, self->name);
+    return SQL_OK;
+}
+
+static sql_status_t s_note_parameter (sql_shell_t *shell, sql_database_t *database,
+                                      const s_assignment_t *self)
+{
+    if (self->is_variable || s_is_character_set (self) ||
+        s_is_named (self, "autocommit insert_id rand_seed1 rand_seed2 last_insert_id identity"))
+        return SQL_OK;
+
+    /* This value would stop the clock. */
+    bool is_zero = self->value.size == 1 && *self->value.text == '0';
+    if (s_is_named (self, "timestamp") && (is_zero || sql_is (self->value, "default"))) {
+        sql_settings_forget (database, SQL_PARAMETER, self->name);
+        return SQL_OK;
+    }
+    return sql_settings_note (shell, database, SQL_PARAMETER, self->name);
+}
+
+/* The other assignments stay one statement, because the server computes all values before it assigns any. */
+static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, sql_token_t first,
+                               txc_result_t **result)
+{
+    buffer_t rest = {0};
+    sql_status_t status = SQL_OK;
+    s_assignment_t one = {.end = first};
+    while (status == SQL_OK && one.end.type != TOKEN_END) {
+        bool is_done;
+        one = s_read_assignment (sql_next (one.end));
+        status = s_run_apart (shell, database, &one, &is_done);
+        if (!is_done) {
+            buffer_add (&rest, rest.size ? " ,  " : "SET ", 4);
+            buffer_add (&rest, one.text, (size_t) one.size);
+        }
+    }
+
+    buffer_add (&rest, "", 1);
+    if (status == SQL_OK && rest.size > 1)
+        status = sql_database_run (shell, database, (const char *) rest.bytes, result);
+    free (rest.bytes);
+
+    for (one.end = first; status == SQL_OK && one.end.type != TOKEN_END;) {
+        one = s_read_assignment (sql_next (one.end));
+        status = s_note_parameter (shell, database, &one);
+    }
+    return status;
+}
+
+sql_status_t sql_mysql_run (sql_shell_t *shell, sql_database_t *database, const char *sql,
+                            txc_result_t **result)
+{
+    sql_token_t first = sql_database_tokens (database, sql);
+    if (sql_has_form (first, "use *")) {
+        char name[SQL_NAME_SIZE];
+        sql_copy_exact (sql_next (first), name);
+        return sql_dialect_use (shell, database, name);
+    }
+
+    bool is_set = sql_is (first, "set") && !sql_is (sql_next (first), "statement");
+    sql_status_t status = s_walk (shell, database, first, false);
+    if (status == SQL_OK)
+        status = is_set ? s_run_set (shell, database, first, result)
+                        : sql_database_run (shell, database, sql, result);
+    if (status == SQL_OK)
+        status = s_walk (shell, database, first, true);
+    if (status == SQL_OK && sql_is (first, "call"))
+        status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
+
+    /* A setting outlasts a rollback, and a failed transaction could not be asked for it. */
+    return status == SQL_OK && is_set ? sql_settings_read (shell, database) : status;
+}

@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txsql/sql_settings.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <txcoord/txc_control.h>
+
+#include "base/mem.h"
+#include "txsql/sql_setting_sql.h"
+
+/* What the open transaction has done to a setting. */
+typedef enum s_change {
+    S_UNCHANGED,
+    S_UNREAD,    /* only the server has the new value */
+    S_READ,      /* `staged` restores the new value */
+    S_UNKNOWABLE /* the value may or may not be local */
+} s_change_t;
+
+typedef struct s_setting {
+    sql_setting_kind_t kind;
+    char *name;
+
+    char *restore; /* the statement that gives a new branch the value; NULL: it needs none */
+    bool is_lost;
+
+    s_change_t change;
+    char *staged;
+    bool is_local; /* the server shows a local value, which hides the one to carry */
+} s_setting_t;
+
+#define SETTINGS_EACH(database, setting)                                                                     \
+    for (s_setting_t *setting = ARRAY_OF (s_setting_t, (database)->settings);                                \
+         setting && setting < ARRAY_OF (s_setting_t, (database)->settings) +                                 \
+                                  ARRAY_COUNT (s_setting_t, (database)->settings);                           \
+         setting++)
+
+static s_setting_t *s_find (const sql_database_t *database, sql_setting_kind_t kind, const char *name)
+{
+    SETTINGS_EACH (database, setting)
+        if (setting->kind == kind && strcmp (setting->name, name) == 0)
+            return setting;
+    return NULL;
+}
+
+/* Finds or adds the setting.  Returns NULL after an error. */
+static s_setting_t *s_add (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                           const char *name)
+{
+    s_setting_t *found = s_find (database, kind, name);
+    if (found)
+        return found;
+    if (ARRAY_COUNT (s_setting_t, database->settings) == SQL_SETTINGS_MAX) {
+        sql_shell_fail (shell, database->rm, "a script can have at most %d settings and variables",
+                        SQL_SETTINGS_MAX);
+        shell->is_astray = true;
+        return NULL;
+    }
+
+    s_setting_t setting = {.kind = kind, .name = mem_strdup (name)};
+    buffer_add (&database->settings, &setting, sizeof setting);
+    return s_find (database, kind, name);
+}
+
+static void s_stage (s_setting_t *setting, s_change_t change, char *staged)
+{
+    free (setting->staged);
+    setting->staged = staged;
+    setting->change = change;
+}
+
+static sql_status_t s_read (sql_shell_t *shell, sql_database_t *database, s_setting_t *setting)
+{
+    char *staged;
+    if (sql_setting_read (shell, database, setting->kind, setting->name, &staged) != SQL_OK)
+        return SQL_FAILED;
+    s_stage (setting, S_READ, staged);
+    return SQL_OK;
+}
+
+/* --- changes ---------------------------------------------------------------------------- */
+
+sql_status_t sql_settings_note (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                                const char *name)
+{
+    s_setting_t *setting = s_add (shell, database, kind, name);
+    if (!setting)
+        return SQL_FAILED;
+    setting->change = S_UNREAD;
+    setting->is_local = false;
+    return SQL_OK;
+}
+
+sql_status_t sql_settings_note_local (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    s_setting_t *setting = s_add (shell, database, SQL_PARAMETER, name);
+    if (!setting)
+        return SQL_FAILED;
+
+    /* sql_settings_end_local needs the earlier value in any case. */
+    bool must_read = setting->change == S_UNREAD || (shell->is_loading && !setting->is_local);
+    setting->is_local = true;
+    return must_read ? s_read (shell, database, setting) : SQL_OK;
+}
+
+sql_status_t sql_settings_note_doubt (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    s_setting_t *setting = s_add (shell, database, SQL_PARAMETER, name);
+    if (setting)
+        setting->change = S_UNKNOWABLE;
+    return setting ? SQL_OK : SQL_FAILED;
+}
+
+void sql_settings_forget (sql_database_t *database, sql_setting_kind_t kind, const char *name)
+{
+    s_setting_t *setting = s_find (database, kind, name);
+    if (setting)
+        s_stage (setting, S_READ, NULL);
+}
+
+/* PostgreSQL has undone some changes, and only it knows which. */
+void sql_settings_rewind (sql_database_t *database)
+{
+    SETTINGS_EACH (database, setting) {
+        bool is_undone = database->syntax.dialect == SQL_POSTGRESQL && setting->kind == SQL_PARAMETER;
+        if (is_undone && setting->change == S_READ)
+            setting->change = setting->is_local ? S_UNKNOWABLE : S_UNREAD;
+    }
+}
+
+/* --- lost settings ------------------------------------------------------------------------ */
+
+static bool s_is_lost (const s_setting_t *setting)
+{
+    return setting->is_lost && setting->change == S_UNCHANGED;
+}
+
+bool sql_settings_are_lost (const sql_database_t *database)
+{
+    SETTINGS_EACH (database, setting)
+        if (s_is_lost (setting))
+            return true;
+    return false;
+}
+
+static sql_status_t s_tell_lost (sql_shell_t *shell, const char *rm, const s_setting_t *setting)
+{
+    switch (setting->kind) {
+    case SQL_TEMPORARY:
+        return sql_shell_fail (
+            shell, rm,
+            "the temporary table %s has ended with its transaction: put all its uses between "
+            "one \\begin and \\commit",
+            setting->name);
+    case SQL_VARIABLE:
+        return sql_shell_fail (shell, rm, "the value of @%s was lost with a failed transaction: set it again",
+                               setting->name);
+    case SQL_INSERT_ID:
+        return sql_shell_fail (shell, rm, "the value of LAST_INSERT_ID() was lost with a failed transaction");
+    default:
+        return sql_shell_fail (shell, rm,
+                               "txsql cannot tell which value of %s has outlasted an earlier transaction, as "
+                               "after a routine has changed it: first run SET or RESET for it",
+                               setting->name);
+    }
+}
+
+sql_status_t sql_settings_require (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                                   const char *name)
+{
+    SETTINGS_EACH (database, setting)
+        if (s_is_lost (setting) && setting->kind == kind && (!name || strcmp (setting->name, name) == 0))
+            return s_tell_lost (shell, database->rm, setting);
+    return SQL_OK;
+}
+
+/* --- the end of a transaction ---------------------------------------------------------------- */
+
+sql_status_t sql_settings_read (sql_shell_t *shell, sql_database_t *database)
+{
+    SETTINGS_EACH (database, setting) {
+        /* A load has no next transaction, but its next statement can depend on the mode. */
+        bool is_needed = !shell->is_loading || strcmp (setting->name, "sql_mode") == 0;
+        if (is_needed && setting->change == S_UNREAD && setting->kind != SQL_TEMPORARY &&
+            s_read (shell, database, setting) != SQL_OK)
+            return SQL_FAILED;
+    }
+    return SQL_OK;
+}
+
+/* PostgreSQL does not show whether a routine has used SET or SET LOCAL. */
+static sql_status_t s_compare (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    s_setting_t *setting = s_add (shell, database, SQL_PARAMETER, name);
+    if (!setting)
+        return SQL_FAILED;
+    if (setting->change != S_UNCHANGED || setting->is_local)
+        return SQL_OK;
+
+    sql_status_t status = s_read (shell, database, setting);
+    if (!setting->restore || !setting->staged || strcmp (setting->restore, setting->staged) != 0)
+        setting->change = S_UNKNOWABLE;
+    return status;
+}
+
+/* Notes the settings that routines have changed. */
+static sql_status_t s_search (sql_shell_t *shell, sql_database_t *database)
+{
+    txc_result_t *found;
+    sql_status_t status = sql_database_ask (shell, database, &found, "%s", sql_setting_search (database));
+    for (int row = 0; status == SQL_OK && row < txc_result_rows (found); row++) {
+        const char *name = txc_result_value (found, row, 0, NULL);
+        bool is_variable = *txc_result_value (found, row, 1, NULL) == '1';
+        status = database->syntax.dialect == SQL_POSTGRESQL
+                     ? s_compare (shell, database, name)
+                     : sql_settings_note (shell, database, is_variable ? SQL_VARIABLE : SQL_PARAMETER, name);
+    }
+    txc_result_destroy (&found);
+    return status;
+}
+
+void sql_settings_read_all (sql_shell_t *shell)
+{
+    for (sql_database_t *database = shell->databases; database && !shell->is_loading;
+         database = database->next) {
+        if (database->has_failed || shell->doomed || txc_tx_is_rollback_only (shell->tx))
+            continue;
+        if ((database->has_called && s_search (shell, database) != SQL_OK) ||
+            sql_settings_read (shell, database) != SQL_OK)
+            txc_tx_set_rollback_only (shell->tx, "txsql could not read the script's settings");
+    }
+}
+
+static void s_end (s_setting_t *setting, bool is_kept, bool is_certain)
+{
+    if (setting->change != S_UNCHANGED && is_kept) {
+        setting->is_lost = setting->change != S_READ || !is_certain;
+        free (setting->restore);
+        setting->restore = setting->is_lost || !setting->staged ? NULL : mem_strdup (setting->staged);
+    }
+    s_stage (setting, S_UNCHANGED, NULL);
+    setting->is_local = false;
+}
+
+/* In PostgreSQL a rollback undoes settings.  In MariaDB and MySQL they belong to no transaction. */
+void sql_settings_end (sql_shell_t *shell, int outcome)
+{
+    for (sql_database_t *database = shell->databases; database; database = database->next) {
+        bool is_postgresql = database->syntax.dialect == SQL_POSTGRESQL;
+        SETTINGS_EACH (database, setting)
+            s_end (setting, !is_postgresql || outcome != TXC_ROLLED_BACK,
+                   !is_postgresql || outcome == TXC_OK);
+        if (database->has_branch)
+            database->has_lost_counts = true;
+        database->has_branch = database->has_failed = database->has_called = false;
+    }
+}
+
+/* --- the start of a branch --------------------------------------------------------------------- */
+
+sql_status_t sql_settings_restore (sql_shell_t *shell, sql_database_t *database)
+{
+    if (database->has_branch)
+        return SQL_OK;
+    database->has_branch = true;
+
+    buffer_t list = {0};
+    SETTINGS_EACH (database, setting)
+        if (setting->restore)
+            buffer_add (&list, &(txc_statement_t){.rm = database->rm, .sql = setting->restore},
+                        sizeof (txc_statement_t));
+    if (list.size == 0)
+        return SQL_OK;
+
+    const txc_statement_t *statements = ARRAY_OF (txc_statement_t, list);
+    sql_shell_wait (shell);
+    int rc = txc_tx_exec_list (shell->tx, (int) ARRAY_COUNT (txc_statement_t, list), statements, NULL);
+    sql_status_t status = sql_shell_check (shell, rc);
+    int failed = txc_tx_report (shell->tx)->failed_statement;
+    if ((rc == TXC_ERM || rc == TXC_EREFUSED) && failed >= 0)
+        sql_shell_fail (shell, database->rm, "the new transaction could not get an earlier setting: %.200s",
+                        statements[failed].sql);
+    free (list.bytes);
+    return status;
+}
+
+static sql_status_t s_reset (sql_shell_t *shell, sql_database_t *database, s_setting_t *setting)
+{
+    if (!s_is_lost (setting) && sql_setting_reset (shell, database, setting->kind, setting->name) != SQL_OK)
+        return SQL_FAILED;
+    s_stage (setting, S_READ, NULL);
+    setting->is_local = false;
+    return SQL_OK;
+}
+
+sql_status_t sql_settings_reset_one (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    s_setting_t *setting = s_find (database, SQL_PARAMETER, name);
+    return setting ? s_reset (shell, database, setting) : SQL_OK;
+}
+
+sql_status_t sql_settings_reset (sql_shell_t *shell, sql_database_t *database)
+{
+    SETTINGS_EACH (database, setting) {
+        bool has_default = setting->kind == SQL_PARAMETER || setting->kind == SQL_VARIABLE;
+        if (has_default && s_reset (shell, database, setting) != SQL_OK)
+            return SQL_FAILED;
+    }
+    return SQL_OK;
+}
+
+sql_status_t sql_settings_end_local (sql_shell_t *shell, sql_database_t *database)
+{
+    SETTINGS_EACH (database, setting) {
+        if (!setting->is_local)
+            continue;
+        if (setting->change == S_UNKNOWABLE)
+            return s_tell_lost (shell, database->rm, setting);
+
+        sql_status_t status = setting->staged
+                                  ? sql_database_ask (shell, database, NULL, "%s", setting->staged)
+                                  : sql_setting_reset (shell, database, SQL_PARAMETER, setting->name);
+        if (status != SQL_OK)
+            return status;
+        setting->is_local = false;
+    }
+    return SQL_OK;
+}
+
+void sql_settings_destroy_all (sql_shell_t *shell)
+{
+    while (shell->databases) {
+        sql_database_t *database = shell->databases;
+        shell->databases = database->next;
+        SETTINGS_EACH (database, setting) {
+            free (setting->name);
+            free (setting->restore);
+            free (setting->staged);
+        }
+        free (database->settings.bytes);
+        free (database);
+    }
+}

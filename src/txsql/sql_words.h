@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql_words.h - questions about the tokens of a statement that both dialects share. */
+#ifndef TXSQL_SQL_WORDS_H
+#define TXSQL_SQL_WORDS_H
+
+#include "txsql/sql_settings.h"
+
+/* If the token is one of these keywords, steps over it and returns true. */
+bool sql_take (sql_token_t *token, const char *words);
+
+/* True if the statement has exactly this form, such as "alter table * disable|enable keys".  A word with a
+ * question mark may be missing, and an asterisk stands for a name, which can be qualified. */
+bool sql_has_form (sql_token_t first, const char *form);
+
+/* Copies a word, a quoted name or a string, without its quotes. */
+void sql_copy_exact (sql_token_t token, char name[SQL_NAME_SIZE]);
+
+/* Does the same in lower case. */
+void sql_copy_name (sql_token_t token, char name[SQL_NAME_SIZE]);
+
+/* True for a name of UTF-8 in either dialect, in any case. */
+bool sql_is_utf8 (const char *name);
+
+/* True for a statement that is there to run a routine: CALL, DO, and a SELECT of only functions. */
+bool sql_is_call (sql_token_t first);
+
+/* True if the statement creates a temporary table or view.  Copies its name. */
+bool sql_creates_temporary (sql_token_t first, char name[SQL_NAME_SIZE]);
+
+#endif

@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A setting of a script holds for the rest of it, as in a session of the database's own client, or the script stops."""
+import pytest
+
+from cluster import poll
+from scripts import Site
+
+pytestmark = pytest.mark.asan
+
+POSTGRESQL = """CREATE FUNCTION go_to_trial () RETURNS text LANGUAGE sql
+    AS $$ SELECT set_config('search_path', 'trial', false) $$;"""
+MARIADB = """CREATE PROCEDURE seven (OUT n INT) SET n = 7, @inner = 8, time_zone = '+03:00';"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Site(connections=1) as site:  # Each branch gets the session of the one before.
+        yield site.start(POSTGRESQL, MARIADB)
+
+
+@pytest.fixture
+def site(cluster):
+    cluster.fill(1, 2)
+    return cluster
+
+
+def script(rm, text):
+    """Makes a script of the lines between bars."""
+    return "".join(f"{line}\n" if line.startswith("\\") else f"@{rm} {line};\n" for line in text.split(" | "))
+
+
+def native(text):
+    """The same for the database's own client."""
+    lines = text.replace("\\savepoint bank_pg", "savepoint").replace("\\rollback_to bank_pg", "rollback to")
+    return "".join(line.removeprefix("\\") + ";\n" for line in lines.split(" | "))
+
+
+@pytest.mark.parametrize("setting", [
+    "SET search_path = trial", "set session \"search_path\" to 'trial', public", "SET SCHEMA 'trial'",
+    "SELECT pg_catalog.set_config('search_path', 'no-such,' || 'TRIAL', false)", "/* c */ SET search_path = trial",
+    "DO $$BEGIN SET search_path = trial; END$$", "DO $$BEGIN PERFORM set_config('search_path', 'trial', false); END$$",
+    r"\begin | SET search_path = trial | \commit", r"SET search_path = trial | \begin | RESET search_path | \rollback",
+    r"SET search_path = trial | \begin",
+    r"\begin | SET search_path = trial | SET LOCAL search_path = public | \commit"])
+def test_a_search_path_holds(site, setting):
+    site.run(script("bank_pg", f"{setting} | DELETE FROM t" + (r" | \commit" if setting.endswith("begin") else "")))
+    assert (site.ids("trial"), site.ids("public")) == ([], [1, 2])
+
+
+@pytest.mark.parametrize("text", [
+    r"\begin | SET LOCAL search_path = trial | \commit | SHOW search_path",
+    r"\begin | SELECT set_config('search_path', 'trial', true) | \commit | SHOW search_path",
+    r"\begin | SET search_path = trial | \rollback | SHOW search_path",
+    r"\begin | SET a.b = 1 | \savepoint bank_pg s | SET a.b = 2 | \rollback_to bank_pg s | \commit | SHOW a.b",
+    "SET search_path = trial | RESET search_path | SHOW search_path",
+    "SET search_path = trial | SET work_mem = '5MB' | RESET ALL | SHOW search_path | SHOW work_mem",
+    "SET search_path = \"a,b\", 'it''s', \"$user\", \"q\"\"\" | SHOW search_path",
+    "SELECT set_config('search_path', '', false) | SELECT current_schemas(false)",
+    "SET TIME ZONE 'Asia/Tokyo' | SET datestyle = German | SELECT to_timestamp(0)",
+    "SET TIME ZONE INTERVAL '-08:00' HOUR TO MINUTE | SELECT to_timestamp(0)",
+    "SELECT set_config('app.n', nextval('t_id_seq')::text, false) | SHOW app.n | SHOW app.n",
+    "SET client_encoding = 'UTF8' | SET NAMES 'utf-8' | SET standard_conforming_strings = on | RESET ROLE"
+    " | SET SESSION AUTHORIZATION DEFAULT | SET default_transaction_read_only = off | SELECT 'ä'",
+    r"SET lock_timeout = '7s' | \begin | SHOW lock_timeout | \commit"])
+def test_as_in_psql(site, text):
+    expected = site.postgres.psql("-f", site.write("native.sql", native(text)))
+    site.fill(1, 2)
+    assert "\n".join(site.values(script("bank_pg", text))).strip() == expected
+
+
+@pytest.mark.parametrize("text", [
+    "/*!40101 SET SQL_MODE='NO_AUTO_VALUE_ON_ZERO' */ | INSERT INTO t VALUES (0, '') | SELECT MIN(id) FROM t",
+    "SET NAMES utf8mb4 | SET CHARACTER SET utf8 | SET @a = 1, NAMES 'utf8mb4' COLLATE utf8mb4_bin | SELECT 'a' = 'A'",
+    "SET @cs = @@character_set_client | SET character_set_client = utf8mb4 | SET character_set_client = @cs | SELECT 1",
+    "SET @@session.time_zone = '+09:00', LOCAL div_precision_increment := 1 | SELECT FROM_UNIXTIME(0), 1 / 3",
+    "SET time_zone = '+09:00' | SET time_zone = DEFAULT | SELECT @@time_zone",
+    "SET @n = (SELECT MAX(id) FROM t) | DELETE FROM t | SET @n = @n + 1 | SELECT @n | SELECT @N",
+    "SET @a = 1, @b = 2 | SET @a = @b, @b = @a | SELECT @a, @b",
+    "SELECT id, v INTO @`i d`, @v.w FROM t LIMIT 1 | SELECT @x := 1.50 | SELECT @'i d', @v.w, @x * 2",
+    "SET @b = X'00ff27', @d = 1e0 / 3, @l = _latin1 X'e4', @u = NULL, @e = '', @big = ~0"
+    " | SELECT HEX(@b), CHARSET(@b), @d * 3, HEX(@l), COLLATION(@l), @u IS NULL, LENGTH(@e), @big",
+    r"\begin | SET @a = 1, time_zone = '+01:00' | SELECT @b := 2 | \rollback | SELECT @a, @b, @@time_zone",
+    "CALL seven (@n) | SELECT @n, @inner, @@time_zone",
+    "INSERT INTO t (v) VALUES ('') | INSERT INTO t VALUES (9, LAST_INSERT_ID())"
+    " | SELECT LAST_INSERT_ID(), MAX(v) FROM t WHERE id > 2",
+    r"\begin | UPDATE t SET v = @v := 'x' | SET @n = ROW_COUNT() | \commit | SELECT @n, @v",
+    "SET timestamp = 5 | SELECT UNIX_TIMESTAMP() | SET timestamp = 0 | SELECT NOW(6) < SYSDATE(6) AND @@timestamp > 5",
+    "SET sql_select_limit = 0 | SET @a = 1 | SELECT 2 | SELECT @a LIMIT 1",
+    "SET STATEMENT div_precision_increment = 1 FOR SELECT 1 / 3 | SELECT 1 / 3",
+    "USE bank | use `bank` | SELECT DATABASE()"])
+def test_as_in_mariadb(site, text):
+    expected = site.mariadb.sql("SET NAMES utf8mb4;" + native(text))
+    site.fill(1, 2)
+    assert "\n".join(site.values(script("bank_my", text))).strip() == expected
+
+
+@pytest.mark.parametrize("rm, setting, reason", [
+    ("bank_pg", "SET LOCAL search_path = trial", "\\begin"), ("bank_pg", "SET TRANSACTION READ ONLY", "\\begin"),
+    ("bank_pg", "SET ROLE postgres", "cannot change"), ("bank_pg", "SET work_mem = nonsense", "invalid value"),
+    ("bank_pg", "SET client_encoding = 'LATIN1'", "UTF-8"), ("bank_pg", "SET NAMES 'LATIN1'", "UTF-8"),
+    ("bank_pg", "SET standard_conforming_strings = off", "cannot change"),
+    ("bank_pg", "SET default_transaction_read_only = on", "no effect"),
+    ("bank_pg", "SELECT set_config('role', 'postgres', false)", "cannot change"),
+    ("bank_pg", "SELECT go_to_trial ()", "search_path"),
+    ("bank_pg", "CREATE TEMP TABLE t (id int)", "temporary table"),
+    ("bank_pg", "SELECT 1 INTO TEMPORARY T", "temporary table"),
+    ("bank_my", "USE mysql", "only in the database bank"), ("bank_my", "SET NAMES latin1", "UTF-8"),
+    ("bank_my", "SET @@character_set_client = 'sjis'", "UTF-8"), ("bank_my", "SET autocommit = 0", "autocommit"),
+    ("bank_my", "/*!40101 SET sql_mode = nonsense */", "sql_mode"), ("bank_my", "SET ROLE boss", "role"),
+    ("bank_my", "SET tx_read_only = 1", "no effect"), ("bank_my", "SET insert_id = 5", "\\begin"),
+    ("bank_my", "CREATE TEMPORARY TABLE IF NOT EXISTS `t` (id INT)", "temporary table")])
+def test_a_setting_that_cannot_hold_stops_the_script(site, rm, setting, reason):
+    assert reason in site.refusal(script(rm, f"{setting} | DELETE FROM t"), "--keep-going")
+    assert site.ids("public") == site.ids("my") == [1, 2]
+
+
+@pytest.mark.parametrize("line", ["/*!40101 SET SQL_MODE='NO_AUTO_VALUE_ON_ZERO' */;", "USE other;", "\\connect other"])
+def test_a_setting_without_its_database_stops_the_script(site, line):
+    assert "<stdin>:1: error: " in site.refusal(f"{line}\n@bank_my DELETE FROM t;", "--keep-going")
+    assert site.ids("my") == [1, 2]
+
+
+def test_the_count_of_an_earlier_transaction_is_refused(site):
+    assert "ROW_COUNT" in site.refusal(script("bank_my", "DELETE FROM t | SELECT ROW_COUNT()"))
+
+
+def test_a_variable_of_a_failed_transaction_is_lost_until_it_is_set(site):
+    out, errors = site.run(script("bank_my", r"\begin | DO @a := 1 | SELECT nonsense | \rollback | SELECT 1 | SELECT @a"
+                                  " | SET @a = 2 | SELECT @a"), "-k", "-t", "-q", status=2)
+    assert out == "1\n2\n" and "<stdin>:6: error: @bank_my: the value of @a" in errors
+
+
+def test_a_temporary_table_can_be_made_again(site):
+    once = r"\begin | CREATE TEMPORARY TABLE s (id INT) | INSERT INTO s VALUES (1) | SELECT id FROM s | \commit"
+    assert site.values(script("bank_my", f"{once} | {once}")) == ["1", "1"]
+
+
+def test_settings_outlive_the_connections_of_the_agent(site):
+    site.run(script("bank_pg", "SET search_path = trial | SELECT pg_terminate_backend(pg_backend_pid())"
+                    + " | DELETE FROM t" * 3), "-k", status=2)
+    assert (site.ids("trial"), site.ids("public")) == ([], [1, 2])
+    poll(lambda: site.txsql("@bank_pg SELECT 1;")[0] == 0, 60, "statements run again")
+
+
+def test_settings_hold_in_a_snapshot(site):
+    assert site.values("@bank_pg SET a.b = 1; @bank_my SET @a = 2;\n\\snapshot\n@bank_pg SHOW a.b;"
+                       "@bank_my SELECT @a;") == ["1", "2"]
+
+
+def test_the_dialect_is_found_while_the_script_has_the_only_connection(site):
+    assert site.values("\\begin\n@bank_my SELECT 1;\n@bank_my SELECT 2 # ;\n+ 1;\n\\commit") == ["1", "3"]
+
+
+def test_another_script_has_none_of_the_settings(site):
+    site.run("@bank_pg SET search_path = trial; @bank_pg SELECT 1; @bank_my SET @a = 1; @bank_my SELECT 1;")
+    assert site.values("@bank_pg SELECT current_schema; @bank_my SELECT @a IS NULL;") == ["public", "1"]
