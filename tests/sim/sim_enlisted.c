@@ -104,7 +104,7 @@ static void s_keep_vote (sim_t *sim, const s_job_t *job)
     s_own (job)->vote = job->request.result;
     s_own (job)->has_vote = true;
     sim_proc_t *proc = &job->client->proc;
-    uint64_t most_us = sim_percent (sim, 30) ? 4 * SIM_S : 300;
+    uint64_t most_us = !sim->calm && sim_percent (sim, 30) ? 4 * SIM_S : 300; /* calm worlds limit pauses */
     sim_event_t *event = sim_after (sim, sim_between (sim, 1, most_us), proc, proc->life, s_on_voted);
     event->a = job->slot;
     event->b = job->generation;
