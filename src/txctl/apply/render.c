@@ -323,6 +323,23 @@ static bool s_keeps_files (const layout_t *layout, const layout_principal_t *lea
     return !principal_is_in_cluster (leaving);
 }
 
+/* Gives an application the value of $TXGATE.  In Kubernetes, a Service leads to the gateways. */
+static void s_put_gateways (rendering_t *self, const layout_principal_t *application)
+{
+    const layout_t *layout = self->layout;
+    if (layout->is_kubernetes || !layout_has_gateway (layout))
+        return;
+
+    bool has_tls = layout->gate_transport && strcmp (layout->gate_transport, GATE_TLS) == 0;
+    const char *urls = "";
+    PRINCIPALS_EACH (layout, gateway)
+        if (principal_is_gateway (gateway) && gateway->phase != PRINCIPAL_LEAVING)
+            urls = region_printf (self->region, "%s%s%s://%s:%u", urls, *urls ? "," : "",
+                                  has_tls ? "https" : "http", principal_url_host (gateway, self->region),
+                                  (unsigned) gateway->port);
+    render_put (self, application->directory, "gateways", region_printf (self->region, "%s\n", urls));
+}
+
 static void s_put_keyrings_and_programs (rendering_t *self)
 {
     const char *keyring = s_keyring (self, FOR_DAEMONS), *for_tools = s_keyring (self, FOR_TOOLS);
@@ -343,6 +360,8 @@ static void s_put_keyrings_and_programs (rendering_t *self)
         render_put (self, principal->directory, GATEWAYS_AUTHORITY_FILE,
                     gateways_trusted (self->layout, self->region));
         s_put_client (self, principal->directory, principal);
+        if (principal->kind == PRINCIPAL_APPLICATION)
+            s_put_gateways (self, principal);
     }
 }
 

@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from day import PROGRAMS, Callers
-from installation import PATIENCE
+from installation import PATIENCE, blocks
 from machines import Machines
 from network import HUB
 from processes import poll
@@ -48,12 +48,16 @@ class GatewaySite(Machines):
 
     # --- the load
 
+    def variables_of_page(self) -> dict[str, str]:
+        (script,) = blocks("cluster.md", "Connect a program")
+        names = ("TXGATE", "TXGATE_KEY", "TXCOORD_CA")
+        said = self.must(f"{script.replace('/etc/shop', f'{self.home}/given/application')} printenv {' '.join(names)}")
+        return dict(zip(names, said.splitlines(), strict=True))
+
     def callers(self, command: Command) -> Callers:
-        files, hub = self.home / "given/application", self.network.address(HUB)
-        login = f"app:{APP_PASSWORD}"
-        return Callers(self, [*self.prefix, *command], SHARED_ACCOUNTS, TXGATE=",".join(self.gates),
-                       TXGATE_KEY=(files / "application.key").read_text().splitlines()[-1],
-                       TXCOORD_CA=str(files / "ca.pem"), PG_URL=f"postgres://{login}@{hub}:5432/bank?sslmode=disable",
+        hub, login = self.network.address(HUB), f"app:{APP_PASSWORD}"
+        return Callers(self, [*self.prefix, *command], SHARED_ACCOUNTS, **self.variables_of_page(),
+                       PG_URL=f"postgres://{login}@{hub}:5432/bank?sslmode=disable",
                        MYSQL_URL=f"mysql://{login}@{hub}:3306/bank", MYSQL_DSN=f"{login}@tcp({hub})/bank",
                        PAUSE_MS=PAUSE_MS)
 

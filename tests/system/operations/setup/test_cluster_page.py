@@ -50,7 +50,7 @@ def test_each_directory_has_only_its_own_secrets(site):
     for directory, expected in (("host1", machine | pg), ("host2", gate | my), ("host3", gate | pg | my),
                                 ("application", {"application.key"}), ("operator", {"operator.key"})):
         found = files(site, f"cluster/{directory}")
-        assert {name for name in found if not name.endswith((".cfg", "keyring", ".pem"))} == expected
+        assert {name for name in found if not name.endswith((".cfg", "keyring", ".pem", "gateways"))} == expected
         assert not any((site.home / "cluster" / directory / name).stat().st_mode & 0o077 for name in (".", *expected))
         assert not any(secret in text for text in found.values() for secret in (PASSWORD, str(site.home), *spare_keys))
     assert len(changes.secret_keys(site)) == 12
