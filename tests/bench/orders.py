@@ -2,20 +2,23 @@
 """What txcoord costs an order-entry application, against plain commits and two-phase commit by hand."""
 import contextlib
 import itertools
+import os
 import random
 import statistics
 import types
 
+import golang
 import hosts
 import order_entry
 from bench import agents, filesystem, run_csv
 from cluster import Cluster, Failure
 from idle import DEFAULT_TIMES
 from network import SlowLoopback
+from shop import Gateway
 
 CLIENTS = 4
-BASELINES = ("plain", "plain_lists")
-WAYS = (*BASELINES, "by_hand", "crossing", "enlisted", "lists", "agents", "agents_3pc")
+BASELINES = ("plain", "plain_lists", "plain_go")
+WAYS = (*BASELINES, "by_hand", "crossing", "crossing_go", "enlisted", "lists", "agents", "agents_3pc")
 
 
 def ratio(runs, baseline):
@@ -24,12 +27,24 @@ def ratio(runs, baseline):
     return [statistics.median(ratios), min(ratios), max(ratios)]
 
 
+def start_gateway(cluster):
+    """Prepares the ways in Go.  The gateway counts as a part of the program's host."""
+    cluster.variables |= Gateway(cluster).start().environment()
+    golang.build(cluster.path("gateway_orders"), os.path.join(os.path.dirname(os.path.abspath(__file__)),
+                                                              "gateway_orders.go"))
+
+
+def command(cluster, way, clients, seconds, percent):
+    if way.endswith("_go"):
+        return [cluster.path("gateway_orders"), way, str(clients), str(seconds), str(percent)]
+    return order_entry.command(cluster, way, clients, seconds, percent)
+
+
 def compare(cluster, options, clients, percent):
     runs = {way: [] for way in (*BASELINES, *(options.kinds or WAYS[:-1]))}
     for turn in range(options.rounds):
         for way in list(runs)[::-1 if turn % 2 else 1]:
-            runs[way].append(run_csv(order_entry.command(cluster, way, clients, options.seconds, percent),
-                                     cluster.environment()))
+            runs[way].append(run_csv(command(cluster, way, clients, options.seconds, percent), cluster.environment()))
     if broken := order_entry.violations(cluster):
         raise Failure(f"these conditions do not hold: {broken}")
     for way, own in runs.items():
@@ -62,9 +77,11 @@ def orders(options):
     """an order-entry load after TPC-C, with its warehouses in PostgreSQL and MariaDB, against plain commits"""
     counts = options.clients or (CLIENTS,)
     with shop(options, max(counts), **DEFAULT_TIMES) as cluster:
+        start_gateway(cluster)
         print(f"file system: {filesystem(cluster.folder)}; replicas: {options.replicas}; binary log: {options.binlog}; "
               f"round trip: {options.round_trip} ms; rounds: {options.rounds} of {options.seconds} s")
-        print(f"{'':11} clients cross % a second  to plain (range)    to plain_lists  p50 ms  p99 ms failures")
+        print(f"{'':11} clients cross % a second  to plain (range)    to plain_lists       to plain_go  p50 ms  p99 ms "
+              "failures")
         return [row for n in counts for percent in options.cross for row in compare(cluster, options, n, percent)]
 
 
@@ -81,8 +98,7 @@ def serializable(options):
             runs = {way: [], f"{way}_serializable": []}
             for turn in range(options.rounds):
                 for name in list(runs)[::-1 if turn % 2 else 1]:
-                    command = order_entry.command(cluster, name, clients, options.seconds, percent)
-                    runs[name].append(run_csv(command, environment))
+                    runs[name].append(run_csv(command(cluster, name, clients, options.seconds, percent), environment))
 
             alone, across = runs.values()
             rows.append({"name": f"serializable/{way}", "cross_percent": percent, "hot": is_hot,

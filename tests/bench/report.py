@@ -43,10 +43,11 @@ LOADS = {
 # Each way is compared with plain commits that send their statements in the same way.
 WAYS = {"by_hand": ("Two-phase commit by hand, without recovery", "plain"),
         "crossing": ("Own connections, txcoord only where two databases change", "plain"),
+        "crossing_go": ("The same in Go, through txgate (against plain commits in Go)", "plain_go"),
         "enlisted": ("Own connections, txcoord for every transaction", "plain"),
         "lists": ("Agents run the SQL in lists (against plain SQL in lists)", "plain_lists"),
         "agents": ("Agents run the SQL statement by statement", "plain")}
-OUR_WAYS = ("crossing", "enlisted", "lists", "agents")
+OUR_WAYS = ("crossing", "crossing_go", "enlisted", "lists", "agents")
 PROCESSOR_TIMES = ("Program's CPU time", "Agent's CPU time", "Coordinator's CPU time")
 
 
@@ -155,6 +156,7 @@ def application(figures):
                  "names."),
             table(["How it commits", *map(case, plain)],
                   [rates("Plain commits a second", "plain"), rates("Plain commits a second, in lists", "plain_lists"),
+                   rates("Plain commits a second, in Go", "plain_go"),
                    *([label, *map(per_cent, figures.shares(way))] for way, (label, _) in WAYS.items())]),
             bullets(["**The cheapest way** is to keep your own connections, and to use txcoord [only for transactions "
                      "that span databases](../guide/connections.md#use-txcoord-only-where-a-transaction-spans-"
@@ -409,7 +411,7 @@ def page(figures):
         "Run this in the build directory of a source tree. It takes about 30 minutes, and writes this page anew:",
         "    make bench\n    ../tests/bench/run report",
         wrap("The file `report.json` then has every round. `--parts hot` measures only one part again, "
-             "and `--parts none` only writes the page. `tests/bench/run --list` names the other benchmarks: HTTP, "
+             "and `--parts none` only writes the page. `tests/bench/run --list` names the other benchmarks: HTTP, Go, "
              "encryption, the commit protocols, failover, a profile, budgets of instructions, "
              "and the log and the key-value store "
              "against etcd.")]) + "\n"
@@ -446,7 +448,7 @@ def readme_lines(figures):
 def plot(figures):
     """Returns an SVG with a bar for each way to run the order-entry load, in the case of production."""
     bars = [("Plain commits (not atomic)", 100), *((WAYS[way][0], figures.shares(way)[0][0]) for way in OUR_WAYS)]
-    width, height, left, top, step = 800, 220, 390, 44, 32
+    width, height, left, top, step = 800, 252, 390, 44, 32
 
     def bar(row, label, share):
         length, y = 3.4 * min(share, 105), top + step * row

@@ -65,6 +65,8 @@ def test_one_run_writes_page_plot_and_readme(written):
             assert f"| {rate} (" in page
     ratio = rows["orders/crossing", 2]["ratios"]["plain"][0]
     assert f"| {100 * ratio:.0f} % (" in page and f"{100 * ratio:.0f} %" in plotted
+    in_go = rows["orders/crossing_go", 2]["ratios"]["plain_go"][0]
+    assert f"in Go) | {100 * in_go:.0f} % (" in (written / "README.md").read_text(encoding="utf-8")
     sizing = (written / "doc/operations/sizing.md").read_text(encoding="utf-8")
     for key in ("served/4", 2), ("databases/4", 2), ("clients/batch", 3):
         assert f"| {rows[key]['ours']:,.0f} |" in sizing
@@ -166,3 +168,12 @@ def test_no_page_is_written_while_parts_are_missing(tmp_path):
 def test_an_unknown_kind_of_load_is_refused(command):
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 2 and "'typo'" in done.stderr, done
+
+
+@pytest.mark.slow
+def test_go_is_measured_against_c(tmp_path):
+    subprocess.run([RUN, "go", "--clients", "2", "--seconds", "0.1", "--rounds", "1", "--json", tmp_path / "rows.json"],
+                   check=True)
+    rows = read_rows(tmp_path / "rows.json")
+    for kind in ("conn", "joining", "txpgx"):
+        assert rows[f"go/{kind}", 2]["ratio"] == round(rows[f"go/{kind}", 2]["ours"] / rows["go/C", 2]["ours"], 3)
