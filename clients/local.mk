@@ -5,7 +5,8 @@ EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml clients/pyt
 	clients/python/txcoord/py.typed $(wildcard $(srcdir)/clients/python/txcoord/*.py)
 
 # The Go package is installed as source, where Debian keeps its own.  The program's build compiles it.
-EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm clients/go/txotel clients/go/txpgx
+EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm clients/go/txotel clients/go/txpgx \
+	clients/go/txcoordtest
 if HAVE_GO
 gopackagedir = $(datadir)/gocode/src/txcoord
 dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.go clients/go/conn.go \
@@ -15,6 +16,8 @@ dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.g
 	clients/go/trace.go clients/go/transport.go clients/go/tx.go clients/go/wrappers.go \
 	clients/go/drivers.go clients/go/gateways.go clients/go/plans.go clients/go/request.go clients/go/session.go \
 	clients/go/watch.go
+gotestpackagedir = $(gopackagedir)/txcoordtest
+gotestpackage_DATA = clients/go/txcoordtest/txcoordtest.go
 endif
 
 include clients/java/local.mk

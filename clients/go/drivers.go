@@ -66,6 +66,25 @@ func methodOf(value reflect.Value, name string) reflect.Value {
 func runOnWire(ctx context.Context, wire pgxWire, text string) (row []string, err error) {
 	conn := reflect.ValueOf(wire)
 	reader := methodOf(conn, "Exec").Call([]reflect.Value{conn, reflect.ValueOf(ctx), reflect.ValueOf(text)})[0]
+	return readAll(reader)
+}
+
+// pipeOnWire sends statements in one round trip, without joining them. The server stops at the first error.
+func pipeOnWire(ctx context.Context, wire pgxWire, statements []string) error {
+	conn := reflect.ValueOf(wire)
+	send := methodOf(conn, "ExecBatch")
+	batch := reflect.New(send.Type().In(2).Elem())
+	for _, text := range statements {
+		batch.Interface().(interface {
+			ExecParams(text string, values [][]byte, types []uint32, formats, resultFormats []int16)
+		}).ExecParams(text, nil, nil, nil, nil)
+	}
+	_, err := readAll(send.Call([]reflect.Value{conn, reflect.ValueOf(ctx), batch})[0])
+	return err
+}
+
+// readAll takes a *pgconn.MultiResultReader.
+func readAll(reader reflect.Value) (row []string, err error) {
 	read := methodOf(reader, "ReadAll").Call([]reflect.Value{reader})
 	if !read[1].IsNil() {
 		return nil, read[1].Interface().(error)

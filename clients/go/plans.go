@@ -105,44 +105,46 @@ func (tx *Tx) prepareAsPlanned(ctx context.Context) {
 // A reportQueue has the replies to the last steps of committed transactions, until a begin takes them to their gateway.
 // A report only saves the agents work, so it may be lost. Several goroutines may use the queue.
 type reportQueue struct {
-	mu      sync.Mutex
-	waiting []*Tx
-	timer   *time.Timer // runs while a report waits
+	mu       sync.Mutex
+	waiting  []*Tx
+	since    time.Time // of the first one
+	hasTimer bool      // A timer for each report would wake a thread each time, so one timer serves many.
 }
 
 func (q *reportQueue) add(tx *Tx) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.waiting = append(q.waiting, tx)
-	if q.timer == nil {
-		q.timer = time.AfterFunc(reportDelay, q.sendAlone)
-	} else if len(q.waiting) == 1 {
-		q.timer.Reset(reportDelay)
+	if q.waiting = append(q.waiting, tx); len(q.waiting) == 1 {
+		q.since = time.Now()
 	}
-}
-
-func (q *reportQueue) takeAll() []*Tx {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	all := q.waiting
-	if q.waiting = nil; len(all) > 0 {
-		q.timer.Stop()
+	if !q.hasTimer {
+		q.hasTimer = true
+		time.AfterFunc(reportDelay, q.sendLate)
 	}
-	return all
 }
 
 // take returns the member "reports" of a begin.
 func (q *reportQueue) take() map[string]*round {
-	reports := map[string]*round{}
-	for _, tx := range q.takeAll() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	reports := make(map[string]*round, len(q.waiting))
+	for _, tx := range q.waiting {
 		reports[tx.id] = tx.done
 	}
+	q.waiting = nil
 	return reports
 }
 
-func (q *reportQueue) sendAlone() {
-	for _, tx := range q.takeAll() {
+func (q *reportQueue) sendLate() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if left := reportDelay - time.Since(q.since); len(q.waiting) > 0 && left > 0 {
+		time.AfterFunc(left, q.sendLate)
+		return
+	}
+	for _, tx := range q.waiting {
 		body := tx.withReplies(map[string]any{})
 		go tx.client.send(context.Background(), tx.home, http.MethodPost, tx.path()+"/commit", body, new(answer))
 	}
+	q.waiting, q.hasTimer = nil, false
 }

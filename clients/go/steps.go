@@ -115,16 +115,14 @@ func (b *branch) run(ctx context.Context, s step) (result reply) {
 	statements, isPostgreSQL := s.statements, b.dialect == "postgresql"
 	returnsRow := len(statements) == 1 &&
 		(strings.HasPrefix(statements[0], "SELECT") || strings.HasPrefix(statements[0], "SHOW"))
-	if isPostgreSQL && !s.isUnjoined {
-		statements = []string{strings.Join(statements, "; ")}
-	}
 	var err error
-	if returnsRow && isPostgreSQL && s.phase == "prepare" && hidesDriver(b.conn) {
+	switch {
+	case returnsRow && isPostgreSQL && s.phase == "prepare" && hidesDriver(b.conn):
 		result.Values, err = queryUncached(ctx, b.conn, statements[0])
-	} else {
-		for i := 0; i < len(statements) && err == nil; i++ {
-			result.Values, err = runOwn(ctx, b.conn, statements[i], returnsRow)
-		}
+	case len(statements) == 1 || isPostgreSQL && !s.isUnjoined:
+		result.Values, err = runOwn(ctx, b.conn, strings.Join(statements, "; "), returnsRow)
+	default:
+		err = runUnjoined(ctx, b.conn, statements)
 	}
 	// If ctx has ended, the driver may have cancelled the wait for a synchronous standby. The statement then succeeds
 	// with a warning that database/sql does not show. So the step counts as lost.

@@ -57,6 +57,22 @@ func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bo
 	return nil, err
 }
 
+// runUnjoined runs statements that the server must get one by one.
+func runUnjoined(ctx context.Context, conn *sql.Conn, statements []string) error {
+	hasRun := false
+	err := conn.Raw(func(raw any) error {
+		wire := pgxWireOf(raw)
+		if hasRun = wire != nil; !hasRun {
+			return nil
+		}
+		return pipeOnWire(ctx, wire, statements)
+	})
+	for i := 0; i < len(statements) && !hasRun && err == nil; i++ {
+		_, err = runOwn(ctx, conn, statements[i], false)
+	}
+	return err
+}
+
 // hidesDriver returns true unless conn is one of pgx or lib/pq. A wrapper may hide pgx, and its cache of queries.
 func hidesDriver(conn *sql.Conn) (isHidden bool) {
 	conn.Raw(func(raw any) error {

@@ -10,14 +10,14 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// guarded is a branch or a savepoint, whose statements ask the Guard of the branch.
+// guarded has the statements of a branch or a savepoint, which ask the Guard of the branch.
 type guarded struct {
-	pgx.Tx
 	branch *branch
+	in     *savepoint // nil for the branch itself
 }
 
 func (g guarded) before(text string) error {
-	if guard := g.branch.guard.Load(); guard != nil {
+	if guard := g.branch.guard.Load(); guard != nil && !g.in.isOver() {
 		return guard.Before(cmp.Or(g.branch.prepared[text], text))
 	}
 	return pgx.ErrTxClosed
@@ -30,38 +30,41 @@ func (g guarded) after(err error) error {
 	return err
 }
 
+func (g guarded) Conn() *pgx.Conn { return g.branch.own }
+
 func (g guarded) Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error) {
 	if err := g.before(text); err != nil {
 		return pgconn.CommandTag{}, err
 	}
-	tag, err := g.Tx.Exec(ctx, text, args...)
+	tag, err := g.Conn().Exec(ctx, text, args...)
 	return tag, g.after(err)
 }
 
 func (g guarded) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
 	guard := g.branch.guard.Load()
-	if guard == nil {
+	if guard == nil || g.in.isOver() {
 		return nil, pgx.ErrTxClosed
 	}
 	if err := guard.BeforePrepare(text); err != nil {
 		return nil, err
 	}
 	g.branch.prepared[name] = text
-	return g.Tx.Prepare(ctx, name, text)
+	return g.Conn().Prepare(ctx, name, text)
 }
 
+// Query also gives its error to the rows, because a program may ask only them.
 func (g guarded) Query(ctx context.Context, text string, args ...any) (pgx.Rows, error) {
 	if err := g.before(text); err != nil {
-		args = []any{refusal{err}}
+		return &storedRows{err: err}, err
 	}
-	return g.Tx.Query(ctx, text, args...)
+	return g.Conn().Query(ctx, text, args...)
 }
 
 func (g guarded) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
 	if err := g.before(text); err != nil {
-		args = []any{refusal{err}}
+		return row{&storedRows{err: err}}
 	}
-	return g.Tx.QueryRow(ctx, text, args...)
+	return g.Conn().QueryRow(ctx, text, args...)
 }
 
 func (g guarded) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,
@@ -69,21 +72,30 @@ func (g guarded) CopyFrom(ctx context.Context, table pgx.Identifier, columns []s
 	if err := g.before(""); err != nil {
 		return 0, err
 	}
-	return g.Tx.CopyFrom(ctx, table, columns, rows)
+	return g.Conn().CopyFrom(ctx, table, columns, rows)
 }
 
 func (g guarded) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
-	for _, query := range batch.QueuedQueries {
-		if err := g.before(query.SQL); err != nil {
-			return pgx.FailedBatchResults(batch, err)
+	if g.branch.guard.Load() == nil {
+		return refusedBatch{pgx.ErrTxClosed}
+	}
+	for _, query := range queriesOf(batch) {
+		if err := g.before(query.text); err != nil {
+			return refusedBatch{err}
 		}
 	}
-	return g.Tx.SendBatch(ctx, batch)
+	return g.Conn().SendBatch(ctx, batch)
 }
 
-// A refusal makes pgx return rows that have only this error. A program may ignore the error of Query, and ask them.
-type refusal struct{ err error }
+// A refusedBatch has the same error for each of its results.
+type refusedBatch struct{ err error }
 
-func (r refusal) RewriteQuery(context.Context, *pgx.Conn, string, []any) (string, []any, error) {
-	return "", nil, r.err
+func (b refusedBatch) Exec() (pgconn.CommandTag, error) { return pgconn.CommandTag{}, b.err }
+func (b refusedBatch) Query() (pgx.Rows, error)         { return &storedRows{err: b.err}, b.err }
+func (b refusedBatch) QueryRow() pgx.Row                { return firstRow(b.Query()) }
+func (b refusedBatch) Close() error                     { return b.err }
+
+// Tx returns a transaction that has ended.
+func (b refusedBatch) Tx() pgx.Tx {
+	return &savepoint{guarded: guarded{branch: new(branch)}, hasEnded: true}
 }

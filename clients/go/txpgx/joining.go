@@ -66,7 +66,7 @@ func (p *Pool) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
 func (p *Pool) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
 	at, leave, err := p.placeOf(ctx)
 	if err != nil {
-		return pgx.FailedBatchResults(batch, err)
+		return refusedBatch{err}
 	}
 	defer leave()
 	return at.SendBatch(ctx, batch)
@@ -103,7 +103,9 @@ func (p *Pool) Begin(ctx context.Context) (pgx.Tx, error) { return p.BeginTx(ctx
 func (p *Pool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
 	route := txcoord.RouteOf(ctx)
 	isAlone := route.Tx == nil && route.NoWrites == nil
-	if !isAlone && (options.BeginQuery != "" || options.CommitQuery != "") {
+	modes := pgx.TxOptions{IsoLevel: options.IsoLevel, AccessMode: options.AccessMode,
+		DeferrableMode: options.DeferrableMode}
+	if !isAlone && options != modes {
 		return nil, errors.Join(txcoord.ErrRefused, errors.New("BeginQuery and CommitQuery need txcoord.Alone(ctx)"))
 	}
 	if route.Tx == nil {

@@ -60,9 +60,9 @@ func (t local) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
 }
 
 func (t local) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
-	for _, query := range batch.QueuedQueries {
-		if err := cmp.Or(t.route.Takes(ctx), t.route.Before(query.SQL)); err != nil {
-			return pgx.FailedBatchResults(batch, err)
+	for _, query := range queriesOf(batch) {
+		if err := cmp.Or(t.route.Takes(ctx), t.route.Before(query.text)); err != nil {
+			return refusedBatch{err}
 		}
 	}
 	if t.route.NoWrites == nil {

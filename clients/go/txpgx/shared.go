@@ -134,7 +134,7 @@ func (s *shared) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResul
 		return stored.failure
 	})
 	if stored == nil {
-		return pgx.FailedBatchResults(batch, err)
+		return refusedBatch{err}
 	}
 	return stored
 }

@@ -38,10 +38,7 @@ func (r *storedRows) read(rows pgx.Rows) {
 	}
 	rows.Close()
 	r.tag, r.err = rows.CommandTag(), rows.Err()
-	if own := rows.TypeMap(); own != nil { // A map is for one goroutine at a time.
-		r.types = own.Copy()
-		r.types.TryWrapScanPlanFuncs = own.TryWrapScanPlanFuncs
-	}
+	r.types = copyTypes(rows) // A map is for one goroutine at a time.
 }
 
 func (r *storedRows) Close()                                       { r.row, r.rest = nil, nil }
@@ -62,9 +59,10 @@ func (r *storedRows) Next() bool {
 }
 
 func (r *storedRows) Scan(targets ...any) (err error) {
-	var scanner pgx.RowScanner
+	type rowScanner interface{ ScanRow(pgx.Rows) error }
+	var scanner rowScanner
 	if len(targets) == 1 {
-		scanner, _ = targets[0].(pgx.RowScanner)
+		scanner, _ = targets[0].(rowScanner)
 	}
 	if scanner != nil {
 		err = scanner.ScanRow(r)
@@ -108,7 +106,7 @@ func (r row) Scan(targets ...any) error {
 
 // A storedBatch has the results of a batch in memory.
 type storedBatch struct {
-	queries []*pgx.QueuedQuery
+	queries []query
 	results []*storedRows
 	next    int
 	failure error // of the batch as a whole
@@ -116,9 +114,9 @@ type storedBatch struct {
 
 // storeBatch sends a batch, and reads all results. explain can replace each error.
 func storeBatch(ctx context.Context, tx pgx.Tx, batch *pgx.Batch, explain func(error) error) *storedBatch {
-	stored := &storedBatch{queries: batch.QueuedQueries}
+	stored := &storedBatch{queries: queriesOf(batch)}
 	results := tx.SendBatch(ctx, batch)
-	for range batch.QueuedQueries {
+	for range stored.queries {
 		rows, _ := results.Query() // The rows have the error, too.
 		result := new(storedRows)
 		result.read(rows)
@@ -150,8 +148,8 @@ func (b *storedBatch) Tx() pgx.Tx        { return nil }
 // Close calls the functions of the queries whose results were not read.
 func (b *storedBatch) Close() (err error) {
 	for at := b.next; at < len(b.queries) && err == nil; at++ {
-		if b.next = at; b.queries[at].Fn != nil {
-			err = b.queries[at].Fn(b)
+		if b.next = at; b.queries[at].read != nil {
+			err = b.queries[at].read(b)
 		} else {
 			err = b.results[at].err
 		}

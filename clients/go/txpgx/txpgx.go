@@ -10,15 +10,11 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/jackc/pgx/v5/stdlib"
 	"txcoord"
 )
-
-const closeTimeout = 5 * time.Second
 
 // A Pool stands in for a pgxpool.Pool, and follows the context of each statement as the result of txcoord.Joining does.
 // Several goroutines may use it.
@@ -32,7 +28,9 @@ type Pool struct {
 // New returns the Pool for the resource manager rm. Call it once for each pool.
 func New(rm string, pool *pgxpool.Pool) *Pool {
 	size := int(pool.Config().MaxConns)
-	return &Pool{rm, pool, stdlib.OpenDBFromPool(pool), &txcoord.Quota{Size: func() int { return size }}}
+	db := sql.OpenDB(connector{pool})
+	db.SetMaxIdleConns(0) // Idle connections belong into the pgxpool.Pool.
+	return &Pool{rm, pool, db, &txcoord.Quota{Size: func() int { return size }}}
 }
 
 // Close leaves the pgxpool.Pool open.
@@ -43,14 +41,12 @@ func (p *Pool) Close() error { return p.db.Close() }
 // Close its rows and batches before the function that got tx returns.
 func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 	adapter, err := tx.Adapt(ctx, p.rm, p.db, "pgx", func(conn *txcoord.Conn, raw any) (io.Closer, error) {
-		// txcoord begins and ends the branch, so pgx gets empty statements for that.
-		inner, err := raw.(*stdlib.Conn).Conn().BeginTx(ctx, pgx.TxOptions{BeginQuery: ";", CommitQuery: ";"})
-		b := &branch{conn: conn, prepared: map[string]string{}}
-		b.guarded = guarded{inner, b}
-		return b, err
+		b := &branch{conn: conn, own: raw.(*acquired).Conn(), prepared: map[string]string{}}
+		b.guarded = guarded{branch: b}
+		return b, nil
 	})
 	if err != nil {
-		// The server may be a former primary. database/sql cannot end a connection of this pool, but only return it.
+		// The server may be a former primary, and database/sql cannot see the idle connections of this pool.
 		if problem := new(txcoord.Error); errors.As(err, &problem) && problem.Code == "TXC_ERMFAIL" {
 			p.pool.Reset()
 		}
@@ -64,6 +60,7 @@ func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 type branch struct {
 	guarded
 	conn     *txcoord.Conn
+	own      *pgx.Conn
 	guard    atomic.Pointer[txcoord.Guard] // nil after Close
 	depth    int                           // the savepoints that were neither released nor rolled back
 	begun    int                           // all savepoints
@@ -72,72 +69,70 @@ type branch struct {
 
 func (b *branch) Commit(context.Context) error   { return b.conn.Commit() }
 func (b *branch) Rollback(context.Context) error { return b.conn.Rollback() }
+func (b *branch) LargeObjects() pgx.LargeObjects { return largeObjectsIn(b) }
 
-// Close makes pgx refuse all further calls, also those of savepoints and large objects.
+// Close refuses all further calls, also those of savepoints and large objects.
 func (b *branch) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
 	b.guard.Store(nil)
-	wasBusy := b.Conn().PgConn().IsBusy()
-	err := b.Tx.Commit(ctx)
-	if wasBusy {
+	if b.own.PgConn().IsBusy() {
 		return fmt.Errorf("%w: rows or a batch are still open: close them", txcoord.ErrRefused)
 	}
-	if err == nil && b.depth > 0 {
+	if b.depth > 0 {
 		return fmt.Errorf("%w: a savepoint is still open, or its Commit or Rollback has failed", txcoord.ErrRefused)
 	}
-	return err
+	return nil
 }
 
 func (g guarded) Begin(ctx context.Context) (pgx.Tx, error) {
-	g.branch.begun++
-	name := fmt.Sprint("SAVEPOINT txpgx_", g.branch.begun) // pgx hides its own statement from the Guard.
-	if err := g.before(name); err != nil {
-		return nil, err
+	if g.branch.guard.Load() == nil {
+		return nil, pgx.ErrTxClosed
 	}
-	inner, err := g.Tx.Begin(ctx)
-	if err = g.after(err); err != nil {
+	g.branch.begun++
+	name := fmt.Sprint("SAVEPOINT txpgx_", g.branch.begun)
+	if _, err := g.Exec(ctx, name); err != nil {
 		return nil, err
 	}
 	g.branch.depth++
-	return &savepoint{guarded: guarded{inner, g.branch}, name: name, depth: g.branch.depth}, nil
+	s := &savepoint{outer: g, name: name, depth: g.branch.depth}
+	s.guarded = guarded{g.branch, s}
+	return s, nil
 }
 
 // A savepoint tells its branch when it has ended. With a context that has ended, pgx sends no rollback, and the branch
 // would commit the work that the program has given up.
 type savepoint struct {
 	guarded
+	outer    guarded
 	name     string
 	depth    int
 	hasEnded bool
 }
 
-// announce tells the Guard that the savepoint ends.
-func (s *savepoint) announce(verb string) error {
+// isOver returns true if s, which can be nil, or a savepoint around it has ended.
+func (s *savepoint) isOver() bool { return s != nil && (s.hasEnded || s.outer.in.isOver()) }
+
+func (s *savepoint) LargeObjects() pgx.LargeObjects { return largeObjectsIn(s) }
+
+// end also ends the savepoints within this one.
+func (s *savepoint) end(ctx context.Context, verb string) error {
 	if s.hasEnded {
 		return pgx.ErrTxClosed
 	}
 	s.hasEnded = true
-	return s.before(verb + s.name)
+	_, err := s.outer.Exec(ctx, verb+s.name)
+	return err
 }
 
 func (s *savepoint) Commit(ctx context.Context) error {
-	if err := s.announce("RELEASE "); err != nil {
-		return err
-	}
-	err := s.Tx.Commit(ctx)
+	err := s.end(ctx, "RELEASE ")
 	if err == nil {
 		s.branch.depth--
 	}
 	return err
 }
 
-// Rollback also undoes the savepoints within this one.
 func (s *savepoint) Rollback(ctx context.Context) error {
-	if err := s.announce("ROLLBACK TO "); err != nil {
-		return err
-	}
-	err := s.Tx.Rollback(ctx)
+	err := s.end(ctx, "ROLLBACK TO ")
 	if err == nil {
 		s.branch.depth = s.depth - 1
 	}

@@ -23,6 +23,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"txcoord"
 )
 
@@ -75,7 +77,7 @@ type twoGateways struct {
 func newTwoGateways(t *testing.T) *twoGateways {
 	b := newBank(t, "pgx")
 	p := &twoGateways{b, b.newGateway().start(), b.newGateway()}
-	b.URL = p.first.url() + ", " + p.second.url()
+	b.URL, b.Timeout = p.first.url()+", "+p.second.url(), 30*time.Second
 	b.warmUp()
 	p.second.start()
 	return p
@@ -186,6 +188,38 @@ func TestGatewaysLostWithTheStepOfOnePhase(t *testing.T) {
 	eachLoss(t, func(p *twoGateways, lose func()) {
 		p.onStep("ONE PHASE", func() error { lose(); return errLost }, forward)
 		p.bookInOnePhase(2)
+	})
+}
+
+// A deafConn loses the server's answer to a commit in one phase.
+type deafConn struct {
+	net.Conn
+	onCommit func()
+}
+
+func (c deafConn) Write(text []byte) (int, error) {
+	n, err := c.Conn.Write(text)
+	if strings.Contains(string(text), "ONE PHASE") {
+		c.Read(make([]byte, 1))
+		c.onCommit()
+		c.Close()
+	}
+	return n, err
+}
+
+func TestGatewaysLostTogetherWithTheReplyOfOnePhase(t *testing.T) {
+	eachLoss(t, func(p *twoGateways, lose func()) {
+		config, err := mysql.ParseDSN(os.Getenv("MYSQL_DSN"))
+		p.must(err)
+		config.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) {
+			conn, err := net.Dial(network, address)
+			return deafConn{conn, lose}, err
+		}
+		connector, err := mysql.NewConnector(config)
+		p.must(err)
+		p.my = sql.OpenDB(connector)
+		defer p.my.Close()
+		p.bookInOnePhase(1)
 	})
 }
 

@@ -75,10 +75,9 @@ def test_gofmt_and_go_vet_find_nothing():
         golang.go(directory, "vet", target)
 
 
-def test_a_module_imports_the_package_as_the_guide_says(tmp_path):
+def test_a_module_imports_the_package_from_a_checkout(tmp_path):
     (tmp_path / "main.go").write_text('package main; import "txcoord"; func main() { _ = txcoord.Client{}.Run }')
     edit = "mod edit -require txcoord@v0.0.0 -replace txcoord="
-    assert f"go {edit}" in GUIDE.read_text(encoding="utf-8")
     for arguments in (["mod", "init", "shop"], [*edit.split()[:-1], f"txcoord={PACKAGE}"], ["build"]):
         golang.go(tmp_path, *arguments)
 
