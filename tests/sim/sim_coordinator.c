@@ -308,7 +308,8 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     self->config = (replica_config_t){
         .id = 1,
         .codec = &record_codec,
-        .lease_ms = (uint32_t) sim_between (sim, 600, 8000),
+        /* A client may need a second to find the way around a cut link. */
+        .lease_ms = (uint32_t) sim_between (sim, sim_cut_link ? 2000 : 600, 8000),
         .retry_ms = (uint32_t) sim_between (sim, 20, 200),
         .retry_max_ms = (uint32_t) sim_between (sim, 500, 3000),
         /* In mode 3pc members may still be at it behind the horizon. */

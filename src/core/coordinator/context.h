@@ -56,4 +56,12 @@ uint32_t context_members (replica_context_t *self, const member_t **copy_p);
  * the leadership, so the caller must return at once. */
 void context_campaign_above (replica_context_t *self, const msg_t *message, epoch_t epoch);
 
+enum { ROUTE_RELAYED_BIT = 61 }; /* relay.c keeps the follower and its own route below this bit */
+
+/* On the leader: true if the route leads through a follower. */
+static inline bool route_is_relayed (uint64_t route)
+{
+    return route >> ROUTE_RELAYED_BIT == 1;
+}
+
 #endif

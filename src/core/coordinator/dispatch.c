@@ -19,7 +19,6 @@
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/three_phase.h"
 #include "core/coordinator/protocols/two_phase.h"
-#include "core/coordinator/relay.h"
 #include "core/coordinator/tables/abandoned.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/deadlock.h"
@@ -96,7 +95,7 @@ static void s_note_owner (leadership_t *self, const msg_t *message)
     uint64_t number = s_session_of_sender (message);
     const state_session_t *session = number ? state_session (self->state, number) : NULL;
     if (session && !session->closed)
-        abandoned_heard (self->abandoned, session, relay_has_route (message->route) ? 0 : message->route,
+        abandoned_heard (self->abandoned, session, route_is_relayed (message->route) ? 0 : message->route,
                          message->sender != 0);
 }
 

@@ -6,7 +6,8 @@
 /* A relayed route has a flag, the number of the follower, and the follower's name for its own route. */
 enum { NAME_BITS = 40, REPLICA_BITS = 21 };
 #define NAME_MASK    ((UINT64_C (1) << NAME_BITS) - 1)
-#define RELAYED_FLAG (UINT64_C (1) << (NAME_BITS + REPLICA_BITS))
+#define RELAYED_FLAG (UINT64_C (1) << ROUTE_RELAYED_BIT)
+static_assert (ROUTE_RELAYED_BIT == NAME_BITS + REPLICA_BITS);
 
 /* A restarted follower gives its route numbers to other peers.  So each run adds another random number to
  * them, and a late answer for the former run leads to no route. */
@@ -70,16 +71,11 @@ bool relay_unwrap (const msg_t *forwarded, msg_t *request)
     return true;
 }
 
-bool relay_has_route (uint64_t route)
-{
-    return route >> (NAME_BITS + REPLICA_BITS) == 1;
-}
-
 void relay_wrap_answers (update_t *update)
 {
     for (uint32_t i = 0; i < update->n_messages; i++) {
         msg_t *message = &update->messages[i];
-        if (!relay_has_route (message->route))
+        if (!route_is_relayed (message->route))
             continue;
 
         message->relay = (relay_t){.step = RELAY_RETURNING, .route = message->route & NAME_MASK};

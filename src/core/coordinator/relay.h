@@ -30,9 +30,6 @@ int relay_return (replica_context_t *context, const msg_t *answer);
  * from the message.  False: no follower would forward this message. */
 bool relay_unwrap (const msg_t *forwarded, msg_t *request);
 
-/* On the leader: true if the route leads through a follower. */
-bool relay_has_route (uint64_t route);
-
 /* On the leader, after each step: addresses the messages for such routes to their followers. */
 void relay_wrap_answers (update_t *update);
 
