@@ -12,6 +12,7 @@ from paths import TOP
 from programs import downloads
 
 PACKAGE, TESTS = Path(TOP, "clients/node"), Path(TOP, "tests/system/clients/node")
+MANIFEST = Path(TOP, "package.json")  # npm installs from a git URL only what is at the top of the repository.
 
 
 def _made_once(name: str, sources: Iterable[Path], make: Callable[[Path], None]) -> Path:
@@ -49,10 +50,12 @@ def tool(name: str) -> Path:
 @functools.cache
 def _compiled() -> Path:
     def compile_into(directory: Path) -> None:
-        shutil.copy(PACKAGE / "package.json", directory)
-        call(tool("tsc"), "--project", PACKAGE, "--outDir", directory / "dist", "--typeRoots", libraries() / "@types")
+        shutil.copy(MANIFEST, directory)
+        call(tool("tsc"), "--project", PACKAGE, "--outDir", directory / "clients/node/dist",
+             "--typeRoots", libraries() / "@types")
 
-    return _made_once("txcoord", [*sorted(PACKAGE.glob("src/*.ts")), *sorted(PACKAGE.glob("*.json"))], compile_into)
+    return _made_once("txcoord", [*sorted(PACKAGE.glob("src/*.ts")), PACKAGE / "tsconfig.json", MANIFEST],
+                      compile_into)
 
 
 def project(directory: Path, *sources: Path) -> Path:
@@ -67,5 +70,5 @@ def project(directory: Path, *sources: Path) -> Path:
 
 
 def command(directory: Path, source: Path) -> list[str]:
-    """Returns the command that runs a program of one file."""
-    return ["node", str(project(directory, source) / source.name)]
+    """Returns the command that runs a program of one file.  It also works with another PATH."""
+    return [call("node", "--print", "process.execPath").strip(), str(project(directory, source) / source.name)]

@@ -19,6 +19,8 @@ export const HAS_LEFT =
 export const NO_CONNECTION = { sqlstate: "08001" };
 const LOST_CONNECTION = { sqlstate: "08006" };
 
+const RELEASED = new Error("txcoord has returned the connection to its pool");
+
 interface Session {
   name: string;
   checked?: { cluster: Cluster; kind: string; until: number };
@@ -158,7 +160,7 @@ export class Branch {
     const loan = this.#loan;
     if (!loan) return;
     this.#loan = undefined;
-    this.#loss = new Error("the connection is back in its pool");
+    this.#loss = RELEASED;
     this.#connection.off("error", this.#onError);
     this.pool.release(loan);
   }

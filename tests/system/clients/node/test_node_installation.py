@@ -38,6 +38,8 @@ def install(directory, commands):
     """Returns a copy of the shop that has the package.  The repository that it has come from is gone."""
     checkout, shop = directory / "txcoord.git", Path(shutil.copytree(EXAMPLES / "node", directory / "shop"))
     shutil.copytree(nodejs.PACKAGE, checkout / "clients/node", ignore=shutil.ignore_patterns("node_modules", "dist"))
+    for file in nodejs.MANIFEST, nodejs.MANIFEST.with_name(".gitignore"):
+        shutil.copy(file, checkout)
     call("sh", "-ec", "git init -b main; git add .; git -c user.name=Test -c user.email=test@example.com commit -m Add",
          cwd=checkout)
     commands = commands.replace("https://git.example.com/team", directory.as_uri()).replace("CHECKOUT", str(checkout))
