@@ -37,6 +37,8 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/transfer_pqxx.cpp doc/examples/tutorial.c
 dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
 java_shop = doc/examples/shop-java/src/main/java/shop
+nobase_dist_doc_DATA += doc/guide/node.md doc/examples/node/package.json doc/examples/node/server.ts \
+	doc/examples/node/shop.test.ts doc/examples/node/shop.ts
 nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
 	doc/examples/shop-python/requirements.txt doc/examples/shop-python/shop.py doc/examples/shop-python/test_shop.py \
 	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \
