@@ -131,7 +131,8 @@ static answer_t s_commit (transaction_t *self, bool waits)
                                         (answer_t){200, json_pack ("{ss}", "state", "prepared")});
     if (rc == TXC_OK)
         return transaction_keep_answer (self, TXC_OK, s_committed (self));
-    if (rc == TXC_ROLLED_BACK && self->binding.is_abandoned) /* the sender of DELETE wants no other try */
+    /* The sender of DELETE wants no other try, but a program that was taken for dead does. */
+    if (rc == TXC_ROLLED_BACK && self->binding.is_abandoned && self->fate == PROGRAM_LIVES)
         return transaction_keep_answer (self, rc,
                                         answer_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
 

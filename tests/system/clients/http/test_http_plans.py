@@ -296,6 +296,15 @@ def test_the_transactions_of_a_dead_program_are_rolled_back(shop, program, stage
     refused(program.send("POST", "/commit"), 409, "transaction", state="rolled_back")
 
 
+def test_a_living_program_may_try_again_after_a_commit_that_was_still_preparing(shop, program):
+    with moves(shop, 1, 0):
+        with alive(shop.gate, "mortal"):
+            program.transfer(program="mortal")
+            assert program.send("POST", "/commit").body["phase"] == "prepare"
+        poll(lambda: state(program) == "rolled_back", 30, "txgate has rolled the transaction back")
+    refused(program.send("POST", "/commit"), 409, "transaction", state="rolled_back")
+
+
 def test_the_decided_transaction_of_a_dead_program_commits(shop, program):
     with moves(shop, 1, 5):
         with alive(shop.gate, "mortal"):
