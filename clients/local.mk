@@ -20,4 +20,8 @@ gotestpackagedir = $(gopackagedir)/txcoordtest
 gotestpackage_DATA = clients/go/txcoordtest/txcoordtest.go
 endif
 
+# The package for Node.js: installed by npm, not by make.
+EXTRA_DIST += package.json clients/node/README.md clients/node/tsconfig.json \
+	clients/node/src
+
 include clients/java/local.mk

@@ -162,7 +162,8 @@ def test_a_serializable_transaction_gets_no_early_prepare(shop, program):
 
 
 @pytest.mark.parametrize("wishes, options", [({"bank_pg": "8123456789abcdef"}, {}), ({"bank_pg": "nonsense"}, {}),
-                                             ({"nowhere": "1", "payment!": "1"}, {}), ({"bank_my": "1"}, {"mode": "3pc"})])
+                                             ({"nowhere": "1", "payment!": "1"}, {}),
+                                             ({"bank_my": "1"}, {"mode": "3pc"})])
 def test_a_plan_that_is_impossible_is_only_left_out(shop, program, wishes, options):
     program.begin(plans={rm: {"kind": kind} for rm, kind in wishes.items()}, **options)
     assert program.plans == {}
@@ -219,7 +220,8 @@ def test_a_beginning_that_fails_is_continued_by_the_request_for_the_connection(s
         assert ok(program.operate("POST", "/rollback"))["reusable"] == ["bank_pg"]
 
 
-@pytest.mark.parametrize("ran", [None, {"payment": {"begin": {}}}, {"bank_my": {"begin": {"error": "x"}, "prepare": {}}}])
+@pytest.mark.parametrize("ran", [None, {"payment": {"begin": {}}},
+                                 {"bank_my": {"begin": {"error": "x"}, "prepare": {}}}])
 def test_a_wrong_account_of_the_plans_commits_nothing(shop, program, ran):
     with moves(shop, 1, 0):
         program.transfer()
