@@ -96,8 +96,9 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_mark (sql, branch, PG_SQL_ONE_PHASE);
         pg_sql_add (sql, "COMMIT");
         break;
-    case STEP_END_READ_ONLY:
+    case STEP_END_READ_ONLY: /* The COMMIT rolls back if the branch has failed in s_prepare_failed. */
         pg_sql_add (sql, "COMMIT");
+        pg_sql_allow_writes (sql, branch);
         break;
     case STEP_TEST_AND_ROLL_BACK:
         pg_sql_test_branch (sql, branch);
@@ -694,13 +695,10 @@ static void s_validated (script_t *self, const txc_sql_reply_t *reply)
     s_end_prepared (self);
 }
 
-/* The COMMIT rolls back if the branch has failed in s_prepare_failed. */
 static void s_ended_reader (script_t *self, const txc_sql_reply_t *reply)
 {
     if (!script_ok (reply))
         script_end (self, WORK_LOST);
-    else if (!s_is_done (reply) && s_refusal (self) == PG_SQL_STOPS_WRITES)
-        s_clean_up (self, WORK_OK);
     else
         script_end_reusable (self, WORK_OK);
 }

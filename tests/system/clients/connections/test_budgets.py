@@ -34,11 +34,11 @@ FSYNCS = {"both": 5, "only_pg": 1, "only_my": 1, "read_pg": 0, "read_pg_write_my
 
 # The round trips to PostgreSQL and to MariaDB, and for how many of them the program waits in turn.
 LEAST = {"both": (5, 4, 7), "only_pg": (3, 0, 3), "only_my": (0, 3, 3)}
-BY_AGENT = LEAST | {"both": (3, 4, 6)}  # txgate cannot rule out a pooler, so the agent commits in PostgreSQL.
+BY_AGENT = LEAST | {"both": (3, 4, 6)}  # Behind a pooler, the agent commits in PostgreSQL.
 PIPELINED = LEAST | {"both": (4, 4, 6)}  # The role is restored in the round trip of the commit.
 TRIPS = {
     "libpq_libmariadb": PIPELINED, "jdbc": PIPELINED, "psycopg_mysqlclient": LEAST, "psycopg_aiomysql": LEAST,
-    "go_pq": BY_AGENT, "go_pgx": BY_AGENT,
+    "go_pq": LEAST, "go_pgx": PIPELINED,
     "sqlalchemy": {"both": (8, 6, 14), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
     "django": {"both": (5, 4, 9), "only_pg": (3, 0, 3), "only_my": (3, 3, 6)},
 }
@@ -46,9 +46,8 @@ TRIPS = {
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
 STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
-              "go_pq": (11, 7), "go_pgx": (11, 7), "sqlalchemy": (16, 9), "django": (13, 7)}
+              "go_pq": (16, 7), "go_pgx": (16, 7), "sqlalchemy": (16, 9), "django": (13, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
-PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
 IN_THE_GATE = "libpq_libmariadb", "psycopg_mysqlclient", "go_pq"
@@ -66,7 +65,7 @@ class Counter(socketserver.ThreadingTCPServer):
     def __init__(self, target):
         super().__init__(("127.0.0.1", 0), None)
         self.target, self.port = target, self.server_address[1]
-        self.requests, self.barrier, self.meetings, self.phases = [], None, 0, PHASES
+        self.requests, self.barrier, self.meetings = [], None, 0
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def __exit__(self, *_):
@@ -86,7 +85,7 @@ class Counter(socketserver.ThreadingTCPServer):
 
     def note(self, request):
         self.requests.append(request)
-        if self.barrier and self.phases.search(request):
+        if self.barrier and PHASES.search(request):
             with contextlib.suppress(threading.BrokenBarrierError):
                 self.barrier.wait(20)
                 self.meetings += 1
@@ -146,7 +145,6 @@ def test_round_trips_and_waits(cluster, puppet, client, load):
     pg, my = cluster.counters.values()
     warm_up(puppet, load)
     counts = []
-    my.phases = PREPARES if client in GO else PHASES
     pg.barrier = my.barrier = threading.Barrier(2) if most_waits < most_pg + most_my else None
     try:
         for _ in range(3):  # The library repeats its check of a session from time to time.
@@ -213,8 +211,8 @@ def test_the_agents_quick_commit_notices_a_replaced_branch(cluster, pooler, pupp
         commit(puppet, LOADS["both"])
 
 
-@pytest.mark.parametrize("client", slow_except(GO, "go_pq"))
-def test_the_agent_commits_without_asking_first(cluster, puppet):
+@pytest.mark.parametrize("client", ["go_pq"])
+def test_the_agent_commits_without_asking_first(cluster, pooler, puppet):
     """Its connections are shared, so the server's log tells which statements concern a branch."""
     def count_statements():
         with new_lines(cluster) as lines:
@@ -260,7 +258,7 @@ def test_fsyncs(cluster, puppet, load):
 
 @pytest.mark.timing  # If a program gets no processor for 500 ms after the decision, the agent commits for it.
 @pytest.mark.parametrize("client", EACH_CLIENT)
-def test_no_commit_leaves_an_error_in_a_log_and_only_go_needs_the_agent(cluster, puppet, client):
+def test_no_commit_leaves_an_error_in_a_log_or_needs_the_agent(cluster, puppet):
     with new_lines(cluster) as lines:
         warm_up(puppet, "both")
         for load in LOADS:
@@ -269,4 +267,4 @@ def test_no_commit_leaves_an_error_in_a_log_and_only_go_needs_the_agent(cluster,
         warm_up(puppet, "read_only")
     assert [line for line in lines if re.search(r"\b(ERROR|WARNING)[]:]", line)] == []
     committers = {line.split()[0] for line in lines if "COMMIT PREPARED" in line}
-    assert committers == {"txagent_recovery" if client in GO else "app"}
+    assert committers == {"app"}
