@@ -6,7 +6,6 @@ package tests
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -117,14 +116,10 @@ func TestResolveAtAnotherTxgate(t *testing.T) {
 	b.Recorded = true
 	recorded, _ := b.runIn(insert, "bank_pg")
 	failed, _ := b.runIn(duplicate, "bank_pg")
-	for id, wanted := range map[string]bool{both: true, recorded: true, failed: false} {
+	for id, wanted := range map[string]bool{alone: true, both: true, recorded: true, failed: false} {
 		if committed, err := other.Resolve(ctx, id); committed != wanted || err != nil {
 			t.Errorf("%s: %v, %v", id, committed, err)
 		}
-	}
-	other.Timeout = 8 * time.Second
-	if _, err = other.Resolve(ctx, alone); !errors.As(err, new(*txcoord.UnknownError)) || ctx.Err() != nil {
-		t.Error("a commit without a record must be unknown after Client.Timeout: ", err)
 	}
 
 	// The first attempt gets the answers of a txgate that does not know the transaction. Run must try again.
@@ -132,7 +127,7 @@ func TestResolveAtAnotherTxgate(t *testing.T) {
 	b.HTTP = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 		if r.Method == http.MethodPut && (first == "" || first == r.URL.Path) {
 			first, r = r.URL.Path, r.Clone(r.Context())
-			r.URL, _ = r.URL.Parse(other.URL + "/v1/transactions/" + alone + "/connections/bank_pg")
+			r.URL, _ = r.URL.Parse(other.URL + "/v1/transactions/" + failed + "/connections/bank_pg")
 			r.Host = r.URL.Host
 		}
 		return forward(r)
