@@ -40,26 +40,6 @@ void transaction_refuse (const operation_t *operation, answer_t *refusal)
     transactions_release (self, *refusal);
 }
 
-json_t *answer_pending (txc_tx_t *tx)
-{
-    json_t *pending = json_array();
-    for (const char *const *rm = txc_tx_report (tx)->unapplied; *rm; rm++)
-        json_array_append_new (pending, json_string (*rm));
-    return pending;
-}
-
-json_t *answer_timings (txc_tx_t *tx)
-{
-    const txc_timings_t *timings = txc_tx_timings (tx);
-    if (!timings->has_phases)
-        return json_pack ("{sI}", "waiting_ms", (json_int_t) timings->waiting_ms);
-
-    return json_pack ("{sI sI sI sI ss*}", "waiting_ms", (json_int_t) timings->waiting_ms, "prepare_ms",
-                      (json_int_t) timings->prepare_ms, "decision_ms", (json_int_t) timings->decision_ms,
-                      "commit_ms", (json_int_t) timings->commit_ms, "slowest_rm",
-                      timings->slowest_rm[0] ? timings->slowest_rm : NULL);
-}
-
 static answer_t s_committed (const transaction_t *self)
 {
     return (answer_t){200, json_pack ("{ss so}", "state", "committed", "pending", answer_pending (self->tx))};
