@@ -19,6 +19,7 @@
 #include "http.h"
 #include "dialect/exact_json.h"
 #include "dialect/link.h"
+#include "os/input.h"
 #include "shared/numbers.h"
 
 enum {
@@ -75,6 +76,14 @@ static txc_rm_status_t s_check_tls (const char *url, txc_rm_config_fn *config, v
                           "ssl_ca and ssl_cert ask for TLS, but url begins with http://: write https://");
     if (config (arg, "ssl_key") && !config (arg, "ssl_cert"))
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "ssl_key needs ssl_cert: set both, or neither");
+
+    static const char *const files[] = {"ssl_ca", "ssl_cert", "ssl_key"};
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        const char *why = input_check_pem (config (arg, files[i]));
+        if (why)
+            return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s: %s", files[i], why);
+    }
+
     if (link_is_exposed_url (url) && !config (arg, LINK_PLAIN_TEXT) && !link_environment_allows_plain_text())
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                           "url begins with http://, and " LINK_REFUSAL

@@ -129,11 +129,11 @@ static const char *s_make_resource (void)
 static int s_open (char *file, int rmid, long flags)
 {
     (void) rmid, (void) flags;
-    int fd;
-    const char *why = secret_open (file, &fd);
+    char *text;
+    const char *why = secret_read (file, INPUT_1_MIB, &text);
 
     if (!why) {
-        close (fd);
+        input_erase (text);
         pthread_once (&s_once, s_start_vm);
         why = s_vm ? NULL : s_no_vm;
     }

@@ -15,6 +15,9 @@
 
 enum { MAGIC = 0x636f6e66 };
 
+/* The programs compare the lines of a section with each other, such as its endpoints. */
+enum { CHILDREN_MAX = 2000 };
+
 struct config {
     uint32_t magic;
     char *file;
@@ -128,10 +131,7 @@ static void s_list_allowed (const config_key_t *keys, const char *path, char *te
 /* Returns the item that has this path for the index-th time in the file, or NULL. */
 static const zpl_item_t *s_find (const zpl_t *zpl, const char *path, size_t index)
 {
-    for (size_t i = 0; i < zpl->n_items; i++)
-        if (strcmp (zpl->items[i].path, path) == 0 && index-- == 0)
-            return &zpl->items[i];
-    return NULL;
+    return zpl_find (zpl, ZPL_BY_PATH, path, index);
 }
 
 static int s_unknown (const config_key_t *keys, const char *file, const zpl_item_t *item, errinfo_t *error)
@@ -151,6 +151,9 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
     if (!key && !section)
         return s_unknown (keys, file, item, error);
 
+    if (item->children > CHILDREN_MAX)
+        return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: the section has more than %d entries",
+                          item->path, CHILDREN_MAX);
     if (first != item && !(key && key->flags & KEY_REPEATABLE))
         return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: repeated; it is already in line %u",
                           item->path, first->line);
@@ -317,14 +320,8 @@ const char *config_nth (const config_t *self, const char *path, size_t index)
 const char *config_child (const config_t *self, const char *section, size_t index)
 {
     MAGIC_CHECK (self, MAGIC);
-    size_t size = strlen (section);
-    for (size_t i = 0; i < self->zpl.n_items; i++) {
-        const char *path = self->zpl.items[i].path;
-        if (strncmp (path, section, size) == 0 && path[size] == '/' && !strchr (path + size + 1, '/') &&
-            index-- == 0)
-            return path + size + 1;
-    }
-    return NULL;
+    const zpl_item_t *item = zpl_find (&self->zpl, ZPL_BY_SECTION, section, index);
+    return item ? s_last_name (item->path) : NULL;
 }
 
 bool config_is_section (const config_t *self, const char *path)
@@ -416,5 +413,6 @@ int config_reload (config_t *self, void (*changed) (void *arg, const char *path,
     zpl_fini (&fresh);
     zpl_fini (&self->zpl);
     self->zpl = merged;
+    zpl_sort (&self->zpl);
     return TXC_OK;
 }

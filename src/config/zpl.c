@@ -5,20 +5,18 @@
 
 #include <czmq.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/input.h"
 
-enum { FILE_SIZE_MAX = 1 << 20, LINE_SIZE_MAX = 1000, DEPTH_MAX = 8, FILE_NAME_SHOWN = 80 };
+enum { LINE_SIZE_MAX = 1000, PATH_SIZE_MAX = 255, DEPTH_MAX = 8, FILE_NAME_SHOWN = 80 };
 
 int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, const char *format, ...)
 {
@@ -38,25 +36,23 @@ int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, cons
 
 /* --- the lines -------------------------------------------------------------- */
 
-/* The check of the lines, before zconfig parses them. */
-typedef struct s_lint {
+typedef struct s_reader {
+    zpl_t *zpl;
     const char *file;
     errinfo_t *error;
     unsigned line;
-    unsigned depth;        /* of the last line with a name */
-    bool any;              /* there was one */
-    unsigned *named_lines; /* the numbers of lines with a name */
-    size_t n_named;
-} s_lint_t;
+    unsigned depth_max;        /* of the next line with a name */
+    size_t parents[DEPTH_MAX]; /* the last item at each depth */
+} s_reader_t;
 
-static int s_wrong (const s_lint_t *self, const char *what)
+static int s_wrong (const s_reader_t *self, const char *what)
 {
     return zpl_error (self->error, TXC_ECONFIG, self->file, self->line, "%s", what);
 }
 
 static const char *s_skip_blanks (const char *text)
 {
-    return text + strspn (text, " \t\r");
+    return text + strspn (text, " \t");
 }
 
 /* True if the rest of a line has only blanks or a comment. */
@@ -66,7 +62,7 @@ static bool s_is_over (const char *text)
     return *text == 0 || *text == '#';
 }
 
-static int s_check_value (const s_lint_t *self, const char *value)
+static int s_check_value (const s_reader_t *self, const char *value)
 {
     if (s_is_over (value))
         return s_wrong (self, "there is no value after '='");
@@ -88,12 +84,38 @@ static int s_check_value (const s_lint_t *self, const char *value)
     return TXC_OK;
 }
 
-static int s_check_line (s_lint_t *self, const char *text)
+/* Adds a line that has passed the checks.  zconfig gets each line alone, because it needs quadratic time for
+ * a whole file. */
+static int s_add_item (s_reader_t *self, unsigned depth, const char *text)
+{
+    zconfig_t *root = zconfig_str_load (text), *node = root ? zconfig_child (root) : NULL;
+    if (!node) {
+        zconfig_destroy (&root);
+        return s_wrong (self, "the line is not valid ZPL");
+    }
+
+    char path[PATH_SIZE_MAX + 1], *value = zconfig_value (node);
+    zpl_item_t *parent = depth > 0 ? &self->zpl->items[self->parents[depth - 1]] : NULL;
+    int size = snprintf (path, sizeof path, "%s%s%s", parent ? parent->path : "", parent ? "/" : "",
+                         zconfig_name (node));
+    if (parent)
+        parent->children++;
+
+    self->parents[depth] = self->zpl->n_items;
+    self->depth_max = depth + 1;
+    zpl_append (self->zpl, &(zpl_item_t){path, value, self->line, 0, value});
+    zconfig_destroy (&root);
+    return size > PATH_SIZE_MAX
+               ? s_wrong (self, "with those of its sections, the name is longer than 255 bytes")
+               : TXC_OK;
+}
+
+static int s_read_line (s_reader_t *self, const char *text)
 {
     if (strlen (text) > LINE_SIZE_MAX)
         return s_wrong (self, "the line is longer than 1000 bytes");
     for (const char *p = text; *p; p++)
-        if ((unsigned char) *p < ' ' && *p != '\t' && !(*p == '\r' && p[1] == 0))
+        if ((unsigned char) *p < ' ' && *p != '\t')
             return s_wrong (self, "the line contains a control character");
     if (*s_skip_blanks (text) == 0)
         return TXC_OK;
@@ -107,7 +129,7 @@ static int s_check_line (s_lint_t *self, const char *text)
         return TXC_OK;
 
     unsigned depth = (unsigned) blanks / 4;
-    if (depth > (self->any ? self->depth + 1 : 0) || depth >= DEPTH_MAX)
+    if (depth > self->depth_max || depth >= DEPTH_MAX)
         return s_wrong (self, "the line is indented too far");
 
     const char *name = text + blanks;
@@ -116,90 +138,77 @@ static int s_check_line (s_lint_t *self, const char *text)
         return s_wrong (self,
                         "a line must be 'section' or 'key = value'; a name has letters, digits, '_' and '-'");
 
-    self->depth = depth;
-    self->any = true;
-    self->named_lines = mem_realloc (self->named_lines, (self->n_named + 1) * sizeof *self->named_lines);
-    self->named_lines[self->n_named++] = self->line;
-
     const char *rest = s_skip_blanks (name + size);
-    if (s_is_over (rest))
-        return TXC_OK;
-    if (*rest != '=')
+    if (!s_is_over (rest) && *rest != '=')
         return s_wrong (self,
                         "a line must be 'section' or 'key = value'; a name has letters, digits, '_' and '-'");
-    return s_check_value (self, s_skip_blanks (rest + 1));
+
+    int rc = *rest == '=' ? s_check_value (self, s_skip_blanks (rest + 1)) : TXC_OK;
+    return rc ? rc : s_add_item (self, depth, name);
 }
 
-static int s_check_text (s_lint_t *self, char *text)
-{
-    int rc = TXC_OK;
-    for (char *line = text; line && !rc;) {
-        char *end = strchr (line, '\n');
-        if (end)
-            *end = 0;
-        self->line++;
-        rc = s_check_line (self, line);
-        if (end)
-            *end++ = '\n';
-        line = end;
-    }
-    return rc;
-}
-
-/* --- the tree --------------------------------------------------------------- */
-
-/* The walk through zconfig's tree.  It visits the nodes in the order of their lines. */
-typedef struct s_walk {
-    zpl_t *zpl;
-    const s_lint_t *lint;
-    size_t parents[DEPTH_MAX + 1]; /* the last item at each depth */
-    bool failed;
-} s_walk_t;
-
-static int s_visit (zconfig_t *node, void *arg, int level)
-{
-    s_walk_t *walk = arg;
-    if (level == 0)
-        return 0; /* the root */
-
-    zpl_t *zpl = walk->zpl;
-    size_t index = zpl->n_items;
-    if (level > DEPTH_MAX || index >= walk->lint->n_named) {
-        walk->failed = true;
-        return -1;
-    }
-
-    const char *parent = "";
-    if (level > 1) {
-        zpl->items[walk->parents[level - 1]].children++;
-        parent = zpl->items[walk->parents[level - 1]].path;
-    }
-
-    char path[DEPTH_MAX * (LINE_SIZE_MAX + 1) + 1];
-    snprintf (path, sizeof path, "%s%s%s", parent, level > 1 ? "/" : "", zconfig_name (node));
-    char *value = zconfig_value (node);
-    zpl_append (zpl, &(zpl_item_t){path, value, walk->lint->named_lines[index], 0, value});
-    walk->parents[level] = index;
-    return 0;
-}
-
-static int s_build (zpl_t *self, const s_lint_t *lint, const char *text)
-{
-    zconfig_t *root = zconfig_str_load (text);
-    s_walk_t walk = {.zpl = self, .lint = lint, .failed = !root};
-    if (root)
-        zconfig_execute (root, s_visit, &walk);
-    zconfig_destroy (&root);
-    if (walk.failed || self->n_items != lint->n_named)
-        return zpl_error (lint->error, TXC_ECONFIG, lint->file, 0, "the file is not valid ZPL");
-    return TXC_OK;
-}
+/* --- the items -------------------------------------------------------------- */
 
 void zpl_append (zpl_t *self, const zpl_item_t *item)
 {
-    self->items = mem_realloc (self->items, (self->n_items + 1) * sizeof *self->items);
+    /* The array doubles whenever its length is a power of two. */
+    if ((self->n_items & (self->n_items - 1)) == 0)
+        self->items =
+            mem_realloc (self->items, (self->n_items ? 2 * self->n_items : 1) * sizeof *self->items);
     self->items[self->n_items++] = (zpl_item_t){mem_strdup (item->path), mem_strdup (item->value), item->line,
                                                 item->children, mem_strdup (item->written)};
+}
+
+/* Compares the first own_size bytes of the item's path with the first `size` bytes of `key`. */
+static int s_compare_key (const zpl_item_t *item, size_t own_size, const char *key, size_t size)
+{
+    if (own_size != size)
+        return own_size < size ? -1 : 1;
+    return memcmp (item->path, key, size);
+}
+
+/* The key of an item is this many bytes of its path. */
+static size_t s_key_size (const zpl_item_t *item, zpl_order_t order)
+{
+    if (order == ZPL_BY_PATH)
+        return strlen (item->path);
+    const char *slash = strrchr (item->path, '/');
+    return slash ? (size_t) (slash - item->path) : 0;
+}
+
+static int s_compare_items (const void *left, const void *right, void *arg)
+{
+    const zpl_item_t *one = *(const zpl_item_t *const *) left, *other = *(const zpl_item_t *const *) right;
+    zpl_order_t order = *(const zpl_order_t *) arg;
+    int sign = s_compare_key (one, s_key_size (one, order), other->path, s_key_size (other, order));
+    return sign ? sign : (one > other) - (one < other);
+}
+
+void zpl_sort (zpl_t *self)
+{
+    for (zpl_order_t order = 0; order < ZPL_ORDERS; order++) {
+        const zpl_item_t **sorted = self->sorted[order] = mem_calloc (self->n_items + 1, sizeof *sorted);
+        for (size_t i = 0; i < self->n_items; i++)
+            sorted[i] = &self->items[i];
+        qsort_r (sorted, self->n_items, sizeof *sorted, s_compare_items, &order);
+    }
+}
+
+const zpl_item_t *zpl_find (const zpl_t *self, zpl_order_t order, const char *key, size_t index)
+{
+    /* bsearch would find any item with this key, and not the first one. */
+    const zpl_item_t **sorted = self->sorted[order];
+    size_t size = strlen (key), first = 0;
+    for (size_t end = self->n_items; first < end;) {
+        size_t middle = first + (end - first) / 2;
+        if (s_compare_key (sorted[middle], s_key_size (sorted[middle], order), key, size) < 0)
+            first = middle + 1;
+        else
+            end = middle;
+    }
+
+    const zpl_item_t *item = index < self->n_items - first ? sorted[first + index] : NULL;
+    return item && s_compare_key (item, s_key_size (item, order), key, size) == 0 ? item : NULL;
 }
 
 /* --- variables -------------------------------------------------------------- */
@@ -276,6 +285,9 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
 
 static int s_expand (zpl_item_t *item, const char *file, errinfo_t *error)
 {
+    if (!strchr (item->written, '$'))
+        return TXC_OK;
+
     size_t size;
     free (item->value);
     FILE *out = open_memstream (&item->value, &size);
@@ -290,63 +302,32 @@ static int s_expand (zpl_item_t *item, const char *file, errinfo_t *error)
 
 /* --- the file --------------------------------------------------------------- */
 
-/* Returns the file's text, which the caller frees; or NULL with an error. */
-static char *s_load (const char *file, errinfo_t *error)
-{
-    struct stat status;
-    int fd = open (file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0 || fstat (fd, &status) != 0) {
-        zpl_error (error, TXC_EIO, file, 0, "%s", strerror (errno));
-        if (fd >= 0)
-            close (fd);
-        return NULL;
-    }
-
-    char *text = NULL;
-    if (!S_ISREG (status.st_mode) || status.st_size > FILE_SIZE_MAX) {
-        zpl_error (error, TXC_ECONFIG, file, 0, "not a regular file of at most 1 MiB");
-    } else {
-        text = mem_alloc (FILE_SIZE_MAX + 1);
-        size_t size = 0;
-        ssize_t part = 0;
-        while (size < FILE_SIZE_MAX && (part = read (fd, text + size, FILE_SIZE_MAX - size)) > 0)
-            size += (size_t) part;
-        text[size] = 0;
-        if (part < 0)
-            zpl_error (error, TXC_EIO, file, 0, "%s", strerror (errno));
-        else if (strlen (text) != size)
-            zpl_error (error, TXC_ECONFIG, file, 0, "not a text file: it contains a NUL byte");
-
-        if (part < 0 || strlen (text) != size) {
-            free (text);
-            text = NULL;
-        }
-    }
-    close (fd);
-    return text;
-}
-
 int zpl_read (zpl_t *self, const char *file, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
     errinfo_t ignored;
     if (!error)
         error = &ignored;
-    char *text = s_load (file, error);
-    if (!text)
-        return error->code;
 
-    s_lint_t lint = {.file = file, .error = error};
-    int rc = s_check_text (&lint, text);
-    if (rc == TXC_OK)
-        rc = s_build (self, &lint, text);
+    char *text;
+    const char *why = input_read (file, INPUT_1_MIB, &text);
+    if (why)
+        return zpl_error (error, errno ? TXC_EIO : TXC_ECONFIG, file, 0, "%s", why);
+
+    int rc = TXC_OK;
+    s_reader_t reader = {.zpl = self, .file = file, .error = error};
+    for (char *rest = text, *line; rc == TXC_OK && (line = strsep (&rest, "\n")) != NULL;) {
+        reader.line++;
+        rc = s_read_line (&reader, line);
+    }
+    free (text);
+
     for (size_t i = 0; rc == TXC_OK && i < self->n_items; i++)
         rc = s_expand (&self->items[i], file, error);
-
-    if (rc)
+    if (rc == TXC_OK)
+        zpl_sort (self);
+    else
         zpl_fini (self);
-    free (lint.named_lines);
-    free (text);
     return rc;
 }
 
@@ -358,5 +339,7 @@ void zpl_fini (zpl_t *self)
         free (self->items[i].written);
     }
     free (self->items);
+    for (int i = 0; i < ZPL_ORDERS; i++)
+        free (self->sorted[i]);
     memset (self, 0, sizeof *self);
 }

@@ -2,7 +2,8 @@
 /*
  * zpl.h - a ZPL file as a list of lines with paths.
  *
- * czmq's zconfig parses the file.  But it silently cuts a line of more than 1,024 bytes, ends a password at a
+ * czmq's zconfig parses the lines.  But it silently cuts a line of more than 1,024 bytes, ends a password at
+ * a
  * '#', and tells no line numbers.  So this module checks every line first.
  *
  * In a value, ${NAME} stands for a variable of the environment, ${CONFIG_DIR}
@@ -24,9 +25,12 @@ typedef struct zpl_item {
     char *written; /* the value as the file has it, for errors: a variable may hold a secret */
 } zpl_item_t;
 
+typedef enum zpl_order { ZPL_BY_PATH, ZPL_BY_SECTION, ZPL_ORDERS } zpl_order_t;
+
 typedef struct zpl {
     zpl_item_t *items; /* in the order of the file */
     size_t n_items;
+    const zpl_item_t **sorted[ZPL_ORDERS];
 } zpl_t;
 
 /* Reads a file.  TXC_OK, TXC_EIO, TXC_ECONFIG; error names file and line.  After an error self is empty. */
@@ -34,6 +38,13 @@ int zpl_read (zpl_t *self, const char *file, errinfo_t *error);
 
 /* Appends a copy of an item. */
 void zpl_append (zpl_t *self, const zpl_item_t *item);
+
+/* Prepares zpl_find.  Call it once, after the last zpl_append.  zpl_read calls it itself. */
+void zpl_sort (zpl_t *self);
+
+/* Returns the index-th item that has this path, or that is directly in this section; NULL if there is none.
+ */
+const zpl_item_t *zpl_find (const zpl_t *self, zpl_order_t order, const char *key, size_t index);
 
 void zpl_fini (zpl_t *self);
 

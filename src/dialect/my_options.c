@@ -3,6 +3,7 @@
 
 #include "dialect/my_options.h"
 
+#include <errno.h>
 #include <glob.h>
 #include <limits.h>
 #include <stdio.h>
@@ -11,8 +12,10 @@
 #include <strings.h>
 
 #include "dialect/link.h"
+#include "os/input.h"
 
-enum { DEPTH_MAX = 10 }; /* of files that include each other */
+enum { DEPTH_MAX = 10, FILES_MAX = 200 }; /* of files that include each other */
+enum { LINE_SIZE = 4096 };                /* the library takes the rest of a longer line for another one */
 
 static bool s_begins (const char *text, const char *prefix)
 {
@@ -62,6 +65,13 @@ static void s_note_option (my_options_t *self, const char *line)
     self->chooses_unverified |= s_is_among (option, "ssl-mode") && s_is_among (value, "required");
 }
 
+static char *s_trim (char *text)
+{
+    for (size_t size = strlen (text); size > 0 && strchr (" \t", text[size - 1]);)
+        text[--size] = '\0';
+    return text;
+}
+
 static bool s_read_file (my_options_t *self, const char *path, const char *groups, int depth);
 
 static void s_read_directory (my_options_t *self, const char *path, const char *groups, int depth)
@@ -75,27 +85,57 @@ static void s_read_directory (my_options_t *self, const char *path, const char *
     globfree (&found);
 }
 
-static bool s_read_file (my_options_t *self, const char *path, const char *groups, int depth)
+static bool s_fail (my_options_t *self, const char *path, const char *why)
 {
-    FILE *file = depth < DEPTH_MAX ? fopen (path, "re") : NULL;
-    if (!file)
-        return false;
+    if (!*self->fault)
+        snprintf (self->fault, sizeof self->fault, "the option file %.70s: %.70s", path, why);
+    return false;
+}
+
+/* Returns NULL, or why the library would misread the text. */
+static const char *s_read_lines (my_options_t *self, const char *text, const char *groups, int depth)
+{
+    /* The library would silently ignore the file. */
+    if (input_mark_size (text) > 0)
+        return "it begins with a byte order mark: save it as UTF-8 without one";
 
     bool is_read = false;
-    for (char line[4096], word[4096]; fgets (line, sizeof line, file);) {
+    for (size_t size; *text; text += size + (text[size] == '\n')) {
+        char line[LINE_SIZE], word[LINE_SIZE];
+        size = strcspn (text, "\n");
+        if (size >= LINE_SIZE - 1)
+            return "a line is longer than 4094 bytes";
+        *(char *) mempcpy (line, text, size) = '\0';
+
         if (sscanf (line, " !includedir %4095[^\r\n]", word) == 1)
-            s_read_directory (self, word, groups, depth + 1);
+            s_read_directory (self, s_trim (word), groups, depth + 1);
         else if (sscanf (line, " !include %4095[^\r\n]", word) == 1)
-            s_read_file (self, word, groups, depth + 1);
+            s_read_file (self, s_trim (word), groups, depth + 1);
         else if (sscanf (line, " [ %127[^] \t]", word) == 1)
             is_read = s_is_among (word, "client,client-server,client-mariadb") || s_is_among (word, groups);
         else if (is_read)
             s_note_option (self, line);
+        explicit_bzero (line, size);
     }
+    return NULL;
+}
 
-    bool good = !ferror (file);
-    fclose (file);
-    return good;
+static bool s_read_file (my_options_t *self, const char *path, const char *groups, int depth)
+{
+    if (depth >= DEPTH_MAX || *self->fault)
+        return false;
+    if (++self->n_files > FILES_MAX)
+        return s_fail (self, path, "its includes lead to more than 200 files");
+
+    char *text;
+    const char *why = input_read_for_library (path, INPUT_1_MIB, &text);
+    if (why && errno != 0)
+        return false;
+
+    if (!why)
+        why = s_read_lines (self, text, groups, depth);
+    input_erase (text);
+    return why ? s_fail (self, path, why) : !*self->fault;
 }
 
 bool my_options_read (my_options_t *self, const char *file, const char *groups)
@@ -115,5 +155,5 @@ bool my_options_read (my_options_t *self, const char *file, const char *groups)
             snprintf (path, sizeof path, "%s/%s", standard[i][0], standard[i][1]) < PATH_MAX)
             s_read_file (self, path, groups, 0);
     }
-    return true;
+    return !*self->fault;
 }

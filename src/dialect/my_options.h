@@ -13,11 +13,13 @@ typedef struct my_options {
     bool chooses_unverified; /* ssl-verify-server-cert = 0, or ssl-mode = REQUIRED */
     bool names_remote_host;
     bool has_init_command;
+    char fault[160]; /* names a file that the library would misread, and says why; or "" */
+    unsigned n_files;
 } my_options_t;
 
 /* Reads a file and those that it includes, or the standard files if file is NULL.  Besides the groups of all
  * clients, it reads `groups`, which has commas between its names, and may be NULL.  False: the named file
- * cannot be read.  Any thread. */
+ * cannot be read, or there is a fault.  Any thread. */
 bool my_options_read (my_options_t *self, const char *file, const char *groups);
 
 #endif

@@ -4,9 +4,11 @@
 #include "dialect/my_tls.h"
 
 #include <errmsg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "dialect/my_options.h"
+#include "os/input.h"
 
 #ifdef MARIADB_PACKAGE_VERSION
 static void s_require (MYSQL *my, bool verify)
@@ -63,13 +65,41 @@ static const char s_needs_authority[] =
     "at a local address, the client library verifies a TLS certificate only with an authority: "
     "give ssl_ca (ssl-ca in an option file), or turn the verification off";
 
+/* Returns NULL, or why one of the files for TLS cannot be used. */
+static const char *s_check_files (my_tls_t *self, MYSQL *my)
+{
+    static const struct {
+        enum mysql_option option;
+        const char *key;
+    } files[] = {
+        {MYSQL_OPT_SSL_CA, "ssl_ca"}, {MYSQL_OPT_SSL_CERT, "ssl_cert"}, {MYSQL_OPT_SSL_KEY, "ssl_key"}};
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        const char *path = NULL;
+        mysql_get_option (my, files[i].option, &path);
+        const char *why = input_check_pem (path);
+        if (why) {
+            snprintf (self->refusal, sizeof self->refusal, "%s: %s", files[i].key, why);
+            return self->refusal;
+        }
+    }
+    return NULL;
+}
+
 const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const char *file, const char *group)
 {
     bool has_option_file = file || group;
     my_options_t options = {0};
-    if (has_option_file && !my_options_read (&options, file, group))
+    bool is_unreadable = has_option_file && !my_options_read (&options, file, group);
+    if (*options.fault)
+        return strcpy (self->refusal, options.fault);
+    if (is_unreadable)
         return "default_file cannot be read, so its options for TLS would be ignored: "
                "correct its name or its permissions";
+
+    const char *why = s_check_files (self, my);
+    if (why)
+        return why;
+
     self->required |= options.asks_for_tls;
     self->verify |= options.asks_to_verify;
 

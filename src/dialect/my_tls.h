@@ -21,10 +21,11 @@ typedef struct my_tls {
     bool accepts_plain_text, accepts_unverified; /* the operator has chosen this by name */
     bool is_by_rule; /* my_tls_demand has turned the verification on, because the server is on another machine
                       */
+    char refusal[160]; /* has the text that my_tls_demand returns, unless that is static */
 } my_tls_t;
 
 /* Adds the demands of link.h and of the option files to self, and passes self to the library.  Call it before
- * connecting. host, file and group may be NULL.  Returns NULL, or a static text that says why no connection
+ * connecting. host, file and group may be NULL.  Returns NULL, or a text that says why no connection
  * may be made. */
 const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const char *file, const char *group);
 

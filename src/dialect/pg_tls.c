@@ -3,8 +3,11 @@
 
 #include "dialect/pg_tls.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "os/input.h"
 
 /* Returns the value of a keyword, or NULL if it has none or has libpq's default.  `given` comes before
  * `defaults`, and each of them may be NULL. */
@@ -92,7 +95,18 @@ pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text)
     if (!options)
         return (pg_tls_t){.refusal = "out of memory"};
 
-    pg_tls_t tls = {.refusal = s_judge (options, NULL)};
+    pg_tls_t tls = {0};
+    const char *refusal = s_judge (options, NULL);
+    snprintf (tls.refusal, sizeof tls.refusal, "%s", refusal ? refusal : "");
+
+    /* A key may be in DER, which is no text. */
+    static const char *const files[] = {"sslrootcert", "sslcert"};
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        const char *why = input_check_pem (s_value (options, NULL, files[i]));
+        if (why)
+            snprintf (tls.refusal, sizeof tls.refusal, "%s: %s", files[i], why);
+    }
+
     if (s_is_exposed (options) && !allows_plain_text && !link_environment_allows_plain_text())
         tls.sslmode = "require";
     PQconninfoFree (options);

@@ -16,7 +16,7 @@
 #include "dialect/link.h"
 
 typedef struct pg_tls {
-    const char *refusal; /* a static text that says why no connection may be made, or NULL */
+    char refusal[160]; /* why no connection may be made, or "" */
     const char
         *sslmode; /* must follow the connection string among libpq's parameters; NULL: none is needed */
 } pg_tls_t;

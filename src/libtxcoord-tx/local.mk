@@ -34,7 +34,8 @@ lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-pg.la
 endif
 src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c src/dialect/pg_tls.c src/dialect/pg_tls.h
 src_libtxcoord_tx_libtxcoord_tx_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
-src_libtxcoord_tx_libtxcoord_tx_pg_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-pg.la $(LIBPQ_LIBS)
+src_libtxcoord_tx_libtxcoord_tx_pg_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-pg.la \
+	src/os/libsecret.la $(LIBPQ_LIBS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-pg.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_pg_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-pg.map

@@ -106,7 +106,9 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
                   ": write ssl-ca into a default_file, or choose plain text with skip-ssl",
                   rm->name, mysql_error (mysql));
     else if (!self->connected)
-        snprintf (error, TXC_TX_ERROR_SIZE, "%s: %.200s", rm->name, mysql_error (mysql));
+        snprintf (error, TXC_TX_ERROR_SIZE, "%s: %s%.150s", rm->name,
+                  mysql_errno (mysql) == 1045 /* access denied */ ? secret_hint (rm->password_file) : "",
+                  mysql_error (mysql));
     return self->connected;
 }
 

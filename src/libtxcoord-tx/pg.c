@@ -51,7 +51,7 @@ static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 static void *s_open (const txc_xopen_rm_t *rm, char *error)
 {
     pg_tls_t tls = pg_tls_choose (rm->conninfo, false);
-    if (tls.refusal) {
+    if (*tls.refusal) {
         s_say (error, rm->name, tls.refusal);
         return NULL;
     }

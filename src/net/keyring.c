@@ -5,10 +5,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 #include <zmq.h>
 
@@ -18,7 +18,7 @@
 #include "net/endpoint.h"
 #include "os/secret.h"
 
-enum { FILE_MAX = 4 << 20, KEY_BYTES = 32 };
+enum { KEY_BYTES = 32 };
 enum { DEFAULT_QUOTA = 1000, DEFAULT_CONNECTIONS = 1000, DEFAULT_TIMEOUT_S = 3600 };
 
 #define SPACES " \t\r"
@@ -45,43 +45,6 @@ role_t role_of_name (const char *name)
 }
 
 /* --- files ------------------------------------------------------------------------- */
-
-/* Returns the file's text, which the caller frees; NULL with error set. */
-static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *error)
-{
-    struct stat status;
-    int fd = -1;
-    const char *why = NULL;
-    if (secret)
-        why = secret_open (file, &fd);
-    else
-        fd = open (file, O_RDONLY | O_CLOEXEC);
-
-    if (fd < 0 || fstat (fd, &status) != 0) {
-        error_set (error, secret ? TXC_ECONFIG : TXC_EIO, "cannot read the %s %.150s: %s",
-                   secret ? "key" : "keyring", file, why ? why : strerror (errno));
-        if (fd >= 0)
-            close (fd);
-        return NULL;
-    }
-
-    char *text = NULL;
-    *size = 0;
-    if (!S_ISREG (status.st_mode) || status.st_size > FILE_MAX)
-        error_set (error, TXC_ECONFIG, "%.160s: not a regular file, or larger than 4 MB", file);
-    else if (!(text = calloc (1, (size_t) status.st_size + 1)))
-        error_no_memory (error);
-    else {
-        while (*size < (size_t) status.st_size) {
-            ssize_t got = read (fd, text + *size, (size_t) status.st_size - *size);
-            if (got <= 0)
-                break;
-            *size += (size_t) got;
-        }
-    }
-    close (fd);
-    return text;
-}
 
 /* Cuts the next line off a text; NULL at its end.  Comments and empty lines are skipped. */
 static char *s_line (char **text, unsigned *number)
@@ -282,9 +245,6 @@ const char *keyring_check (const char *line)
 /* Adds a principal.  Returns NULL, or what is wrong. */
 static const char *s_add (keyring_t *self, const principal_t *principal)
 {
-    if (keyring_find (self, principal->key))
-        return "another line has the same key";
-
     /* The array doubles whenever its length is a power of two. */
     if ((self->n & (self->n - 1)) == 0) {
         principal_t *principals =
@@ -297,18 +257,42 @@ static const char *s_add (keyring_t *self, const principal_t *principal)
     return NULL;
 }
 
+static int s_compare_keys (const void *one, const void *other)
+{
+    return strcmp (one, other);
+}
+
+/* For tdestroy: a tree of keys does not own them. */
+static void s_keep_key (void *key)
+{
+    (void) key;
+}
+
+/* Adds a key to a tree of tsearch.  Returns NULL, or what is wrong. */
+static const char *s_note_key (void **keys, const char *key)
+{
+    const char *const *found = tsearch (key, keys, s_compare_keys);
+    if (!found)
+        return txc_strerror (TXC_ENOMEM);
+    return *found == key ? NULL : "another line has the same key";
+}
+
 /* Adds the lines of a text, and destroys the text.  Returns NULL, or what is wrong in the line *number. */
 static const char *s_add_lines (keyring_t *self, char *text, unsigned *number)
 {
     const char *wrong = NULL;
+    void *keys = NULL;
     for (char *line; !wrong && (line = s_line (&text, number)) != NULL;) {
         principal_t principal = {.role = ROLE_NONE};
         wrong = s_parse (line, &principal);
+        if (!wrong)
+            wrong = s_note_key (&keys, line); /* s_parse has cut the line behind its key */
         if (!wrong)
             wrong = s_add (self, &principal);
         if (wrong)
             s_principal_fini (&principal);
     }
+    tdestroy (keys, s_keep_key);
     return wrong;
 }
 
@@ -336,9 +320,14 @@ keyring_t *keyring_of_text (const char *text, size_t size, const char *name, err
 
 keyring_t *keyring_load (const char *file, errinfo_t *error)
 {
-    size_t size;
-    char *text = s_read (file, false, &size, error);
-    keyring_t *self = text ? keyring_of_text (text, size, file, error) : NULL;
+    char *text;
+    const char *why = input_read (file, INPUT_4_MIB, &text);
+    if (why) {
+        error_set (error, errno ? TXC_EIO : TXC_ECONFIG, "cannot read the keyring %.150s: %s", file, why);
+        return NULL;
+    }
+
+    keyring_t *self = keyring_of_text (text, strlen (text), file, error);
     free (text);
     return self;
 }
@@ -460,12 +449,19 @@ const principal_t *keyring_find_digest (const keyring_t *self, uint64_t digest)
 
 bool keyring_has_all (const keyring_t *self, const keyring_t *old)
 {
-    for (size_t i = 0; i < old->n; i++) {
-        const principal_t *principal = keyring_find (self, old->principals[i].key);
-        if (!principal || principal->id != old->principals[i].id)
-            return false;
+    /* Without memory a key seems to be missing, which is the safe answer. */
+    void *keys = NULL;
+    for (size_t i = 0; i < self->n; i++)
+        s_note_key (&keys, self->principals[i].key);
+
+    bool has_all = true;
+    for (size_t i = 0; has_all && i < old->n; i++) {
+        const char *const *key = tfind (old->principals[i].key, &keys, s_compare_keys);
+        const principal_t *principal = key ? (const void *) (*key - offsetof (principal_t, key)) : NULL;
+        has_all = principal && principal->id == old->principals[i].id;
     }
-    return true;
+    tdestroy (keys, s_keep_key);
+    return has_all;
 }
 
 const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsigned turn)
@@ -505,11 +501,12 @@ bool key_draw (key_pair_t *pair)
 
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
 {
-    size_t size;
-    char *text = s_read (file, true, &size, error);
-    if (!text)
-        return TXC_ECONFIG;
+    char *text;
+    const char *why = secret_read (file, INPUT_64_KIB, &text);
+    if (why)
+        return error_set (error, TXC_ECONFIG, "cannot read the key %.150s: %s", file, why);
 
+    size_t size = strlen (text);
     char *rest = text;
     unsigned number = 0;
     char *line = s_line (&rest, &number);

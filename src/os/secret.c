@@ -33,60 +33,61 @@ const char *secret_open (const char *path, int *fd)
     return why;
 }
 
-/* Reads up to SECRET_SIZE bytes, and ends them after the first line.  Returns NULL, or the reason of a
- * failure. */
-static const char *s_read_line (int fd, char line[SECRET_SIZE])
+const char *secret_read (const char *path, input_limit_t limit, char **text)
 {
-    size_t n_read = 0, size = 0;
-    ssize_t got;
-    while ((got = read (fd, line + n_read, SECRET_SIZE - n_read)) > 0)
-        n_read += (size_t) got;
+    int fd;
+    *text = NULL;
+    const char *why = secret_open (path, &fd);
+    return why ? why : input_read_open (fd, limit, text);
+}
 
-    if (got < 0)
-        return strerror (errno);
-    while (size < n_read && line[size] != '\r' && line[size] != '\n')
-        size++;
+/* Reads the first line, or with `skips` the second one. */
+static const char *s_read_line (const char *path, bool skips, char line[SECRET_SIZE])
+{
+    char *text;
+    line[0] = '\0';
+    const char *why = secret_read (path, INPUT_64_KIB, &text);
+    if (why)
+        return why;
+
+    const char *start = skips ? strchrnul (text, '\n') : text;
+    if (skips && *start)
+        start++;
 
     /* A secret that was cut would only show later, as a wrong password. */
     _Static_assert(SECRET_MAX == 16384, "the error has this number");
+    size_t size = strcspn (start, "\n");
     if (size > SECRET_MAX)
-        return "its first line has more than 16384 bytes: use a shorter secret";
-    if (memchr (line, '\0', size))
-        return "its first line has a zero byte: save it as UTF-8 text";
-    line[size] = '\0';
-    return size == 0 ? "its first line is empty" : NULL;
+        why = "its first line has more than 16384 bytes: use a shorter secret";
+    else if (size == 0)
+        why = "its first line is empty";
+    else
+        *(char *) mempcpy (line, start, size) = '\0';
+
+    input_erase (text);
+    return why;
 }
 
 const char *secret_read_line (const char *path, char line[SECRET_SIZE])
 {
-    int fd;
-    const char *why = secret_open (path, &fd);
-    if (!why) {
-        why = s_read_line (fd, line);
-        close (fd);
-    }
-
-    if (why)
-        explicit_bzero (line, SECRET_SIZE);
-    return why;
+    return s_read_line (path, false, line);
 }
 
-static bool s_read_second_line (const char *path, char line[SECRET_SIZE])
+const char *secret_hint (const char *path)
 {
-    int fd;
-    if (secret_open (path, &fd))
-        return false;
-    ssize_t size = read (fd, line, SECRET_SIZE);
-    const char *end = size > 0 ? memchr (line, '\n', (size_t) size) : NULL;
-    bool exists = end && lseek (fd, end + 1 - line, SEEK_SET) > 0 && !s_read_line (fd, line);
-    close (fd);
-    return exists;
+    char line[SECRET_SIZE];
+    if (!path || secret_read_line (path, line))
+        return "";
+
+    bool has_blank = strchr (" \t", line[0]) || strchr (" \t", line[strlen (line) - 1]);
+    explicit_bzero (line, sizeof line);
+    return has_blank ? "the password in its file begins or ends with a blank; " : "";
 }
 
 /* The first line gets a second try, because the administrator can set it between the first two logins. */
 bool secret_next_password (const char *path, unsigned n_refused, char line[SECRET_SIZE])
 {
     if (n_refused == 1)
-        return s_read_second_line (path, line);
+        return !s_read_line (path, true, line);
     return n_refused == 2 && !secret_read_line (path, line);
 }

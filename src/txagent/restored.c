@@ -3,13 +3,16 @@
 
 #include "txagent/restored.h"
 
+#include <fcntl.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "daemon/report.h"
+#include "os/input.h"
 #include "os/system.h"
 
 typedef struct s_point {
@@ -25,8 +28,18 @@ typedef struct s_point {
 /* Returns the JSON, which owns point->databases; NULL with error set. */
 static json_t *s_read_point (const char *path, s_point_t *point, errinfo_t *error)
 {
+    char *text;
+    int fd = strcmp (path, "-") == 0 ? dup (STDIN_FILENO) : open (path, O_RDONLY | O_CLOEXEC);
+    const char *unreadable = input_read_open (fd, INPUT_16_MIB, &text);
+    if (unreadable) {
+        error_set (error, TXC_EINVAL, "--restored-to cannot read %.100s: %s", path, unreadable);
+        return NULL;
+    }
+
     json_error_t why;
-    json_t *json = strcmp (path, "-") == 0 ? json_loadf (stdin, 0, &why) : json_load_file (path, 0, &why);
+    json_t *json = json_loads (text, 0, &why);
+    free (text);
+
     const char *cluster;
     json_int_t slot;
     if (!json || json_unpack_ex (json, &why, 0, "{s:s, s:I, s:o}", "cluster", &cluster, "slot", &slot,

@@ -23,6 +23,7 @@
 
 #include "base/check.h"
 #include "base/id.h"
+#include "os/input.h"
 #include "os/system.h"
 #include "plugin/module.h"
 #include "plugin/setup.h"
@@ -346,7 +347,13 @@ static bool s_recall (const instance_t *self, const char *name, database_t *data
     if (access (path, F_OK) != 0)
         return false;
 
-    json_t *settings, *all = json_load_file (path, 0, NULL);
+    char *text;
+    const char *why = input_read (path, INPUT_16_MIB, &text);
+    if (why)
+        dev_fail (DEV_FAILED, "cannot read %s: %s", path, why);
+
+    json_t *settings, *all = json_loads (text, 0, NULL);
+    free (text);
     if (json_unpack (all, "{s:s, s:s, s:O}", "plugin", &plugin, "driver", &driver, "settings", &settings) !=
         0)
         dev_fail (DEV_FAILED, "%s is damaged: delete it, and give the URL of %s again", path, name);

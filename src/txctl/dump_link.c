@@ -4,7 +4,6 @@
 #include "txctl/dump_link.h"
 
 #include "dialect/link.h"
-#include "dialect/my_options.h"
 #include "status/region.h"
 
 /* Returns the last value of a parameter of the URL, or else that of libpq's variable, or NULL. */
@@ -61,17 +60,14 @@ dump_demand_t dump_link_to_postgresql (const char *address)
     return demand;
 }
 
-bool dump_link_to_mariadb_needs_tls (const my_url_t *url)
+bool dump_link_to_mariadb_needs_tls (const my_url_t *url, const my_options_t *options)
 {
-    const char *file = my_url_value (url, "default_file"), *host = my_url_value (url, "host");
-    my_options_t options = {0};
-    if (file)
-        my_options_read (&options, file, "mysql,mariadb-client,mysqldump,mariadb-dump");
-    if (my_url_value (url, "sslmode") || link_environment_allows_plain_text() || options.chooses_plain_text ||
-        options.chooses_unverified)
+    const char *host = my_url_value (url, "host");
+    if (my_url_value (url, "sslmode") || link_environment_allows_plain_text() ||
+        options->chooses_plain_text || options->chooses_unverified)
         return false;
 
-    if (!host && options.names_remote_host)
+    if (!host && options->names_remote_host)
         return true;
     if (!host)
         host = getenv ("MYSQL_HOST");

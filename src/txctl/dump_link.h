@@ -4,6 +4,7 @@
 #ifndef TXCTL_DUMP_LINK_H
 #define TXCTL_DUMP_LINK_H
 
+#include "dialect/my_options.h"
 #include "dialect/my_url.h"
 
 typedef enum dump_demand {
@@ -16,6 +17,6 @@ typedef enum dump_demand {
 dump_demand_t dump_link_to_postgresql (const char *address);
 
 /* True if the programs of MariaDB or MySQL must insist on TLS, although no option of the URL asks for it. */
-bool dump_link_to_mariadb_needs_tls (const my_url_t *url);
+bool dump_link_to_mariadb_needs_tls (const my_url_t *url, const my_options_t *options);
 
 #endif

@@ -101,6 +101,12 @@ static bool s_read_mariadb (dumper_t *self)
             "into the group [client] of a default_file",
             self->rm);
 
+    my_options_t options = {0};
+    if (file)
+        my_options_read (&options, file, "mysql,mariadb-client,mysqldump,mariadb-dump");
+    if (*options.fault)
+        return ctl_refuse ("%s: %s", self->rm, options.fault);
+
     char **next = self->login;
     *next++ = file ? s_option ("defaults-file", file) : mem_strdup ("--no-defaults");
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
@@ -108,7 +114,7 @@ static bool s_read_mariadb (dumper_t *self)
             *next++ = s_option (keys[i], my_url_value (url, keys[i]));
 
     self->needs_tls = verify || my_url_value (url, "ssl_ca") || my_url_value (url, "ssl_cert");
-    self->is_tls_by_rule = !self->needs_tls && dump_link_to_mariadb_needs_tls (url);
+    self->is_tls_by_rule = !self->needs_tls && dump_link_to_mariadb_needs_tls (url, &options);
     self->needs_tls |= self->is_tls_by_rule;
     return s_read_password (self);
 }
@@ -221,7 +227,8 @@ static bool s_collect (const dumper_t *self, pid_t pid, const char *program)
                            ". Write the options for TLS "
                            "into the URL, or choose plain text with sslmode=disable",
                            self->rm, program);
-    return status == 0 || ctl_refuse ("%s: %s has failed", self->rm, program);
+    return status == 0 || ctl_refuse ("%s: %s%s has failed", self->rm,
+                                      secret_hint (my_url_value (&self->my, "password_file")), program);
 }
 
 static void s_stop (dumper_t *self)

@@ -11,6 +11,8 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/output.h"
 #include "os/file.h"
 #include "txctl/ctl.h"
@@ -102,7 +104,8 @@ void files_remove (files_t *self, const char *path)
 void files_replace (files_t *self, const char *path, mode_t mode, const char *text)
 {
     files_make_parents (self, path);
-    char *old = access (self->path, F_OK) == 0 ? files_read (self, ".", path) : NULL;
+    char *old;
+    input_read_verbatim (self->path, INPUT_16_MIB, &old); /* a file that cannot be read is replaced */
     bool is_same = old && strcmp (old, text) == 0;
     free (old);
 
@@ -111,18 +114,16 @@ void files_replace (files_t *self, const char *path, mode_t mode, const char *te
         files_fail (self, strerror (failure));
 }
 
-char *files_read (files_t *self, const char *below, const char *name)
+char *files_read (files_t *self, const char *below, const char *name, input_limit_t limit)
 {
-    text_t text;
-    text_open (&text);
-    FILE *in = fopen (files_path (self, below, name), "re");
-    for (int byte; in && (byte = getc (in)) != EOF;)
-        putc (byte, text.out);
+    char *text;
+    const char *why = input_read (files_path (self, below, name), limit, &text);
+    if (text && !utf8_is_valid (text, strlen (text)))
+        why = "it is not valid UTF-8";
+    if (!why)
+        return text;
 
-    if (!in || ferror (in))
-        files_fail (self, strerror (errno));
-    if (in)
-        fclose (in);
-    text_close (&text);
-    return text.bytes;
+    files_fail (self, why);
+    free (text);
+    return mem_strdup ("");
 }

@@ -13,6 +13,8 @@
 
 #include "status/region.h"
 
+#include "os/input.h"
+
 typedef struct files {
     const char *directory;
     bool failed;
@@ -56,6 +58,6 @@ void files_replace (files_t *self, const char *path, mode_t mode, const char *te
 void files_remove (files_t *self, const char *path);
 
 /* Returns the text of a file, which the caller frees; "" after a failure. */
-char *files_read (files_t *self, const char *below, const char *name);
+char *files_read (files_t *self, const char *below, const char *name, input_limit_t limit);
 
 #endif

@@ -14,7 +14,6 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/mman.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -25,13 +24,13 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
+#include "os/input.h"
 #include "os/system.h"
 #include "txgate/api.h"
 
 enum {
     HANDLES_MAX = 30000, /* the open transactions of one key */
-    IDLE_MS = 600000,
-    KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
+    IDLE_MS = 600000
 };
 
 struct gateway_client {
@@ -59,19 +58,20 @@ static struct {
 
 /* --- keys -------------------------------------------------------------------------------- */
 
-/* Returns a file in memory with the present text of the keyring, or -1 with errno. */
-static int s_copy_keyring (void)
+/* Returns the keyring, and in *copy a file in memory with the same text, or -1.  NULL: error is set. */
+static keyring_t *s_load_keyring (int *copy, errinfo_t *error)
 {
-    int from = open (s.config.keyring, O_RDONLY | O_CLOEXEC);
-    int copy = from < 0 ? -1 : memfd_create ("keyring", MFD_CLOEXEC);
-    if (copy >= 0 && sendfile (copy, from, NULL, KEYRING_COPY_MAX) < 0) {
-        close (copy);
-        copy = -1;
-    }
+    char *text;
+    const char *why = input_read (s.config.keyring, INPUT_4_MIB, &text);
+    *copy = why ? -1 : memfd_create ("keyring", MFD_CLOEXEC);
+    if (!why && (*copy < 0 || dprintf (*copy, "%s", text) < 0))
+        why = strerror (errno);
+    if (why)
+        error_set (error, TXC_EIO, "cannot read the keyring %s: %s", s.config.keyring, why);
 
-    if (from >= 0)
-        close (from);
-    return copy;
+    keyring_t *keyring = why ? NULL : keyring_of_text (text, strlen (text), s.config.keyring, error);
+    free (text);
+    return keyring;
 }
 
 /* False: the file cannot be read or is not valid, and the old keyring stays.  The library reads a keyring for
@@ -79,13 +79,8 @@ static int s_copy_keyring (void)
 static bool s_read_keyring (void)
 {
     errinfo_t error;
-    keyring_t *keyring = NULL;
-    int copy = s_copy_keyring();
-    if (copy < 0)
-        error_set (&error, TXC_EIO, "cannot read the keyring %s: %s", s.config.keyring, strerror (errno));
-    else
-        keyring = keyring_load (s.config.keyring, &error);
-
+    int copy;
+    keyring_t *keyring = s_load_keyring (&copy, &error);
     if (keyring)
         dup3 (copy, s.copy_fd, O_CLOEXEC);
     if (copy >= 0)

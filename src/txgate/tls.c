@@ -3,12 +3,9 @@
 
 #include "txgate/tls.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -23,31 +20,15 @@ struct tls {
 /* Returns the text of a file, which the caller frees; NULL: *error says why. */
 static char *s_read (const char *path, bool is_secret, errinfo_t *error)
 {
-    char *text = NULL;
-    size_t size = 0;
-    int fd = -1;
-    const char *why = NULL;
-    if (is_secret)
-        why = secret_open (path, &fd);
-    else
-        fd = open (path, O_RDONLY | O_CLOEXEC);
+    char *text;
+    const char *why =
+        is_secret ? secret_read (path, INPUT_4_MIB, &text) : input_read (path, INPUT_4_MIB, &text);
+    if (text && *text)
+        return text;
 
-    FILE *file = fd >= 0 ? fdopen (fd, "r") : NULL;
-    if (!file) {
-        error_set (error, TXC_ECONFIG, "cannot read %s: %s", path, why ? why : strerror (errno));
-        if (fd >= 0)
-            close (fd);
-        return NULL;
-    }
-
-    if (getdelim (&text, &size, '\0', file) <= 0) {
-        error_set (error, TXC_ECONFIG, "cannot read %s: %s", path,
-                   ferror (file) ? strerror (errno) : "the file is empty");
-        free (text);
-        text = NULL;
-    }
-    fclose (file);
-    return text;
+    error_set (error, TXC_ECONFIG, "cannot read %s: %s", path, why ? why : "the file is empty");
+    free (text);
+    return NULL;
 }
 
 static gnutls_datum_t s_datum (char *text)

@@ -330,6 +330,12 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
         my = s_log_in (rm, account, password, read_timeout_ms, error);
     }
 
+    if (!my && error->native == ACCESS_DENIED) {
+        txc_rm_error_t refusal = *error;
+        copy_text (error->text, sizeof error->text, secret_hint (file));
+        size_t size = strlen (error->text);
+        copy_text (error->text + size, sizeof error->text - size, refusal.text);
+    }
     explicit_bzero (password, sizeof password);
     return my;
 }

@@ -112,11 +112,11 @@ static void s_connect (administrator_t *self)
     const char *keywords[] = {"dbname", "sslmode", "password", "client_encoding", "fallback_application_name",
                               NULL};
     const char *values[] = {request->url, tls.sslmode, request->password, "UTF8", "txctl setup", NULL};
-    if (!tls.refusal)
+    if (!*tls.refusal)
         self->pg = PQconnectdbParams (keywords, values, 1);
 
     const char *why = PQerrorMessage (self->pg);
-    if (tls.refusal)
+    if (*tls.refusal)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "cannot connect: %s", tls.refusal);
     else if (pg_tls_is_missing (self->pg))
         pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "cannot connect: " PG_TLS_MISSING " in the URL");

@@ -38,6 +38,12 @@ static const txc_rm_login_t *s_login (const txc_rm_t *rm, txc_rm_account_t accou
     return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
 }
 
+static const char *s_password_file (const txc_rm_t *rm, txc_rm_account_t account)
+{
+    const txc_rm_login_t *login = s_login (rm, account);
+    return login ? login->password_file : rm->password_files[account];
+}
+
 /* True if the server, the database or the role has no connection left. */
 static bool s_is_full (const char *text)
 {
@@ -86,7 +92,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
                  txc_rm_error_t *error)
 {
     pg_tls_t tls = pg_tls_choose (rm->conninfo, rm->accepts_plain_text);
-    if (tls.refusal) {
+    if (*tls.refusal) {
         pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", tls.refusal);
         return NULL;
     }
@@ -97,8 +103,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     const txc_rm_login_t *login = s_login (rm, account);
     if (login)
         user = login->user;
-    const char *file =
-        login ? login->password_file : rm->password_files[recovers ? TXC_RM_RECOVERY : TXC_RM_WORK];
+    const char *file = s_password_file (rm, account);
 
     const char *why = file ? secret_read_line (file, password) : NULL;
     if (why) {
@@ -297,14 +302,17 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     }
 
     const txc_rm_login_t *login = s_login (conn->rm, conn->account);
+    const char *hint =
+        s_may_be_wrong_password (conn->pg) ? secret_hint (s_password_file (conn->rm, conn->account)) : "";
     if (login)
-        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
-                        "cannot connect: %.*s: run txctl setup with --account %s, and check pg_hba.conf and "
-                        "accounts/%s/password_file",
-                        (int) strcspn (refusal, "\n"), refusal, QUOTE (SHELL, login->user), login->key);
+        return pg_fail (
+            error, TXC_RM_LOST, TXC_ECONFIG,
+            "cannot connect: %s%.*s: run txctl setup with --account %s, and check pg_hba.conf and "
+            "accounts/%s/password_file",
+            hint, (int) strcspn (refusal, "\n"), refusal, QUOTE (SHELL, login->user), login->key);
 
     return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
-                    "cannot connect: %.*s: run txctl setup, and check pg_hba.conf, %s",
+                    "cannot connect: %s%.*s: run txctl setup, and check pg_hba.conf, %s", hint,
                     (int) strcspn (refusal, "\n"), refusal,
                     conn->account == TXC_RM_RECOVERY ? "conninfo, recovery_user and recovery_password_file"
                                                      : "conninfo and password_file");

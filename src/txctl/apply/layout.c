@@ -37,11 +37,10 @@ layout_t layout_empty (void)
         .history = "", .paths = "", .principals = {&no_principal, 0}, .databases = {&no_database, 0}};
 }
 
-/* Layouts share their lists, so a list is never changed in place. */
+/* Layouts share their lists, so an element is never changed.  Each list is built once, from an empty one. */
 static void *s_with (const void *items, size_t n, const void *item, size_t size, region_t *region)
 {
-    char *longer = region_alloc (region, n + 1, size);
-    memcpy (longer, items, n * size);
+    char *longer = region_extend (region, (void *) items, n, size);
     memcpy (longer + n * size, item, size);
     return longer;
 }

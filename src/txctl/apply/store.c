@@ -51,9 +51,14 @@ static bool s_read_state (store_t *self)
                            self->files.directory);
     }
 
+    char *text;
     json_error_t error;
-    const char *wrong = NULL;
-    self->state = json_load_file (self->files.path, 0, &error);
+    const char *wrong = input_read (self->files.path, INPUT_16_MIB, &text);
+    self->state = text ? json_loads (text, 0, &error) : NULL;
+    if (text && !self->state)
+        wrong = region_printf (&self->description.region, "no valid JSON in line %d", error.line);
+    input_erase (text);
+
     const layout_t *layout =
         self->state ? fields_read (layout_fields(), self->state, &self->description.region, &wrong) : NULL;
     json_t *verified = layout ? json_object_get (self->state, VERIFIED_KEY) : NULL;
@@ -90,7 +95,9 @@ static void s_adopt_passwords (store_t *self, described_database_t *database)
         if (!s_exists (self, path))
             continue;
 
-        char *text = files_read (&self->files, ".", path);
+        char *text = files_read (&self->files, ".", path, INPUT_64_KIB);
+        if (text[0] == '\n' && text[strspn (text, "\n")])
+            files_fail (&self->files, "its first line is empty");
         if (s_has_new_password (text, files[i].value, region)) {
             fprintf (stderr, "%s has a new password, which the agents get.\n", self->files.path);
             files[i].value =
@@ -173,7 +180,7 @@ static field_pairs_t s_read_passwords (store_t *self, const char *below)
 
     field_pair_t *files = region_alloc (region, (size_t) n, sizeof *files);
     for (int i = 0; i < n; i++) {
-        char *text = files_read (&self->files, below, entries[i]->d_name);
+        char *text = files_read (&self->files, below, entries[i]->d_name, INPUT_64_KIB);
         files[i] = (field_pair_t){.key = region_text (region, entries[i]->d_name),
                                   .value = region_text (region, text)};
         free (text);
@@ -295,16 +302,18 @@ static json_t *s_render (store_t *self)
 
     const char *directory, *name;
     json_t *all = json_object(), *files, *text;
-    self->layout.paths = "";
+    text_t paths;
+    FILE *out = text_open (&paths);
     json_object_foreach (rendering.directories, directory, files)
     {
         json_object_foreach (files, name, text)
         {
             const char *path = region_printf (region, "%s/%s", directory, name);
+            fprintf (out, "%s%s", json_object_size (all) > 0 ? "," : "", path);
             json_object_set (all, path, text);
-            self->layout.paths = names_add (self->layout.paths, path, region);
         }
     }
+    self->layout.paths = text_keep (&paths, region);
     json_decref (rendering.directories);
     return all;
 }

@@ -2,11 +2,12 @@
 package txcoord;
 
 import java.io.IOException;
-import java.io.Reader;
+import java.io.StringReader;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.charset.CharacterCodingException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -40,8 +41,11 @@ final class AgentSettings {
     private final Properties values = new Properties();
 
     AgentSettings(Path file) throws IOException {
-        try (Reader reader = Files.newBufferedReader(file)) {
-            values.load(reader);
+        // The agent's bridge has checked the size of the file.
+        try {
+            values.load(new StringReader(Files.readString(file).replaceFirst("^\\uFEFF", "")));
+        } catch (CharacterCodingException e) {
+            throw new IOException("the file is not valid UTF-8");
         }
         // The message names no key, because a line without a key can be a password.
         Set<String> keys = values.stringPropertyNames();
@@ -81,7 +85,8 @@ final class AgentSettings {
         for (Method method : factory.getClass().getMethods()) {
             if (method.getName().equalsIgnoreCase("set" + name) && method.getParameterCount() == 1
                     && PARSERS.containsKey(method.getParameterTypes()[0])) {
-                method.invoke(factory, PARSERS.get(method.getParameterTypes()[0]).apply(value));
+                Class<?> type = method.getParameterTypes()[0];
+                method.invoke(factory, PARSERS.get(type).apply(type == String.class ? value : value.strip()));
                 return;
             }
         }
@@ -89,10 +94,10 @@ final class AgentSettings {
     }
 
     private static Boolean parseBoolean(String text) {
-        if (!text.strip().matches("true|false")) {
+        if (!text.matches("true|false")) {
             throw new IllegalArgumentException("a boolean property must be true or false");
         }
-        return Boolean.valueOf(text.strip());
+        return Boolean.valueOf(text);
     }
 
     /** Calls a method without parameters, also if the object's own class is not public. */
