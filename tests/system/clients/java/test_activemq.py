@@ -14,6 +14,7 @@ import jvm
 from cluster import poll
 from databases import free_port
 from paths import TOP
+from saving import SAME, save
 
 pytestmark = [pytest.mark.slow, pytest.mark.damages]
 
@@ -359,6 +360,15 @@ def test_the_agent_can_use_an_xa_data_source(world):
                         "property.databaseName = bank", "property.user = app", "property.tcpKeepAlive = true",
                         name="org.postgresql.xa.PGXADataSource")
     poll(world.is_up, 60, "the agent scans the database")
+
+
+def test_the_agent_reads_its_file_as_notepad_saves_it(world):
+    world.cluster.processes["agent_jms"].stop()
+    world.configure(*world.usual())
+    path = Path(world.cluster.path("broker.properties"))
+    save(path, SAME["Notepad"](path.read_text()))
+    world.cluster.restart("agent_jms")
+    world.cluster.wait_ready()
 
 
 def test_the_agent_says_what_is_wrong_with_its_file(world):

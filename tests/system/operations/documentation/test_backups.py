@@ -66,6 +66,12 @@ def test_a_subset_names_what_is_not_included(site):
     site.refuses(f"{DUMP} --rm bank_pg {PG}", 1, "is not empty")
 
 
+def test_a_dump_takes_the_urls_of_an_application(site):
+    site.follow(f'{DUMP} bank_pg="postgresql+psycopg:${{PG_URL#*:}}&options=-csearch_path%3Dother" '
+                'bank_my="mysql+pymysql:${MY_URL#*:}&charset=utf8mb4&connect_timeout=7"')
+    assert sorted(os.listdir(site.directory)) == ["bank_my.sql", "bank_pg.dump", "point.json"]
+
+
 def test_the_password_of_mariadb_comes_from_a_file(site):
     site.cluster.mariadb.sql("CREATE USER dumper@localhost IDENTIFIED BY 'open sesame'; "
                              "GRANT ALL ON *.* TO dumper@localhost")

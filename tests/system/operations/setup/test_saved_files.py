@@ -202,6 +202,13 @@ def test_an_option_file(site, tmp_path):
     assert try_all(path, text, lambda: set_up(url, ""), ways, refused) == "connected"
 
 
+def test_the_agent_gets_the_tls_of_an_option_file(site, tmp_path):
+    path = save(tmp_path / "my.cnf", f"[client]\nssl-ca={site.certificate}\nssl-verify-server-cert\n".encode())
+    said = run("txctl", "setup", "--dry-run", PLUGINS, f"{site.my_url}?default_file={path}",
+               env=os.environ | {"MYSQL_PWD": PASSWORD}).stdout
+    assert f"ssl_ca = {site.certificate}\n" in said and "ssl_verify = 1\n" in said
+
+
 @pytest.mark.parametrize("kind", ["pg", "my"])
 def test_the_authority_of_a_database(site, tmp_path, kind):
     path = tmp_path / "ca.pem"
