@@ -68,7 +68,7 @@ void dev_set_cleanup (dev_cleanup_fn *cleanup);
 [[noreturn]] void dev_exit (int status);
 
 /* Calls dev_say and dev_exit. */
-[[noreturn]] void dev_fail (int status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+void dev_fail (int status, const char *format, ...) __attribute__ ((noreturn, format (printf, 2, 3)));
 
 /* Takes over an allocated text, or NULL, and returns it.  It stays valid until the program ends. */
 char *text_keep (char *text);

@@ -512,8 +512,9 @@ static json_t *s_activity (const coord_t *self, const json_t *request)
 {
     const principal_t *sender = net_sender (self->net);
     readable_t readable = readable_of (sender ? sender->rms : NULL, request);
-    return activity_answer (self->activity.recent, clock_wall_ms(),
-                            s_covers_cluster (self, readable) ? (readable_t){} : readable);
+    if (s_covers_cluster (self, readable))
+        readable = (readable_t){};
+    return activity_answer (self->activity.recent, clock_wall_ms(), readable);
 }
 
 static json_t *s_list_members (const coord_t *self, const json_t *request)
