@@ -73,7 +73,6 @@ class Release:
         yield "Python", [*python, "python"], {}, PYTHON_FEATURES * len(LEVELS)
         yield "txsql", [*python, "txsql"], {}, len(LEVELS)
         yield "Java", jvm.java(self.classes, "Callers", properties=cluster.properties), {}, JAVA_LEVELS
-        yield "Go", [self.directory / "go"], {}, len(LEVELS)
 
 
 @pytest.fixture(scope="module")
@@ -127,6 +126,7 @@ class Upgrade(contextlib.ExitStack):
         for release in old, new:
             for name, command, variables, n_cases in release.programs(self.cluster):
                 self.start_program(f"{name}, {release.name}", command, release.variables | variables, n_cases)
+        self.start_go(old)
         self.start_program("C of 0.6 with the library of today", [old.directory / "callers", "agents"], new.variables,
                            len(LEVELS))
         self.start_program("HTTP", [sys.executable, "-B", CALLERS / "http_callers.py"],
@@ -142,6 +142,10 @@ class Upgrade(contextlib.ExitStack):
     def start_program(self, name, command, variables, n_cases):
         self.callers[name] = self.load.enter_context(Callers(self.cluster, command, [next(self.accounts)], **variables))
         self.n_cases[name] = n_cases
+
+    def start_go(self, release):
+        """The changelog has users upgrade txgate before the programs behind it."""
+        self.start_program(f"Go, {release.name}", [release.directory / "go"], release.variables, len(LEVELS))
 
     def failures(self):
         return {name: callers.failures for name, callers in self.callers.items() if callers.failures}
@@ -200,6 +204,8 @@ def test_the_daemons_are_replaced_one_at_a_time(releases):
         upgrade.replace("agent_my", old_build)
         for name in "agent_my", "txgate":
             upgrade.replace(name, new_build)
+        upgrade.start_go(releases[1])
+        upgrade.check_commits()
 
         upgrade.load.close()
         assert upgrade.failures() == {}
