@@ -16,7 +16,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/internals/replicated-log.md doc/internals/serializable.md doc/internals/snapshot-protocol.md \
 	doc/internals/key-value-store.md doc/internals/revocation.md doc/internals/waits-and-deadlocks.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \
-	doc/guide/lists.md doc/guide/sql.md doc/guide/propagation.md doc/guide/python-reference.md \
+	doc/guide/lists.md doc/guide/sql.md doc/guide/txsql.md doc/guide/propagation.md doc/guide/python-reference.md \
 	doc/guide/python-services.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
 	doc/guide/tcc.md doc/guide/example-projects.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \

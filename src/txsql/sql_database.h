@@ -26,11 +26,13 @@ struct sql_database {
     char name[SCHEMA_MAX + 1]; /* of the database in its server */
     buffer_t settings;         /* see sql_settings.h */
     bool has_lost_counts;      /* ROW_COUNT() would not be that of the script's last statement here */
+    bool has_hidden_variables; /* a procedure may have set variables that txsql could not find */
 
     /* These are about the open transaction. */
     bool has_branch;
-    bool has_failed;         /* the last statement has */
-    bool has_called;         /* a routine may have changed settings that no statement names */
+    bool has_failed; /* the last statement has */
+    /* A routine may have changed settings that no statement names. */
+    enum { SQL_NO_CALL, SQL_FUNCTION_CALL, SQL_PROCEDURE_CALL } call;
     bool has_held_sequences; /* a load has yet to run some calls of setval */
 };
 

@@ -91,13 +91,16 @@ static sql_status_t s_send (sql_shell_t *shell, s_list_t *list)
 
     sql_shell_wait (shell);
     int rc = txc_tx_exec_list (shell->tx, n, statements, NULL);
+    int index = rc == TXC_OK ? 0 : txc_tx_report (shell->tx)->failed_statement;
+    const s_held_t *failed = &held[index >= 0 && index < n ? index : 0];
     if (rc != TXC_OK) {
-        int failed = txc_tx_report (shell->tx)->failed_statement;
-        const s_held_t *place = &held[failed >= 0 && failed < n ? failed : 0];
-        shell->file = place->file;
-        shell->line = place->line;
+        shell->file = failed->file;
+        shell->line = failed->line;
     }
+
     sql_status_t status = sql_shell_check (shell, rc);
+    if (status != SQL_OK)
+        sql_native_advise (shell, failed->database, failed->sql);
     free (statements);
     s_clear (list);
     return status;
@@ -172,8 +175,7 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
     }
 
     sql_status_t status = sql_statement_run (shell, item, split, NULL);
-    int code = txc_tx_error (shell->tx).code;
-    if (status != SQL_OK && (code == TXC_ERM || code == TXC_EREFUSED))
+    if (status != SQL_OK)
         sql_native_advise (shell, database, item->text);
     return status;
 }

@@ -54,9 +54,10 @@ static sql_status_t s_walk (sql_shell_t *shell, sql_database_t *database, sql_to
         if (s_take_variable (&token, name)) {
             bool is_target =
                 is_after_into || token.type == ':' || (is_set && may_be_target && token.type == '=');
+            bool is_new_argument = is_call && !sql_settings_has (database, SQL_VARIABLE, name);
             if (has_run && (is_target || is_call) && *name)
                 status = sql_settings_note (shell, database, SQL_VARIABLE, name);
-            else if (!has_run && !is_target)
+            else if (!has_run && !is_target && !is_new_argument)
                 status = sql_settings_require (shell, database, SQL_VARIABLE, name);
             continue;
         }
@@ -141,12 +142,14 @@ static int s_value_size (const s_assignment_t *self)
                                                         : (int) (self->text + self->size - self->value.text);
 }
 
-/* True for @saved = @@name, with which a dump saves a setting.  An agent refuses a SET with some of these
- * names. */
+/* True for @saved = @@name, with which a dump saves a setting, if an agent refuses each SET with that name.
+ */
 static bool s_saves (const s_assignment_t *self)
 {
     sql_token_t token = self->value;
-    return self->is_variable && token.type == '@' && s_take_scope (&token) && s_is_end (sql_next (token));
+    return self->is_variable && token.type == '@' && s_take_scope (&token) && s_is_end (sql_next (token)) &&
+           sql_is (token, "character_set_client character_set_results character_set_connection autocommit "
+                          "sql_log_bin");
 }
 
 static bool s_is_character_set (const s_assignment_t *self)

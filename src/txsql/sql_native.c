@@ -12,6 +12,8 @@
 #include "txsql/sql_dialects.h"
 #include "txsql/sql_words.h"
 
+enum { TABLE_NAME_WITHIN = 40 }; /* the first bytes of a statement of a dump */
+
 /* --- statements ------------------------------------------------------------------------ */
 
 /* A BEGIN with an isolation level is not among these, so the agent refuses it. */
@@ -102,11 +104,15 @@ void sql_native_advise (sql_shell_t *shell, const sql_database_t *database, cons
              (strcasestr (sql, "sql_log_bin") || strcasestr (sql, "gtid_")))
         advice = "make the dump with --set-gtid-purged=OFF";
     else if (sql_has_form (first, "alter table * disable trigger all"))
-        advice = "only a superuser can turn all triggers off: make the dump without --disable-triggers";
-    else if (sql_is (first, "copy") && sql_is (sql_next (first), "txcoord"))
-        advice = "make the dump with --exclude-schema=txcoord";
+        advice =
+            "only a superuser can turn all triggers off: make the dump without --disable-triggers, and see "
+            "doc/guide/txsql.md";
+    else if (memmem (sql, strnlen (sql, TABLE_NAME_WITHIN), "txcoord", strlen ("txcoord")))
+        advice = is_mysql ? "leave txcoord's own tables out of the dump, with --ignore-table"
+                          : "leave txcoord's own tables out of the dump, with --exclude-schema=txcoord";
 
-    if (advice)
+    int code = txc_tx_error (shell->tx).code;
+    if (advice && (code == TXC_ERM || code == TXC_EREFUSED))
         tool_print (shell->errors, "%s\n", advice);
 }
 
@@ -117,7 +123,8 @@ static sql_status_t s_connect (sql_shell_t *shell, sql_database_t *database, con
 {
     char name[SQL_NAME_SIZE];
     sql_token_t token = sql_database_tokens (database, argument);
-    if (sql_next (token).type == TOKEN_END)
+    sql_token_t rest = sql_next (token);
+    if ((rest.type == ';' ? sql_next (rest) : rest).type == TOKEN_END)
         sql_copy_exact (token, name);
     else
         copy_text (name, sizeof name, argument);

@@ -86,16 +86,31 @@ static sql_status_t s_note (sql_shell_t *shell, sql_database_t *database, const 
 }
 
 /* True if the statement gives a setting of the agent the value that it has. */
-static bool s_only_confirms (const sql_database_t *database, const s_set_t *set)
+static bool s_only_confirms (const s_set_t *set)
 {
+    if (set->value.type == TOKEN_END)
+        return s_is_named (set, "client_encoding role session_authorization");
+    return s_is_named (set, "role") && sql_has_form (set->value, "none");
+}
+
+/* An agent cannot change standard_conforming_strings, which old dumps turn off.  The splitter can do that in
+ * its place, but only in a load, where no rollback must undo it.  Returns false if the value cannot be had.
+ */
+static bool s_set_strings (const sql_shell_t *shell, sql_database_t *database, const s_set_t *set)
+{
+    sql_syntax_t *syntax = &database->syntax;
     sql_token_t value = sql_unquoted (set->value);
-    if (value.type == TOKEN_END)
-        return s_is_named (set, "client_encoding standard_conforming_strings role session_authorization");
-    if (sql_next (set->value).type != TOKEN_END)
+    bool server_escapes = syntax->single_escapes && !syntax->marks_escapes;
+    bool escapes = value.type == TOKEN_END ? server_escapes : sql_is (value, "off false no");
+    bool is_valid = (escapes || value.type == TOKEN_END || sql_is (value, "on true yes")) &&
+                    sql_next (set->value).type == TOKEN_END;
+    if (!is_valid ||
+        (escapes != syntax->single_escapes && (server_escapes || set->is_local || !shell->is_loading)))
         return false;
-    if (s_is_named (set, "standard_conforming_strings"))
-        return sql_is (value, database->syntax.single_escapes ? "off false no" : "on true yes");
-    return s_is_named (set, "role") && sql_is (value, "none");
+
+    syntax->single_escapes = escapes;
+    syntax->marks_escapes = escapes && !server_escapes;
+    return true;
 }
 
 static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, const char *sql,
@@ -105,7 +120,9 @@ static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, con
     s_set_t set = s_read_set (first);
     if (sql_has_form (first, "reset all"))
         return sql_settings_reset (shell, database);
-    if (s_only_confirms (database, &set))
+    if (s_only_confirms (&set))
+        return SQL_OK;
+    if (s_is_named (&set, "standard_conforming_strings") && s_set_strings (shell, database, &set))
         return SQL_OK;
     if (s_is_named (&set, "client_encoding") && sql_next (set.value).type == TOKEN_END) {
         sql_copy_exact (set.value, set.name);
@@ -182,6 +199,10 @@ sql_status_t sql_postgresql_run (sql_shell_t *shell, sql_database_t *database, c
     sql_token_t first = sql_database_tokens (database, sql);
     if (sql_is (first, "set reset"))
         return s_run_set (shell, database, sql, result);
+
+    if (database->syntax.marks_escapes && sql_is (first, "do") && strchr (sql, '\\'))
+        return sql_shell_fail (shell, database->rm,
+                               "a DO block cannot have a backslash while standard_conforming_strings is off");
 
     /* A definition, as of a function, does not run the set_config that it contains. */
     sql_status_t status = SQL_OK;

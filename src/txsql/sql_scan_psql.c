@@ -83,8 +83,10 @@ static void s_scan_word (sql_scan_t *self)
 {
     const char *word = self->at;
     char prefix = *word | 0x20;
-    if (word[1] == '\'' && strchr ("bexn", prefix)) {
-        s_open_quote (self, 2, prefix == 'e' || (prefix == 'n' && self->now.syntax.single_escapes));
+    if (word[1] == '\'' && prefix == 'n') {
+        self->at++; /* a plain string follows; with an E between them, the server refuses it */
+    } else if (word[1] == '\'' && strchr ("bex", prefix)) {
+        s_open_quote (self, 2, prefix == 'e');
     } else if (prefix == 'u' && word[1] == '&' && (word[2] == '\'' || word[2] == '"')) {
         s_open_quote (self, 3, false);
     } else {
@@ -104,6 +106,15 @@ static void s_scan_number (sql_scan_t *self)
         self->at = s_word_end (self->at, self->end, true);
 }
 
+/* False if the string that begins here ends in this line, and has no backslash.  An agent needs some strings
+ * without an E, such as the name for set_config. */
+static bool s_may_have_backslash (const sql_scan_t *self)
+{
+    sql_scan_t string = {.at = self->at + 1, .end = self->end, .now = {.quote = '\'', .escapes = true}};
+    sql_scan_quoted (&string);
+    return string.now.quote || memchr (self->at, '\\', (size_t) (string.at - self->at));
+}
+
 static void s_scan_token (sql_scan_t *self)
 {
     sql_statement_scan_t *now = &self->now;
@@ -111,6 +122,8 @@ static void s_scan_token (sql_scan_t *self)
     if (!now->first_line)
         now->first_line = self->line.number;
 
+    if (c == '\'' && now->syntax.marks_escapes && s_may_have_backslash (self))
+        buffer_add (&self->text, " E", 2);
     if (c == '\'' || c == '"' || (c == '`' && now->syntax.dialect == SQL_OTHER))
         s_open_quote (self, 1, c == '\'' && now->syntax.single_escapes);
     else if (c == '$')

@@ -45,6 +45,25 @@ static s_setting_t *s_find (const sql_database_t *database, sql_setting_kind_t k
     return NULL;
 }
 
+bool sql_settings_has (const sql_database_t *database, sql_setting_kind_t kind, const char *name)
+{
+    return s_find (database, kind, name) != NULL;
+}
+
+/* Variables leave room for the other kinds. */
+static bool s_has_room (const sql_database_t *database, sql_setting_kind_t kind)
+{
+    return ARRAY_COUNT (s_setting_t, database->settings) < (kind == SQL_VARIABLE ? 1 : 2) * SQL_SETTINGS_MAX;
+}
+
+static sql_status_t s_tell_full (sql_shell_t *shell, const sql_database_t *database)
+{
+    shell->is_astray = true;
+    return sql_shell_fail (shell, database->rm,
+                           "txsql can carry at most %d settings and variables to a later transaction",
+                           SQL_SETTINGS_MAX);
+}
+
 /* Finds or adds the setting.  Returns NULL after an error. */
 static s_setting_t *s_add (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                            const char *name)
@@ -52,10 +71,8 @@ static s_setting_t *s_add (sql_shell_t *shell, sql_database_t *database, sql_set
     s_setting_t *found = s_find (database, kind, name);
     if (found)
         return found;
-    if (ARRAY_COUNT (s_setting_t, database->settings) == SQL_SETTINGS_MAX) {
-        sql_shell_fail (shell, database->rm, "a script can have at most %d settings and variables",
-                        SQL_SETTINGS_MAX);
-        shell->is_astray = true;
+    if (!s_has_room (database, kind)) {
+        s_tell_full (shell, database);
         return NULL;
     }
 
@@ -85,6 +102,14 @@ static sql_status_t s_read (sql_shell_t *shell, sql_database_t *database, s_sett
 sql_status_t sql_settings_note (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                 const char *name)
 {
+    /* One transaction can have any number of variables.  The surplus is hidden, as if a procedure had set it.
+     */
+    bool is_surplus = kind == SQL_VARIABLE && !s_has_room (database, kind) && !s_find (database, kind, name);
+    if (is_surplus && !database->has_hidden_variables) {
+        database->call = SQL_PROCEDURE_CALL;
+        return SQL_OK;
+    }
+
     s_setting_t *setting = s_add (shell, database, kind, name);
     if (!setting)
         return SQL_FAILED;
@@ -173,7 +198,16 @@ sql_status_t sql_settings_require (sql_shell_t *shell, sql_database_t *database,
     SETTINGS_EACH (database, setting)
         if (s_is_lost (setting) && setting->kind == kind && (!name || strcmp (setting->name, name) == 0))
             return s_tell_lost (shell, database->rm, setting);
-    return SQL_OK;
+
+    bool may_be_hidden = database->has_hidden_variables && database->call != SQL_PROCEDURE_CALL;
+    if (kind != SQL_VARIABLE || !may_be_hidden || s_find (database, kind, name))
+        return SQL_OK;
+    if (!s_has_room (database, kind))
+        return s_tell_full (shell, database);
+    return sql_shell_fail (shell, database->rm,
+                           "if a procedure has set @%s, its value has ended with that transaction: read it "
+                           "between the same \\begin and \\commit, or set it first",
+                           name);
 }
 
 /* --- the end of a transaction ---------------------------------------------------------------- */
@@ -205,19 +239,34 @@ static sql_status_t s_compare (sql_shell_t *shell, sql_database_t *database, con
     return status;
 }
 
+static sql_status_t s_suspect (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                               const char *name)
+{
+    if (database->syntax.dialect == SQL_POSTGRESQL)
+        return s_compare (shell, database, name);
+    return sql_settings_note (shell, database, kind, name);
+}
+
 /* Notes the settings that routines have changed. */
 static sql_status_t s_search (sql_shell_t *shell, sql_database_t *database)
 {
     txc_result_t *found;
     sql_status_t status = sql_database_ask (shell, database, &found, "%s", sql_setting_search (database));
+    if (status == SQL_OK && database->syntax.is_mariadb) /* Only there the search finds all variables. */
+        database->call = SQL_NO_CALL;
     for (int row = 0; status == SQL_OK && row < txc_result_rows (found); row++) {
         const char *name = txc_result_value (found, row, 0, NULL);
         bool is_variable = *txc_result_value (found, row, 1, NULL) == '1';
-        status = database->syntax.dialect == SQL_POSTGRESQL
-                     ? s_compare (shell, database, name)
-                     : sql_settings_note (shell, database, is_variable ? SQL_VARIABLE : SQL_PARAMETER, name);
+        status = s_suspect (shell, database, is_variable ? SQL_VARIABLE : SQL_PARAMETER, name);
     }
     txc_result_destroy (&found);
+
+    /* The search misses custom parameters, and those that have their defaults again. */
+    for (uint32_t i = 0; status == SQL_OK && i < ARRAY_COUNT (s_setting_t, database->settings); i++) {
+        const s_setting_t *setting = &ARRAY_OF (s_setting_t, database->settings)[i];
+        if (setting->restore && setting->change == S_UNCHANGED)
+            status = s_suspect (shell, database, setting->kind, setting->name);
+    }
     return status;
 }
 
@@ -227,7 +276,7 @@ void sql_settings_read_all (sql_shell_t *shell)
          database = database->next) {
         if (database->has_failed || shell->doomed || txc_tx_is_rollback_only (shell->tx))
             continue;
-        if ((database->has_called && s_search (shell, database) != SQL_OK) ||
+        if ((database->call != SQL_NO_CALL && s_search (shell, database) != SQL_OK) ||
             sql_settings_read (shell, database) != SQL_OK)
             txc_tx_set_rollback_only (shell->tx, "txsql could not read the script's settings");
     }
@@ -254,11 +303,30 @@ void sql_settings_end (sql_shell_t *shell, int outcome)
                    !is_postgresql || outcome == TXC_OK);
         if (database->has_branch)
             database->has_lost_counts = true;
-        database->has_branch = database->has_failed = database->has_called = false;
+        if (database->call == SQL_PROCEDURE_CALL)
+            database->has_hidden_variables = true;
+        database->call = SQL_NO_CALL;
+        database->has_branch = database->has_failed = false;
     }
 }
 
 /* --- the start of a branch --------------------------------------------------------------------- */
+
+/* The setting is lost, so that a user at a terminal can replace it.  But a snapshot refuses good ones, too.
+ */
+static void s_give_up (sql_shell_t *shell, sql_database_t *database, const char *restore)
+{
+    sql_shell_fail (shell, database->rm, "the new transaction could not get an earlier setting: %.200s",
+                    restore);
+    SETTINGS_EACH (database, setting) {
+        if (setting->restore == restore && !shell->is_snapshot) {
+            setting->is_lost = true;
+            free (setting->restore);
+            setting->restore = NULL;
+            return;
+        }
+    }
+}
 
 sql_status_t sql_settings_restore (sql_shell_t *shell, sql_database_t *database)
 {
@@ -280,8 +348,7 @@ sql_status_t sql_settings_restore (sql_shell_t *shell, sql_database_t *database)
     sql_status_t status = sql_shell_check (shell, rc);
     int failed = txc_tx_report (shell->tx)->failed_statement;
     if ((rc == TXC_ERM || rc == TXC_EREFUSED) && failed >= 0)
-        sql_shell_fail (shell, database->rm, "the new transaction could not get an earlier setting: %.200s",
-                        statements[failed].sql);
+        s_give_up (shell, database, statements[failed].sql);
     free (list.bytes);
     return status;
 }
@@ -303,6 +370,8 @@ sql_status_t sql_settings_reset_one (sql_shell_t *shell, sql_database_t *databas
 
 sql_status_t sql_settings_reset (sql_shell_t *shell, sql_database_t *database)
 {
+    if (database->syntax.marks_escapes)
+        database->syntax.marks_escapes = database->syntax.single_escapes = false;
     SETTINGS_EACH (database, setting) {
         bool has_default = setting->kind == SQL_PARAMETER || setting->kind == SQL_VARIABLE;
         if (has_default && s_reset (shell, database, setting) != SQL_OK)

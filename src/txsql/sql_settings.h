@@ -43,6 +43,9 @@ void sql_settings_rewind (sql_database_t *database);
 sql_status_t sql_settings_require (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                    const char *name);
 
+/* True if the script has ever changed this setting. */
+bool sql_settings_has (const sql_database_t *database, sql_setting_kind_t kind, const char *name);
+
 /* True if any setting is lost. */
 bool sql_settings_are_lost (const sql_database_t *database);
 

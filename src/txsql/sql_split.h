@@ -24,6 +24,7 @@ typedef struct sql_syntax {
     uint32_t version;    /* of MariaDB or MySQL, as in an executable comment: 101119 for 10.11.19 */
     bool single_escapes; /* a backslash escapes the next character in '...' */
     bool double_escapes; /* and in "..." */
+    bool marks_escapes;  /* PostgreSQL itself does not know of single_escapes, so '\n' becomes E'\n' */
 } sql_syntax_t;
 
 /* Returns the syntax of this resource manager.  It is called at most once for a statement, and only if the

@@ -17,8 +17,8 @@ static bool s_is_sql_set (sql_token_t first)
 {
     sql_token_t second = sql_next (first), third = sql_next (second);
     return sql_is (first, "set") &&
-           (second.type == '@' || third.type == '=' || third.type == ':' || third.type == '.' ||
-            sql_is (third, "to from") ||
+           (second.type == '@' || second.type == '`' || third.type == '=' || third.type == ':' ||
+            third.type == '.' || sql_is (third, "to from") ||
             sql_is (second,
                     "session local global names charset character char time xml schema role transaction "
                     "constraints"));
@@ -48,9 +48,10 @@ static bool s_needs_dialect (const char *sql)
 /* Without its temporary table, a statement would use a permanent one with the same name. */
 static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
 {
-    if (!sql_settings_are_lost (database) || sql_is (token, "reset") || s_is_sql_set (token))
+    bool is_set = sql_is (token, "set reset");
+    if (!sql_settings_are_lost (database) || (is_set && database->syntax.dialect == SQL_POSTGRESQL))
         return SQL_OK;
-    if (sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
+    if (!s_is_sql_set (token) && sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
         return SQL_FAILED;
     if (sql_is (token, "drop") && sql_is (sql_next (token), "temporary"))
         return SQL_OK;
@@ -113,7 +114,10 @@ static sql_status_t s_run_plain (sql_shell_t *shell, sql_database_t *database, c
     if (status != SQL_OK || database->syntax.dialect == SQL_OTHER)
         return status;
 
-    database->has_called = database->has_called || sql_is_call (first);
+    if (sql_is (first, "call"))
+        database->call = SQL_PROCEDURE_CALL;
+    else if (database->call == SQL_NO_CALL && sql_is_call (first))
+        database->call = SQL_FUNCTION_CALL;
     return s_note_tables (shell, database, first);
 }
 

@@ -93,7 +93,7 @@ bool sql_is_call (sql_token_t first)
 bool sql_creates_temporary (sql_token_t token, char name[SQL_NAME_SIZE])
 {
     if (sql_is (token, "select with")) {
-        while (token.type != TOKEN_END && !sql_take (&token, "into"))
+        while (token.type != TOKEN_END && !sql_is (token, "insert merge") && !sql_take (&token, "into"))
             token = sql_next (token);
     } else if (!sql_take (&token, "create")) {
         return false;
@@ -106,5 +106,5 @@ bool sql_creates_temporary (sql_token_t token, char name[SQL_NAME_SIZE])
         token = sql_next (token);
 
     sql_copy_name (s_last_part (token), name);
-    return is_temporary || sql_is (token, "pg_temp");
+    return (is_temporary && !sql_is (token, "from")) || sql_is (token, "pg_temp");
 }

@@ -18,7 +18,7 @@ static sql_syntax_t s_syntax (void *arg, const char *rm, uint64_t line)
     (void) line;
     ++*(int *) arg;
     if (strcmp (rm, "my") == 0)
-        return (sql_syntax_t){SQL_MYSQL, true, 101119, true, true};
+        return (sql_syntax_t){SQL_MYSQL, true, 101119, true, true, false};
     return (sql_syntax_t){.dialect = strcmp (rm, "pg") == 0 ? SQL_POSTGRESQL : SQL_OTHER};
 }
 

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """txsql --load runs the files of pg_dump and mariadb-dump unchanged, and commits all of them or none."""
+import os
 import re
 import subprocess
 
 import pexpect
 import pytest
 
+from programs import from_conda, run_tests
 from scripts import Site
 
 pytestmark = pytest.mark.asan
@@ -53,7 +55,8 @@ def pg_dump(site, *options):
 
 
 def mariadb_dump(site, *options):
-    return subprocess.check_output(["mariadb-dump", "--no-defaults", "-u", "root", "-S", site.mariadb.socket, *options])
+    program = os.environ.get("TXC_MYSQLDUMP", "mariadb-dump")
+    return subprocess.check_output([program, "--no-defaults", "-u", "root", "-S", site.mariadb.socket, *options])
 
 
 def contents(site):
@@ -84,7 +87,8 @@ def load(site, rm, text, status=0):
     ([], []), (["--inserts"], ["--skip-extended-insert", "--no-autocommit", "--complete-insert"]),
     (["--column-inserts", "--rows-per-insert=5", "--quote-all-identifiers"],
      ["--databases", "--hex-blob", "--replace"]),
-    (["--inserts", "--on-conflict-do-nothing"], ["--compatible=ansi", "--insert-ignore"])])
+    (["--inserts", "--on-conflict-do-nothing"],
+     ["--compatible=ansi", "--default-character-set=utf8mb4", "--insert-ignore"])])
 def test_dumps_load_unchanged(site, pg_options, my_options):
     before = dump_and_empty(site, pg_options, my_options)
     out, errors = site.run("", *BOTH)
@@ -128,6 +132,17 @@ def test_definitions_and_large_objects_of_postgresql(site):
     assert site.postgres.psql("-c", "SELECT id FROM own.a") == "1"
 
 
+def test_the_strings_of_an_old_dump(site):
+    text = r"""SET standard_conforming_strings = off; SELECT pg_catalog.set_config('search_path', 'public', false);
+        INSERT INTO t VALUES (1, 'a\';'), (2, text'it''s\\'), (3, '
+        \101'); SET standard_conforming_strings = on; INSERT INTO t VALUES (4, '\');"""
+    site.postgres.psql("-f", site.write("old.sql", text))
+    expected = contents(site)
+    empty(site)
+    load(site, "bank_pg", text)
+    assert contents(site) == expected and site.ids("public") == [1, 2, 3, 4]
+
+
 def test_a_sequence_is_set_before_it_is_used(site):
     load(site, "bank_pg", "SELECT pg_catalog.setval('public.t_id_seq', 6, true); INSERT INTO t (v) VALUES ('');")
     assert site.ids("public") == [7]
@@ -136,7 +151,7 @@ def test_a_sequence_is_set_before_it_is_used(site):
 def test_settings_end_where_they_would_in_the_native_client(site):
     site.write("first.sql", "BEGIN; SET LOCAL search_path = trial; INSERT INTO t VALUES (1); COMMIT;\n"
                "INSERT INTO t VALUES (2); SET search_path = trial; INSERT INTO t VALUES (3)")
-    site.write("second.sql", "\\connect bank\nINSERT INTO t VALUES (4) RETURNING id")
+    site.write("second.sql", "\\connect bank;\nINSERT INTO t VALUES (4) RETURNING id")
     site.write("mode.sql", "SET sql_mode = 'NO_BACKSLASH_ESCAPES', @a = 1, foreign_key_checks = 0;")
     out, _ = site.run(r"SELECT '\';', @a, @@foreign_key_checks", "-qt", "-lbank_pg=first.sql", "-lbank_my=mode.sql",
                       "-lbank_pg=second.sql", "-lbank_my=-")
@@ -154,6 +169,8 @@ def test_settings_end_where_they_would_in_the_native_client(site):
     ("bank_pg", "BEGIN ISOLATION LEVEL SERIALIZABLE;", "begin or end"), ("bank_pg", "\\i other.sql", "command of psql"),
     ("bank_pg", "CREATE INDEX CONCURRENTLY ON t (v);", "transaction block"), ("bank_pg", "SELECT 'open", "no end"),
     ("bank_pg", "ALTER TABLE public.t DISABLE TRIGGER ALL;", "--disable-triggers"),
+    ("bank_pg", "COPY txcoord.identity FROM stdin;", "--exclude-schema"),
+    ("bank_my", "INSERT INTO `txcoord_database` VALUES (1);", "--ignore-table"),
     ("bank_pg", "SELECT 1 \\gset", "cannot run \\gset")])
 def test_what_cannot_run_is_refused_with_its_place(site, rm, text, reason):
     errors = load(site, rm, f"INSERT INTO t VALUES (1, '');\n{text}", status=2)[1]
@@ -184,3 +201,10 @@ def test_progress_and_an_interrupt_at_a_terminal(site):
         child.expect_exact("nothing was loaded")
         child.expect(pexpect.EOF)
     assert child.exitstatus == 2 and site.ids("public") == []
+
+
+@pytest.mark.environment
+def test_with_mysql():
+    server, client = from_conda("mysql-server=8.4"), from_conda("mysql-client=8.4")
+    run_tests(__file__, "-k", "dumps_load or bad_last_row", TXC_MYSQLD=f"{server}/bin/mysqld",
+              TXC_MYSQLDUMP=f"{client}/bin/mysqldump")

@@ -8,7 +8,9 @@ from scripts import Site
 pytestmark = pytest.mark.asan
 
 POSTGRESQL = """CREATE FUNCTION go_to_trial () RETURNS text LANGUAGE sql
-    AS $$ SELECT set_config('search_path', 'trial', false) $$;"""
+    AS $$ SELECT set_config('search_path', 'trial', false) $$;
+CREATE FUNCTION become (tenant text) RETURNS text LANGUAGE sql
+    AS $$ SELECT set_config('app.tenant', tenant, false) $$;"""
 MARIADB = """CREATE PROCEDURE seven (OUT n INT) SET n = 7, @inner = 8, time_zone = '+03:00';"""
 
 
@@ -61,6 +63,7 @@ def test_a_search_path_holds(site, setting):
     "SELECT set_config('app.n', nextval('t_id_seq')::text, false) | SHOW app.n | SHOW app.n",
     "SET client_encoding = 'UTF8' | SET NAMES 'utf-8' | SET standard_conforming_strings = on | RESET ROLE"
     " | SET SESSION AUTHORIZATION DEFAULT | SET default_transaction_read_only = off | SELECT 'ä'",
+    "SET app.tenant = a | SET work_mem = '5MB' | SELECT length('x') | SHOW app.tenant",
     r"SET lock_timeout = '7s' | \begin | SHOW lock_timeout | \commit"])
 def test_as_in_psql(site, text):
     expected = site.postgres.psql("-f", site.write("native.sql", native(text)))
@@ -75,6 +78,7 @@ def test_as_in_psql(site, text):
     "SET @@session.time_zone = '+09:00', LOCAL div_precision_increment := 1 | SELECT FROM_UNIXTIME(0), 1 / 3",
     "SET time_zone = '+09:00' | SET time_zone = DEFAULT | SELECT @@time_zone",
     "SET @n = (SELECT MAX(id) FROM t) | DELETE FROM t | SET @n = @n + 1 | SELECT @n | SELECT @N",
+    "SET @a = 1 | SET @a = @@time_zone, @b = @a | SELECT @b",
     "SET @a = 1, @b = 2 | SET @a = @b, @b = @a | SELECT @a, @b",
     "SELECT id, v INTO @`i d`, @v.w FROM t LIMIT 1 | SELECT @x := 1.50 | SELECT @'i d', @v.w, @x * 2",
     "SET @b = X'00ff27', @d = 1e0 / 3, @l = _latin1 X'e4', @u = NULL, @e = '', @big = ~0"
@@ -102,6 +106,9 @@ def test_as_in_mariadb(site, text):
     ("bank_pg", "SET default_transaction_read_only = on", "no effect"),
     ("bank_pg", "SELECT set_config('role', 'postgres', false)", "cannot change"),
     ("bank_pg", "SELECT go_to_trial ()", "search_path"),
+    ("bank_pg", "SET app.tenant = a | SELECT become ('b')", "app.tenant"),
+    ("bank_pg", "SELECT set_config('search_path', 'trial', 1 > 2)", "search_path"),
+    ("bank_my", "SET `sql_mode` = nonsense", "sql_mode"),
     ("bank_pg", "CREATE TEMP TABLE t (id int)", "temporary table"),
     ("bank_pg", "SELECT 1 INTO TEMPORARY T", "temporary table"),
     ("bank_my", "USE mysql", "only in the database bank"), ("bank_my", "SET NAMES latin1", "UTF-8"),
@@ -128,6 +135,29 @@ def test_a_variable_of_a_failed_transaction_is_lost_until_it_is_set(site):
     out, errors = site.run(script("bank_my", r"\begin | DO @a := 1 | SELECT nonsense | \rollback | SELECT 1 | SELECT @a"
                                   " | SET @a = 2 | SELECT @a"), "-k", "-t", "-q", status=2)
     assert out == "1\n2\n" and "<stdin>:6: error: @bank_my: the value of @a" in errors
+
+
+def test_a_variable_that_a_procedure_may_have_set_unseen(site):
+    text = r"\begin | CALL seven (@n) | SELECT nonsense | \rollback | SELECT @inner | CALL seven (@m) | SELECT @inner"
+    out, errors = site.run(script("bank_my", text), "-k", "-t", "-q", status=2)
+    assert out == "8\n" and "<stdin>:5: error: @bank_my: if a procedure has set @inner" in errors
+
+
+def test_one_transaction_can_have_more_variables_than_txsql_carries(site):
+    many = ", ".join(f"@v{number} = {number}" for number in range(1100))
+    text = rf"\begin | SET {many} | SELECT @v1099 | \commit | SELECT @v5 | SELECT @v1099"
+    out, errors = site.run(script("bank_my", text), "-t", "-q", status=2)
+    assert out == "1099\n5\n" and "at most 1000" in errors
+
+
+def test_a_setting_that_no_agent_takes_can_be_dropped(site):
+    text = "DO $$BEGIN SET application_name = x; END$$ | SELECT 1 | SELECT 2 | RESET ALL | SELECT 3"
+    assert site.run(script("bank_pg", text), "-k", "-t", status=2)[0] == "3\n"
+
+
+def test_a_table_with_the_name_temp_is_not_temporary(site):
+    assert site.values(script("bank_pg", "SELECT 1 AS n INTO \"temp\" | WITH w AS (SELECT) INSERT INTO temp SELECT 2"
+                              " | SELECT sum(n) FROM temp")) == ["3"]
 
 
 def test_a_temporary_table_can_be_made_again(site):
