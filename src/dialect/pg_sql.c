@@ -166,6 +166,12 @@ void pg_sql_restore_role (pg_sql_t *self, const pg_sql_branch_t *branch, const c
                 owner, restorable);
 }
 
+/* No role can have the name "none", so it means the same with quotes. */
+void pg_sql_set_role (pg_sql_t *self, const char *role)
+{
+    pg_sql_add (self, "SET ROLE %s", QUOTE (PG_NAME, role));
+}
+
 void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
 {
     pg_sql_add (self, PG_SQL_BEGIN_SNAPSHOT);
@@ -212,7 +218,9 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
         " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num'),"
         " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_proc WHERE proname = 'refuse_commit'"
         " AND pronamespace = pg_catalog.to_regnamespace('txcoord')),"
-        " (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int),"
+        " (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int,"
+        " (NOT EXISTS (SELECT FROM pg_catalog.pg_roles r"
+        " WHERE r.rolsuper AND pg_catalog.pg_has_role(login.oid, r.oid, 'MEMBER')))::int),"
         " session_user,"
         " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
         " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,

@@ -185,9 +185,9 @@ enum {
     PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
     PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
     /* Numbers with spaces between them: the server's process id, the oid of the role that has logged in,
-     * server_version_num, 1 if the schema can refuse a COMMIT, and 1 if RESET turns
-     * default_transaction_read_only off.  They share a value, because a binding passes only so many values
-     * on. */
+     * server_version_num, 1 if the schema can refuse a COMMIT, 1 if RESET turns default_transaction_read_only
+     * off, and 1 if the session can take no superuser's role.  They share a value, because a binding passes
+     * only so many values on. */
     PG_CHECK_PROCESS,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
@@ -232,6 +232,9 @@ void pg_sql_take_role (pg_sql_t *self, const pg_sql_branch_t *branch);
 
 /* Gives the session this value of `role`, if it has the owner's role. */
 void pg_sql_restore_role (pg_sql_t *self, const pg_sql_branch_t *branch, const char *role);
+
+/* Gives the session this value of `role` in any case, which costs the server much less. */
+void pg_sql_set_role (pg_sql_t *self, const char *role);
 
 /* Begins a transaction that only reads, and fixes its snapshot.  The last statement returns 1 if the agent's
  * lock is held in this database, and otherwise 0, as on a standby. */

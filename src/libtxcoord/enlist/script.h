@@ -43,6 +43,7 @@ typedef struct pg_session {
     bool is_deferrable;           /* its default_transaction_deferrable */
     bool can_refuse_commit;       /* The schema has txcoord.refuse_commit. */
     bool resets_to_writable;      /* RESET turns its default_transaction_read_only off. */
+    bool is_ordinary;             /* It can take no superuser's role. */
     uint8_t habit;                /* habit_t: whether the session's last branch has written */
     bool is_direct;               /* No pooler can pass the session on, so the library may set its role. */
     bool changes_role;            /* The application has changed the role inside a branch. */

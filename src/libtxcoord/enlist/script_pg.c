@@ -63,6 +63,17 @@ typedef enum state {
 
 /* --- the statements of each step ----------------------------------------------------------------- */
 
+/* The application may have changed the role inside the branch, and that role must stay.  But an ordinary
+ * session that has ended the prepared branch must have the owner's role. */
+static void s_restore_role (const script_t *self, bool has_finished, const pg_sql_branch_t *branch,
+                            pg_sql_t *sql)
+{
+    if (has_finished && self->pg.is_ordinary)
+        pg_sql_set_role (sql, self->pg.role);
+    else
+        pg_sql_restore_role (sql, branch, self->pg.role);
+}
+
 static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *branch, pg_sql_t *sql)
 {
     txc_connection_t connection = self->connection;
@@ -125,11 +136,11 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
     case STEP_FINISH:
     case STEP_FINISH_AND_RESTORE:
         pg_sql_add (sql, "%s PREPARED '%s'", self->op == WORK_COMMIT ? "COMMIT" : "ROLLBACK", branch->gid);
-        if (state == STEP_FINISH_AND_RESTORE)
-            pg_sql_restore_role (sql, branch, self->pg.role);
+        if (state == STEP_FINISH_AND_RESTORE) /* A pipeline stops at an error. */
+            s_restore_role (self, true, branch, sql);
         break;
     case STEP_RESTORE_ROLE:
-        pg_sql_restore_role (sql, branch, self->pg.role);
+        s_restore_role (self, self->op != SCRIPT_RESTORE && self->done.status == WORK_OK, branch, sql);
         break;
     }
 }
@@ -233,7 +244,7 @@ static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
 typedef struct process {
     uint64_t pid;
     uint32_t login, server_version;
-    bool can_refuse_commit, resets_to_writable;
+    bool can_refuse_commit, resets_to_writable, is_ordinary;
 } process_t;
 
 static process_t s_read_process (const txc_sql_reply_t *reply)
@@ -244,7 +255,8 @@ static process_t s_read_process (const txc_sql_reply_t *reply)
     process.login = (uint32_t) strtoul (next, &next, 10);
     process.server_version = (uint32_t) strtoul (next, &next, 10);
     process.can_refuse_commit = strtoul (next, &next, 10) != 0;
-    process.resets_to_writable = strtoul (next, NULL, 10) != 0;
+    process.resets_to_writable = strtoul (next, &next, 10) != 0;
+    process.is_ordinary = strtoul (next, NULL, 10) != 0;
     return process;
 }
 
@@ -310,6 +322,7 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     self->pg.login = process.login;
     self->pg.can_refuse_commit = process.can_refuse_commit;
     self->pg.resets_to_writable = process.resets_to_writable;
+    self->pg.is_ordinary = process.is_ordinary;
 
     /* A pooler tells the driver another pid than that of the server's process. */
     self->pg.is_direct = process.pid == self->connection.session >> 32;

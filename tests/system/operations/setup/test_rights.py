@@ -166,8 +166,9 @@ def test_the_agent_does_not_inherit_the_applications_way_to_log_in(site):
     ("RESET ROLE", "SELECT", "owner"), ("SET ROLE tenant", "SELECT", "tenant"),
     ("RESET ROLE", "SET LOCAL ROLE tenant", "owner"), ("RESET ROLE", "SET ROLE tenant", "tenant"),
     ("SET ROLE tenant", "RESET ROLE", "owner")])
-def test_a_connection_has_the_role_that_a_plain_commit_leaves(site, client, before, inside, after):
-    ask(site, "CREATE ROLE tenant ROLE owner; GRANT ALL ON acct TO tenant")
+@pytest.mark.parametrize("kind", ["NOSUPERUSER", "SUPERUSER"])  # A superuser can end the branch under its own role.
+def test_a_connection_has_the_role_that_a_plain_commit_leaves(site, client, before, inside, after, kind):
+    ask(site, f"CREATE ROLE tenant {kind} ROLE owner; GRANT ALL ON acct TO tenant")
     try:
         with connect(site, "owner") as pg:
             for _ in range(2):
