@@ -165,6 +165,10 @@ export class Branch {
     this.pool.release(loan);
   }
 
+  isDiscardedFor(reason: Error | undefined): boolean {
+    return reason !== undefined && this.#loss === reason;
+  }
+
   /** Ends the session.  A running statement fails with `reason`. */
   discard(reason = new Error("txcoord has closed the connection")): void {
     const loan = this.#loan;

@@ -7,6 +7,9 @@ import type { Transaction } from "./transaction.ts";
 const MAX_UNSENT_SIZE = 64 << 10; // characters of SQL
 
 export class Calls {
+  /** A service has reported success without a receipt, so it has probably committed by itself. */
+  hasHazard = false;
+
   readonly #transaction: Transaction;
   #count = 0;
   #unanswered = 0;
@@ -31,7 +34,8 @@ export class Calls {
   }
 
   /** Throws if the program must get an error in place of the response.  The status is 0 if none has arrived. */
-  async end(name: number, status: number, receipt: string | undefined): Promise<void> {
+  async end(name: number, method: string, status: number, receipt: string | undefined): Promise<void> {
+    this.hasHazard ||= !receipt && status >= 200 && status < 300 && method !== "GET" && method !== "HEAD";
     if (receipt && this.#transaction.isWorking) this.#transaction.conversation.hasPrepared = true;
     const answer = await this.#transaction.put(`/responses/${name}`, { status, receipt }, true);
     if (receipt) this.#unanswered--;

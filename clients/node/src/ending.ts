@@ -85,23 +85,33 @@ export async function prepare(part: Transaction, response: object): Promise<Answ
 }
 
 /**
- * Rolls back after `transaction.failure`.  Returns txgate's answer, and whether another try can succeed.  Throws a
- * MixedError if a part may have committed.  Only a called service has a response.
+ * Rolls back after `transaction.failure`, and returns txgate's answer.  Only a called service has a response.  Its
+ * caller learns the outcome from the receipt in the answer.
  */
-export async function rollBack(transaction: Transaction, response?: object) {
-  const { conversation, id, failure } = transaction;
+export function requestRollback(transaction: Transaction, response?: object): Promise<Answer | Silence> {
   const limit = limitOf(ROLLBACK_TIME);
-  const body = { cause: replyOf(failure), response };
-  const answer = await conclude(transaction, limit, () => conversation.operate("POST", "/rollback", body, limit));
+  const body = { cause: replyOf(transaction.failure), response };
+  return conclude(transaction, limit, () => transaction.conversation.operate("POST", "/rollback", body, limit));
+}
+
+/** Rolls back, and returns true if another try can succeed.  Throws a MixedError if a part may have committed. */
+export async function rollBack(transaction: Transaction): Promise<boolean> {
+  const { conversation, id, failure } = transaction;
+  const answer = await requestRollback(transaction);
 
   const isLost = answer instanceof Silence;
-  if (isLost && !transaction.isPart) conversation.abandon();
+  if (isLost) conversation.abandon();
   if (!isLost && isMixed(answer)) throw errorOf(id, answer);
   if (transaction.branches.values().some((branch) => branch.hasLeft)) throw new MixedError(id, HAS_LEFT, "TXC_HAZARD");
+  if (isLost && transaction.calls.lacksReceipt) return false;
+
+  const own = causesOf(failure).find((cause) => cause instanceof TxcoordError);
+  if (own) return own.retryable;
+
+  // txgate takes a closed connection for a temporary fault, also one that was closed because of the program's error.
+  const isOfDatabase = codesOf(failure) !== undefined;
+  if (!isOfDatabase && transaction.branches.values().some((branch) => branch.isDiscardedFor(failure))) return false;
 
   // Without txgate's judgement, any error of a database gets another try, which is safe.
-  const own = causesOf(failure).find((cause) => cause instanceof TxcoordError);
-  const isTemporary = isLost || isError(answer) ? codesOf(failure) !== undefined : answer.retry === "transaction";
-  const isSafe = !isLost || !transaction.calls.lacksReceipt;
-  return { answer, retryable: isSafe && (own ? own.retryable : isTemporary) };
+  return isLost || isError(answer) ? isOfDatabase : answer.retry === "transaction";
 }

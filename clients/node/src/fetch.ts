@@ -54,10 +54,10 @@ async function call(transaction: Transaction, hop: Hop, send: Send): Promise<Res
     // A program that cannot read the body repeats its request, so the call must count as failed then.
     if (response.headers.has(RECEIPT_HEADER)) await response.clone().arrayBuffer();
   } catch (error) {
-    await transaction.calls.end(name, 0, undefined).catch(() => {});
+    await transaction.calls.end(name, hop.method, 0, undefined).catch(() => {});
     throw error;
   }
-  await transaction.calls.end(name, response.status, response.headers.get(RECEIPT_HEADER) ?? undefined);
+  await transaction.calls.end(name, hop.method, response.status, response.headers.get(RECEIPT_HEADER) ?? undefined);
   return response;
 }
 

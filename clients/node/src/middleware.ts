@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { Cluster, reasonOf } from "./cluster.ts";
-import { prepare, rollBack } from "./ending.ts";
+import { prepare, requestRollback } from "./ending.ts";
 import { RefusedError } from "./errors.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, timeoutOf } from "./options.ts";
@@ -105,13 +105,7 @@ async function handle(
   });
 
   const facts = { method: request.method, status: held.hasEnded ? held.status : 500 };
-  if ("error" in result) {
-    const reason = textOf(result.error);
-    return rollBack(part, facts).then(
-      ({ answer }) => ({ answer, reason }),
-      (mixed: unknown) => ({ answer: new Silence(reason, true), reason: textOf(mixed) }),
-    );
-  }
+  if ("error" in result) return { answer: await requestRollback(part, facts), reason: textOf(result.error) };
 
   const explanation = part.lastError && {
     error: `it has answered with the status ${held.status}, after this error: ${textOf(part.lastError)}`,

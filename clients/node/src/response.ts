@@ -15,8 +15,8 @@ export class HeldResponse {
   readonly #own: Pick<ServerResponse, "writeHead" | "write" | "end" | "flushHeaders">;
   readonly #earlierHeaders: OutgoingHttpHeaders;
   readonly #chunks: Uint8Array[] = [];
-  #hasHead = false;
-  #status: number | undefined; // from the end of the response
+  #head: OutgoingHttpHeaders | undefined; // No later change of a header reaches the caller.
+  #status: number | undefined; // from the end of the response, so that a late error still rolls back
 
   constructor(response: ServerResponse) {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -30,6 +30,7 @@ export class HeldResponse {
       flushHeaders: response.flushHeaders.bind(response),
     };
 
+    Object.defineProperty(response, "headersSent", { configurable: true, get: () => this.#head !== undefined });
     Object.assign(response, {
       flushHeaders() {},
       writeHead: (status: number, ...rest: unknown[]) => this.#keepHead(status, rest),
@@ -58,7 +59,6 @@ export class HeldResponse {
 
   #keepHead(status: number, rest: unknown[]): ServerResponse {
     const response = this.#response;
-    this.#hasHead = true;
     response.statusCode = status;
     if (typeof rest[0] === "string") response.statusMessage = rest[0];
 
@@ -68,13 +68,14 @@ export class HeldResponse {
     ) as string[];
     for (let at = 0; at < list.length; at += 2) response.removeHeader(list[at]!);
     for (let at = 0; at < list.length; at += 2) response.appendHeader(list[at]!, list[at + 1]!);
+    this.#head ??= response.getHeaders();
     return response;
   }
 
   /** Returns the callback among the parameters of `write` or `end`. */
   #keepChunk([chunk, encoding, ...rest]: unknown[]): (() => void) | undefined {
     const isOpen = this.#status === undefined;
-    if (!this.#hasHead) this.#response.writeHead(this.#response.statusCode); // Later middlewares wait for this call.
+    if (!this.#head) this.#response.writeHead(this.#response.statusCode); // Later middlewares wait for this call.
     if (isOpen && chunk instanceof Uint8Array) this.#chunks.push(Buffer.from(chunk));
     if (isOpen && typeof chunk === "string") {
       this.#chunks.push(Buffer.from(chunk, typeof encoding === "string" ? (encoding as BufferEncoding) : "utf8"));
@@ -82,9 +83,18 @@ export class HeldResponse {
     return [chunk, encoding, ...rest].find((parameter) => typeof parameter === "function") as (() => void) | undefined;
   }
 
-  /** Sends the handler's response, with further headers. */
+  /** Gives the response its own methods back, and exactly these headers. */
+  #restore(headers: OutgoingHttpHeaders): ServerResponse {
+    const response = Object.assign(this.#response, this.#own);
+    Reflect.deleteProperty(response, "headersSent");
+    for (const name of response.getHeaderNames()) response.removeHeader(name);
+    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value!);
+    return response;
+  }
+
+  /** Sends the handler's response, which has ended, with further headers. */
   send(headers: Map<string, string>): void {
-    const response = Object.assign(this.#response, this.#own).setHeaders(headers);
+    const response = this.#restore(this.#head!).setHeaders(headers);
     response.statusCode = this.status;
     response.end(Buffer.concat(this.#chunks));
   }
@@ -93,11 +103,9 @@ export class HeldResponse {
   replace(status: number, text: string, headers: Map<string, string>): void {
     const response = this.#response;
     const { write, end } = response as unknown as Record<string, unknown>;
-    for (const name of response.getHeaderNames()) response.removeHeader(name);
-    for (const [name, value] of Object.entries(this.#earlierHeaders)) response.setHeader(name, value!);
     response.statusMessage = "";
 
-    sendError(Object.assign(response, this.#own).setHeaders(headers), status, text);
+    sendError(this.#restore(this.#earlierHeaders).setHeaders(headers), status, text);
     this.#status = status;
     Object.assign(response, { writeHead: () => response, write, end, setHeader: () => response });
   }

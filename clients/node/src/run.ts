@@ -2,7 +2,7 @@
 // Runs the program's work in global transactions, until one commits or fails for good.
 import { Cluster, reasonOf } from "./cluster.ts";
 import { commit, errorOf, rollBack } from "./ending.ts";
-import { RefusedError, RolledBackError } from "./errors.ts";
+import { MixedError, RefusedError, RolledBackError } from "./errors.ts";
 import { pathOf, pause } from "./gateway.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, strengthOf, timeoutOf } from "./options.ts";
@@ -74,25 +74,26 @@ async function tryOnce<Value>(setting: Setting, work: Work<Value>): Promise<Outc
     return { error, retryable: error.retryable, pause: transaction.pause_ms };
   }
 
+  const outcome = await conduct(transaction, work);
+  // Only the transaction's own gateway knows of its calls, and that gateway may have failed or restarted.
+  if ("error" in outcome && transaction.calls.hasHazard && !(outcome.error instanceof MixedError)) {
+    throw new MixedError(transaction.id, "a called service has reported success without a receipt", "TXC_HAZARD");
+  }
+  return { ...outcome, pause: transaction.conversation.pause };
+}
+
+async function conduct<Value>(transaction: Transaction, work: Work<Value>): Promise<Outcome<Value>> {
   const result = await transaction.perform(() => work(attemptOf(transaction)));
   if ("error" in result) {
-    const { retryable } = await rollBack(transaction);
-    return {
-      error: result.error,
-      retryable: retryable && !result.isInterruption,
-      pause: transaction.conversation.pause,
-    };
+    const retryable = await rollBack(transaction);
+    return { error: result.error, retryable: retryable && !result.isInterruption };
   }
 
   try {
     await commit(transaction);
     return result;
   } catch (error) {
-    return {
-      error,
-      retryable: error instanceof RolledBackError && error.retryable,
-      pause: transaction.conversation.pause,
-    };
+    return { error, retryable: error instanceof RolledBackError && error.retryable };
   }
 }
 

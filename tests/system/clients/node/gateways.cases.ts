@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 
-import { fetchFor, resolve, RolledBackError, run, UnknownError } from "txcoord";
+import { fetchFor, MixedError, resolve, RolledBackError, run, UnknownError } from "txcoord";
 
 import { admin, ignore, Job, newPools, until } from "./bank.ts";
 
@@ -16,17 +16,17 @@ type Fault = { delivers: boolean; end: "drop" | "die" | "hang" };
 
 class Relay {
   url = "";
+  target: string;
   readonly requests: string[] = [];
   faultOf: (path: string, body: string) => Fault | undefined = () => undefined;
   readonly #server = http.createServer(
     (request, response) => void this.#pass(request, response).catch(() => response.destroy()),
   );
-  readonly #target: string;
   readonly #stopped = new AbortController();
   #hangs = false;
 
   constructor(target: string) {
-    this.#target = target;
+    this.target = target;
   }
 
   async start(t: TestContext): Promise<this> {
@@ -54,13 +54,13 @@ class Relay {
     const answer =
       fault?.delivers === false
         ? undefined
-        : await fetch(this.#target + path, {
+        : await fetch(this.target + path, {
             method: request.method!,
             headers,
             body: body || null,
             signal: this.#stopped.signal,
           });
-    const content = (await answer?.text())?.replaceAll(this.#target, this.url);
+    const content = (await answer?.text())?.replaceAll(this.target, this.url);
 
     if (fault?.end === "hang") this.#hangs = true;
     else if (fault?.end === "die") this.die();
@@ -188,23 +188,37 @@ test("a commit without any answer is unknown, and resolve() tells its outcome", 
   }
 });
 
-test("the loss of the gateway brings no other try if a service may have committed by itself", async (t) => {
-  const { first, options } = await site(t);
+/** Calls a service that sends no receipt, and may thus have committed by itself.  `fault` happens meanwhile. */
+async function callStranger(t: TestContext, method: string, fault: (first: Relay, second: Relay) => void) {
+  const { first, second, options } = await site(t);
   let calls = 0;
   const service = http.createServer((_, response) => {
-    calls++;
-    first.die();
+    if (++calls === 1) fault(first, second);
     response.end();
   });
   await once(service.listen(0, "127.0.0.1"), "listening");
   t.after(() => service.close());
 
   const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}`;
+  try {
+    await run(() => fetchFor([url])(url, { method }).catch(ignore), options);
+  } finally {
+    assert.equal(calls, 1);
+  }
+}
+
+test("the loss of the gateway brings no other try if a service may have committed by itself", async (t) => {
   await assert.rejects(
-    run(() => fetchFor([url])(url).catch(ignore), options),
+    callStranger(t, "GET", (first) => first.die()),
     /may have committed by itself/,
   );
-  assert.equal(calls, 1);
+});
+
+test("a success without a receipt is mixed, also if the gateway is lost or has restarted", async (t) => {
+  const restart = (first: Relay, second: Relay) => (first.target = second.target);
+  for (const fault of [ignore, (first: Relay) => first.die(), restart]) {
+    await assert.rejects(callStranger(t, "POST", fault), MixedError);
+  }
 });
 
 test("the key does not cross the network in plain text", async () => {

@@ -49,6 +49,19 @@ test("an own error with the code of a deadlock gets no other try", async () => {
   );
 });
 
+test("an own error gets no other try if a statement is still running", async () => {
+  for (const db of both) {
+    let tries = 0;
+    const work = async () => {
+      tries++;
+      const session = await db.connect();
+      await Promise.all([session.query(`SELECT ${db.name === "pg" ? "pg_" : ""}sleep(1)`), Promise.reject(planned)]);
+    };
+    await assert.rejects(run(work), isPlanned);
+    assert.equal(tries, 1);
+  }
+});
+
 test("a failed statement that is ignored follows the rule of its database", async () => {
   const [inPg, inMy] = [new Job(), new Job()];
   const work = (job: Job, db: (typeof both)[number]) =>

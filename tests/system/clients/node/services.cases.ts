@@ -8,7 +8,7 @@ import { Readable } from "node:stream";
 import { test, type TestContext } from "node:test";
 
 import express from "express";
-import { fetchFor, join, mayJoin, run } from "txcoord";
+import { fetchFor, join, mayJoin, MixedError, run } from "txcoord";
 
 import { ignore, isPlanned, isRefusal, Job, newPools, planned } from "./bank.ts";
 
@@ -62,6 +62,19 @@ test("a held response arrives as the handler has written it", async (t) => {
   assert.equal((await fetch(url, request)).status, 400);
 });
 
+test("a held response counts as sent, so no later code changes its head", async (t) => {
+  const sent: boolean[] = [];
+  const app = express().post("/", join(), (_, response) => {
+    sent.push(response.headersSent);
+    response.status(201).json("the first answer");
+    sent.push(response.headersSent);
+    response.status(500).json(2);
+  });
+  const url = await listen(t, app);
+  const response = await run(() => fetchFor([url])(url, { method: "POST" }));
+  assert.deepEqual([response.status, await response.text(), sent], [201, '"the first answer"', [false, true]]);
+});
+
 test("a handler that throws fails the call", async (t) => {
   const job = new Job();
   const url = await listen(
@@ -76,6 +89,32 @@ test("a handler that throws fails the call", async (t) => {
     /planned failure/,
   );
   await job.has([]);
+});
+
+test("an error after the start of a response rolls back, with and without a handler for errors", async (t) => {
+  const job = new Job();
+  const handler: express.Handler = async (_, response) => {
+    await job.write([inMy]);
+    response.write("half");
+    throw planned;
+  };
+  const onError: express.ErrorRequestHandler = (_error, _request, response, _next) => response.status(500).end();
+  const app = express().set("env", "test").use(join()).post("/a", handler, onError).post("/b", handler);
+  const url = await listen(t, app);
+  for (const path of ["/a", "/b"]) await assert.rejects(run(() => fetchFor([url])(url + path, { method: "POST" })));
+  await job.has([]);
+});
+
+test("the caller learns that its service has called another one that may have committed by itself", async (t) => {
+  const stranger = await listen(t, (_, response) => response.end());
+  const url = await listen(
+    t,
+    joined(() => fetchFor([stranger])(stranger, { method: "POST" })),
+  );
+  await assert.rejects(
+    run(() => fetchFor([url])(url, { method: "POST" })),
+    MixedError,
+  );
 });
 
 test("each hop of a redirect has its own ticket, and a stranger gets none", async (t) => {
