@@ -1,9 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commits work on several pools of pg and mysql2 atomically.  The guide is doc/guide/node.md of txcoord.
-export * from "./errors.ts";
+export {
+  CallError,
+  type ErrorDetails,
+  MixedError,
+  RefusedError,
+  RolledBackError,
+  TimeoutError,
+  TxcoordError,
+  UnknownError,
+} from "./errors.ts";
 export { fetchFor } from "./fetch.ts";
 export { joining } from "./joining.ts";
 export { join, mayJoin, type Middleware } from "./middleware.ts";
 export type { Isolation, Options } from "./options.ts";
 export { resolve, run, type Attempt } from "./run.ts";
 export { alone } from "./scope.ts";
+
+// A process can load this package twice: as a dependency of two packages, or when a framework reloads its modules and
+// keeps its pools.  A pool of one copy would not see the transactions of the other, so all copies use the first one.
+module.exports = (globalThis as Record<symbol, unknown>)[Symbol.for("txcoord")] ??= module.exports;

@@ -185,6 +185,7 @@ export const mysql: Driver<Connection> = {
     return sqlState !== undefined && errno && errno > 0 ? { number: errno } : undefined;
   },
 
+  isTimeout: (error) => (error as { code?: string }).code === "PROTOCOL_SEQUENCE_TIMEOUT",
   pidOf: () => undefined,
   hasLeft: () => false, // The server refuses each statement that would end a branch.
   cut: (connection) => void connection.stream.destroy(),

@@ -173,6 +173,7 @@ export const pg: Driver<Client> = {
     return severity && code ? { sqlstate: code } : undefined;
   },
 
+  isTimeout: (error) => (error as Error).message === "Query read timeout",
   pidOf: (client) => client.processID,
   hasLeft: (client) => client.getTransactionStatus() === "I",
   cut: (client) => void client.connection.stream.destroy(),

@@ -14,6 +14,8 @@ export interface Driver<Connection extends object = object> {
   run(connection: Connection, sql: string, onWarning: () => void): Promise<unknown[] | undefined>;
   /** Returns undefined if the error does not come from the server. */
   codesOf(error: unknown): Codes | undefined;
+  /** Returns true if the driver has stopped waiting for a statement, which the server may still carry out. */
+  isTimeout(error: unknown): boolean;
   pidOf(connection: Connection): number | undefined;
   /** Returns true if the driver has seen the end of the session's transaction. */
   hasLeft(connection: Connection): boolean;

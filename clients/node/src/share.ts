@@ -268,6 +268,7 @@ export class Share {
     });
 
     if (!error) this.#branch.checkStay();
+    else if (this.#branch.pool.driver.isTimeout(error)) this.#branch.discard(this.#transaction.fail(error as Error));
     else if (await this.#hasEndedBranch(error)) this.#transaction.fail(error as Error);
     return !error;
   }

@@ -2,6 +2,7 @@
 // The ways in which a statement could leave its transaction.  Each must stay inside, or be refused.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
+import { createRequire } from "node:module";
 import { test } from "node:test";
 
 import mysql from "mysql2";
@@ -286,3 +287,35 @@ for (const db of both) {
     await job.has([1]);
   });
 }
+
+test("a statement that its driver has given up does not commit, even if its error is ignored", async () => {
+  const slowPg = (job: Job) => ({ text: `SELECT pg_sleep(0.3); ${job.insert(2)}`, query_timeout: 20 });
+  const slowMy = (job: Job) => ({ sql: job.insert(2).replace("2)", "2 + sleep(0.3))"), timeout: 20 });
+  for (const send of [(job: Job) => pgPool.query(slowPg(job)), (job: Job) => myPool.query(slowMy(job))]) {
+    const job = new Job();
+    let tries = 0;
+    await assert.rejects(
+      run(async () => {
+        tries++;
+        await job.write(both);
+        await send(job).catch(ignore);
+      }),
+      /timeout/,
+    );
+    assert.equal(tries, 1);
+    await job.has([]);
+  }
+});
+
+test("a second copy of the package shares the pools and the transactions of the first one", async () => {
+  const require = createRequire(import.meta.url);
+  for (const file of Object.keys(require.cache)) if (file.includes("/txcoord/")) delete require.cache[file];
+  const copy = require("txcoord") as { run: typeof run };
+
+  const job = new Job();
+  await assert.rejects(
+    copy.run(() => job.write(both).then(() => Promise.reject(planned))),
+    isPlanned,
+  );
+  await job.has([]);
+});

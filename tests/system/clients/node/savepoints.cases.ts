@@ -108,6 +108,12 @@ for (const db of both) {
       isRefusal(/isolation: "serializable"/),
     );
 
+    const forSession = db.name === "pg" ? "SET SESSION CHARACTERISTICS AS TRANSACTION" : "SET SESSION TRANSACTION";
+    await assert.rejects(
+      run(() => local(db, async () => {}, `${forSession} ISOLATION LEVEL SERIALIZABLE`, "START TRANSACTION")),
+      isRefusal(/isolation: "serializable"/),
+    );
+
     const repeatable = run(() => at("REPEATABLE READ")); // This is MariaDB's default.
     await (db.name === "my" ? repeatable : assert.rejects(repeatable, isRefusal(/repeatable read/)));
   });
