@@ -33,13 +33,15 @@ function transferGlobally(amount: number): Promise<void> {
   });
 }
 
+/** Commits in one database and then in the other, as naive_2pc.c does. */
 async function transferPlainly(amount: number): Promise<void> {
   const [client, connection] = [await pgPool.connect(), await myPool.getConnection()];
   await client.query("BEGIN");
   await client.query(change(-amount));
   await connection.query("BEGIN");
   await connection.query(change(amount));
-  await Promise.all([client.query("COMMIT"), connection.query("COMMIT")]);
+  await client.query("COMMIT");
+  await connection.query("COMMIT");
   client.release();
   connection.release();
 }
