@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 import golang
+import nodejs
 from gateway_site import Command, GatewaySite
 
 pytestmark = pytest.mark.slow
@@ -16,6 +17,7 @@ LEASE_S = 10  # After this time, the cluster frees the rows of a silent gateway 
 # Each function builds a load program in a directory, and returns its command.
 LOADS: dict[str, Callable[[Path], Command]] = {
     "go": lambda directory: [golang.build(directory / "load", HERE / "load.go")],
+    "node": lambda directory: nodejs.command(directory, nodejs.TESTS / "callers.ts"),
 }
 
 

@@ -6,13 +6,17 @@ import pytest
 
 import examples
 import nodejs
+from cases import slow_except
 from cluster import balances, poll
 from ecosystem import call
 
 pytestmark = pytest.mark.damages
 
+CASES = sorted(path.name for path in nodejs.TESTS.glob("*.cases.ts"))
+IN_THE_GATE = "answers.cases.ts", "escapes.cases.ts", "run.cases.ts", "savepoints.cases.ts", "services.cases.ts"
 
-@pytest.mark.parametrize("cases", sorted(path.name for path in nodejs.TESTS.glob("*.cases.ts")))
+
+@pytest.mark.parametrize("cases", slow_except(CASES, *IN_THE_GATE))
 def test_the_cases(cluster, project, cases, seed, rounds):
     """The process must also end by itself, which shows that the package leaves no timer and no socket behind."""
     done = subprocess.run(["node", "--test-reporter=spec", cases], cwd=project, timeout=240, check=False,
