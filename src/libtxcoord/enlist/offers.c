@@ -61,10 +61,13 @@ static int s_tell (txc_tx_t *tx, op_t op, const script_t *script)
 }
 
 /* Returns the script as it will be at its first step of a prepare, or NULL.  Serializable branches vote in an
- * order, which only the core knows. */
+ * order, which only the core knows.  After a branch that has only read, the other one can commit in one
+ * phase, so none must be prepared in advance. */
 static script_t *s_foresee_prepare (const script_t *script)
 {
-    script_t *copy = script->keeps_order ? NULL : malloc (sizeof *copy);
+    bool may_spare_prepare = script->connection.dialect == TXC_DIALECT_POSTGRESQL &&
+                             !script->connection.read_only && script_probably_reads (script);
+    script_t *copy = script->keeps_order || may_spare_prepare ? NULL : malloc (sizeof *copy);
     if (!copy)
         return NULL;
 

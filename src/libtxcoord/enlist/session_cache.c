@@ -137,8 +137,11 @@ void session_cache_save_kind (session_cache_t *self, const char *rm, uint64_t ki
     s_entry_t *one = s_use (self, &key);
     if (one && one->session.checked_lock == 0)
         one->session = *facts;
-    else if (one && one->session.checked_ms < facts->checked_ms) /* The kind keeps what it has learnt. */
+    else if (one && one->session.checked_ms < facts->checked_ms) {
+        /* The kind keeps what it has learnt.  But its habit is reset as that of a session is. */
         one->session.checked_ms = facts->checked_ms;
+        one->session.habit = facts->habit;
+    }
     pthread_mutex_unlock (&self->mutex);
 }
 
