@@ -8,6 +8,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 )
 
@@ -23,13 +24,28 @@ type loan struct {
 	branch   *branch
 	guard    *Guard
 	share    *Share
-	pool     *sql.DB
 	conn     *Conn
 	adapters map[string]io.Closer // by kind
 	isEnding atomic.Bool
 	ended    chan struct{}
 	returned chan error // the result of Raw
 }
+
+// loans makes the Tx of each loan. One pool serves all of them, because each pool costs a goroutine.
+var loans = sync.OnceValue(func() *sql.DB {
+	pool := sql.OpenDB(lender{})
+	pool.SetMaxIdleConns(0)
+	return pool
+})
+
+// A lender is a driver.Connector whose connection is the loan in the context.
+type lender struct{}
+
+func (lender) Connect(ctx context.Context) (driver.Conn, error) {
+	return ctx.Value(lender{}).(*loan), nil
+}
+
+func (lender) Driver() driver.Driver { return nil } // A sql.Tx does not show its driver.
 
 // lend starts a loan. Until its end, only the program uses the branch's connection.
 func lend(b *branch) (*loan, error) {
@@ -51,8 +67,8 @@ func lend(b *branch) (*loan, error) {
 	if b.dialect == "postgresql" {
 		l.guard.isIdle = idleTest(l.Conn)
 	}
-	l.pool = sql.OpenDB(l)
-	l.conn, _ = l.pool.Begin() // This cannot fail, because neither Connect nor Begin below does.
+	// This cannot fail, because neither Connect nor Begin below does.
+	l.conn, _ = loans().BeginTx(context.WithValue(context.Background(), lender{}, l), nil)
 	return l, nil
 }
 
@@ -64,7 +80,6 @@ func (l *loan) end() (err error) {
 	}
 	l.isEnding.Store(true)
 	l.conn.Rollback()
-	l.pool.Close()
 	for _, adapter := range l.adapters {
 		if failure := adapter.Close(); failure != nil {
 			err = fmt.Errorf("%s: %w", l.branch.rm, failure)
@@ -76,12 +91,10 @@ func (l *loan) end() (err error) {
 	return err
 }
 
-func (l *loan) Connect(context.Context) (driver.Conn, error) { return l, nil }
-func (l *loan) Driver() driver.Driver                        { return l.branch.db.Driver() }
-func (l *loan) Close() error                                 { return nil }
-func (l *loan) Begin() (driver.Tx, error)                    { return l, nil }
-func (l *loan) Commit() error                                { return l.refuse("Commit") }
-func (l *loan) Rollback() error                              { return l.refuse("Rollback") }
+func (l *loan) Close() error              { return nil }
+func (l *loan) Begin() (driver.Tx, error) { return l, nil }
+func (l *loan) Commit() error             { return l.refuse("Commit") }
+func (l *loan) Rollback() error           { return l.refuse("Rollback") }
 
 func (l *loan) refuse(call string) error {
 	if l.isEnding.Load() {
