@@ -8,6 +8,7 @@ package txcoord
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -83,15 +84,19 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		}
 		tx.trace.set("txcoord.attempt", attempt)
 		retry, err := tx.run(ctx, work)
+		if tx.lacksReceipt.Load() && err != nil && !errors.Is(err, ErrMixed) {
+			return fmt.Errorf("%w: %s: a called service has reported success without a receipt, and may have "+
+				"committed by itself; the rest is rolled back", ErrMixed, tx.id)
+		}
 		if rejection := tx.rejection.Load(); retry && rejection != nil {
 			if refusal(err).Retry != "" { // txgate has taken the rejected step for a lost connection.
 				return *rejection
 			}
 			return err
 		}
-		if tx.lacksReceipt.Load() && (retry || tx.hasLostGateway) { // Only the transaction's own gateway knew that.
-			return fmt.Errorf("%w: %s: a called service has reported success without a receipt, and may have "+
-				"committed by itself; the rest is rolled back", ErrMixed, tx.id)
+		if retry && tx.lacksResponse.Load() && tx.ending.Reusable == nil { // The advice is not that of its own gateway.
+			return fmt.Errorf("%w: %w", &Error{Status: http.StatusConflict, Code: "TXC_ECALL", Retry: "no",
+				State: "rolled_back", Detail: "a call has brought no receipt, so the work is not repeated"}, err)
 		}
 		if !retry || attempt == maxAttempts {
 			return err

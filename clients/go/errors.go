@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 )
 
@@ -58,6 +59,12 @@ type Error struct {
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("txcoord: %s (%s)", e.Detail, e.Code) }
+
+// isFromOlderGateway returns true if txgate does not know a member of the request. Only the text of its JSON library
+// shows that.
+func (e *Error) isFromOlderGateway() bool {
+	return e.Status == http.StatusBadRequest && strings.Contains(e.Detail, "object item(s) left unpacked")
+}
 
 // refusal returns the Error in err, or else an empty one.
 func refusal(err error) *Error {

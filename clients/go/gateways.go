@@ -25,7 +25,7 @@ var errGatewayLost = errors.New("the gateway does not answer")
 
 // A fleet has what the process knows of the gateways of one Client.URL, for one key.
 type fleet struct {
-	listed  []*gateway
+	listed  []*gateway              // in a random order, which spreads the processes
 	current atomic.Pointer[gateway] // takes new transactions
 	byURL   sync.Map                // also has the gateways that a load balancer has led to
 	wishes  wishList
@@ -86,7 +86,8 @@ func (c *Client) connect() error {
 			f.listed = append(f.listed, g)
 		}
 	}
-	f.current.Store(f.listed[rand.N(len(f.listed))])
+	rand.Shuffle(len(f.listed), func(i, j int) { f.listed[i], f.listed[j] = f.listed[j], f.listed[i] })
+	f.current.Store(f.listed[0])
 	known, _ := fleets.LoadOrStore(name, f)
 	c.fleet = known.(*fleet)
 	return nil
@@ -117,45 +118,42 @@ func (c Client) check(g *gateway, isRefusing bool) <-chan struct{} {
 }
 
 func (c Client) runCheck(g *gateway) {
-	var successor *gateway
-	hasFailed := false
-	others := slices.DeleteFunc(slices.Clone(c.fleet.listed), func(other *gateway) bool { return other == g })
-	if len(others) > 0 {
-		hasFailed = !c.probe(g)
-		g.mu.Lock()
-		mustLeave := hasFailed || g.refusing
-		g.mu.Unlock()
-		if mustLeave {
-			successor = c.firstToAnswer(others)
-		}
-	}
+	others := c.fleet.after(g)
+	hasFailed := len(others) > 0 && !c.probe(g)
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if successor != nil {
-		c.fleet.current.CompareAndSwap(g, successor)
-	}
-	if successor != nil && hasFailed && g.lose != nil {
-		g.lose()
+	if hasFailed || g.refusing {
+		g.mu.Unlock()
+		successor := c.firstThatAnswers(others)
+		g.mu.Lock()
+		if successor != nil {
+			c.fleet.current.CompareAndSwap(g, successor)
+		}
+		if successor != nil && hasFailed && g.lose != nil {
+			g.lose()
+		}
 	}
 	close(g.checked)
 	g.checked, g.refusing = nil, false
 }
 
-// firstToAnswer returns nil if all these gateways fail their probes.
-func (c Client) firstToAnswer(gateways []*gateway) *gateway {
-	answers := make(chan *gateway, len(gateways))
-	for _, g := range gateways {
-		go func() {
-			if c.probe(g) {
-				answers <- g
-			} else {
-				answers <- nil
-			}
-		}()
+// after returns the other listed gateways, in the order of a ring. So two gateways that refuse work cannot hand a
+// process back and forth while a third one is well.
+func (f *fleet) after(g *gateway) []*gateway {
+	at := slices.Index(f.listed, g)
+	return slices.Concat(f.listed[at+1:], f.listed[:max(at, 0)])
+}
+
+// firstThatAnswers probes all these gateways at the same time. It returns nil if all of them fail.
+func (c Client) firstThatAnswers(gateways []*gateway) *gateway {
+	answers := make([]chan bool, len(gateways))
+	for i, g := range gateways {
+		answers[i] = make(chan bool, 1)
+		go func() { answers[i] <- c.probe(g) }()
 	}
-	for range gateways {
-		if g := <-answers; g != nil {
+	for i, g := range gateways {
+		if <-answers[i] {
 			return g
 		}
 	}

@@ -17,6 +17,9 @@ import (
 	"time"
 )
 
+// net/http goes on with a handshake after its request has ended. At a frozen gateway, only this limit ends it.
+const handshakeTimeout = 10 * time.Second
+
 // A linkError says why the key must not be sent to a URL. No part of the request has left the program, and a
 // repetition would fail in the same way.
 type linkError struct{ error }
@@ -54,6 +57,7 @@ func apart(client *http.Client) *http.Client {
 	if transport, ok := cmp.Or(own.Transport, http.DefaultTransport).(*http.Transport); ok {
 		transport = transport.Clone()
 		transport.DisableKeepAlives, transport.ResponseHeaderTimeout = true, 0
+		transport.TLSHandshakeTimeout = handshakeTimeout
 		own.Transport = transport
 	}
 	return &own
@@ -76,7 +80,8 @@ func sharedClient(authorities string) (*http.Client, error) {
 	}
 
 	// http.DefaultClient keeps only two idle connections, so concurrent transactions would reconnect all the time.
-	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 20 * time.Second}
+	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 20 * time.Second,
+		TLSHandshakeTimeout: handshakeTimeout}
 	if authorities != "" {
 		text, err := os.ReadFile(authorities)
 		if err != nil {

@@ -49,32 +49,42 @@ func isLinkRefused(err error) bool {
 	return ok
 }
 
+// isUnfit returns true if a gateway cannot serve this client at all: its certificate, its keyring, its host names or
+// its release do not fit. That may be the fault of one machine, and says nothing of a transaction's outcome.
+func isUnfit(err error) bool {
+	switch refusal(err).Status {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusMisdirectedRequest:
+		return true
+	}
+	return isLinkRefused(err) || refusal(err).isFromOlderGateway()
+}
+
 // askAny repeats a request that every gateway can serve, until one accepts or refuses it, or ctx ends.
 func (c Client) askAny(ctx context.Context, method, path string, body any) (answer, error) {
 	return c.repeat(ctx, nil, func(at contact, got *answer) error { return c.send(ctx, at, method, path, body, got) })
 }
 
 // repeat calls send until its result is final, or ctx ends. It uses the preferred contact, which can be nil, until that
-// is lost, and otherwise the gateway that takes new transactions.
+// is lost, and otherwise the gateway that takes new transactions. It gives up if each gateway that answers is unfit.
 func (c Client) repeat(ctx context.Context, preferred *contact, send func(contact, *answer) error) (answer, error) {
-	for n := 1; ; n++ {
+	for n, unfit := 1, 0; ; n++ {
 		at := c.fleet.current.Load().contact()
 		if preferred != nil && !preferred.isLost() {
 			at = *preferred
 		}
 		var got answer
 		err := send(at, &got)
-		if isFinal(err) {
-			return got, err
-		}
-
-		if ctx.Err() == nil && !at.isLost() {
-			checked := c.check(at.gateway, true)
-			if isLinkRefused(err) { // The fault may be that of one machine, such as a certificate that has expired.
-				if <-checked; c.fleet.current.Load() == at.gateway || n > len(c.fleet.listed) {
-					return got, err
-				}
+		switch {
+		case isUnfit(err):
+			if unfit++; unfit == len(c.fleet.listed) {
+				return got, err
 			}
+			<-c.check(at.gateway, true)
+			preferred = nil
+		case isFinal(err):
+			return got, err
+		case ctx.Err() == nil && !at.isLost():
+			c.check(at.gateway, true)
 		}
 		if !pause(ctx, n) {
 			return got, interrupted(ctx, err)
@@ -111,17 +121,18 @@ func (tx *Tx) ask(ctx context.Context, method, path string, body any) (answer, e
 // the agents need not wait for their sessions.
 func (tx *Tx) askForOutcome(ctx context.Context, method, path string, body any) (answer, error) {
 	c := tx.client
+	hasOthers := len(c.fleet.listed) > 1
 	for n := 1; !tx.home.isLost(); n++ {
 		var got answer
 		err := c.send(ctx, tx.home, method, tx.path()+path, body, &got)
-		if isFinal(err) {
+		cannotTell := hasOthers && (refusal(err).State == "unknown" && !isFinal(err) || isUnfit(err))
+		if isFinal(err) && !cannotTell {
 			return got, err
 		}
 		if ctx.Err() != nil {
 			return got, interrupted(ctx, err)
 		}
-		isCutOff := refusal(err).State == "unknown" && len(c.fleet.listed) > 1 // It may reach no coordinator.
-		if checked := c.check(tx.home.gateway, isCutOff); isCutOff {
+		if checked := c.check(tx.home.gateway, cannotTell); cannotTell {
 			<-checked
 			break
 		}
@@ -129,8 +140,14 @@ func (tx *Tx) askForOutcome(ctx context.Context, method, path string, body any) 
 			return got, interrupted(ctx, err)
 		}
 	}
+
 	tx.release(answer{})
-	return c.askAny(ctx, method, tx.path()+path, body)
+	for n := 1; ; n++ { // If the others are unfit, the first gateway may still come back.
+		got, err := c.askAny(ctx, method, tx.path()+path, body)
+		if !isUnfit(err) || !pause(ctx, n) {
+			return got, err
+		}
+	}
 }
 
 // send sends a request once. It returns errGatewayLost as soon as the contact is lost.
@@ -201,6 +218,10 @@ func exchange(client *http.Client, request *http.Request, got *answer) error {
 	}
 	if problem := new(Error); json.Unmarshal(text, problem) == nil && problem.Retry != "" {
 		json.Unmarshal(text, got) // A refusal also lists the reusable connections.
+		if problem.isFromOlderGateway() {
+			problem.Detail = fmt.Sprintf("the txgate at %s is older than this package, so upgrade txgate: %s",
+				request.URL.Host, problem.Detail)
+		}
 		return problem
 	}
 	return foreignAnswer{request.URL.String(), response.StatusCode}

@@ -66,7 +66,7 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	request.Header.Del(CallHeader)
 	request.Header.Set(TicketHeader, ticket)
 	response, err := readWhole(base.RoundTrip(request))
-	if verdict := tx.endCall(name, response); verdict != nil && err == nil {
+	if verdict := tx.endCall(name, request.Method, response); verdict != nil && err == nil {
 		response.Body.Close()
 		return nil, verdict
 	}
@@ -171,7 +171,7 @@ func (tx *Tx) beginCall(request *http.Request) (name, ticket string, err error) 
 }
 
 // endCall returns the error that the program must get in place of the response, which is nil if none has arrived.
-func (tx *Tx) endCall(name string, response *http.Response) error {
+func (tx *Tx) endCall(name, method string, response *http.Response) error {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	facts := map[string]any{"status": 0}
@@ -181,15 +181,26 @@ func (tx *Tx) endCall(name string, response *http.Response) error {
 			facts["receipt"], tx.mayCommit = receipt, true
 		}
 	}
-	_, err := tx.put("/responses/"+name, facts)
-	if err != nil && response != nil && response.StatusCode < http.StatusMultipleChoices &&
-		response.Header.Get(ReceiptHeader) == "" {
-		tx.lacksReceipt.Store(true)
+	if _, hasReceipt := facts["receipt"]; !hasReceipt && !tx.ended {
+		tx.noteMissingReceipt(method, facts["status"].(int))
 	}
+	_, err := tx.put("/responses/"+name, facts)
 	if err != nil && refusal(err).State != "active" {
 		tx.fail(err)
 	}
 	return err
+}
+
+// noteMissingReceipt keeps what another gateway cannot know: the service may have ignored its ticket, and committed by
+// itself. A look-up, a redirect and a refusal are taken to have changed nothing. The status is 0 without a response.
+func (tx *Tx) noteMissingReceipt(method string, status int) {
+	switch {
+	case method == "" || method == http.MethodGet || method == http.MethodHead:
+	case status == 0 || status >= http.StatusInternalServerError && status != http.StatusServiceUnavailable:
+		tx.lacksResponse.Store(true)
+	case status < http.StatusMultipleChoices:
+		tx.lacksReceipt.Store(true)
+	}
 }
 
 // put sends a request about calls to txgate, and needs tx.mu. It ignores the context of a call, whose end is a usual

@@ -30,7 +30,9 @@ type Tx struct {
 	lastError atomic.Pointer[error]     // of a statement of a Share
 	lastCall  atomic.Pointer[time.Time] // when the latest call of a service has begun
 
-	lacksReceipt atomic.Bool // A service has reported success without a receipt, and so may have committed.
+	// Only the transaction's own gateway knows these two as well.
+	lacksReceipt  atomic.Bool // A service has reported success without a receipt, and so may have committed.
+	lacksResponse atomic.Bool // A service may have got a call, and has told nothing of its result.
 
 	mu             sync.Mutex         // guards the rest until the work has ended
 	branches       map[string]*branch // by resource manager

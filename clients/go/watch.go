@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	watchPeriod = 25 * time.Second // txgate answers the waiting request after this time.
-	watchBreak  = 10 * time.Minute // So long, the client does without a request that something on the way cuts short.
+	watchPeriod = 25 * time.Second       // txgate answers the waiting request after this time.
+	refusalTime = 200 * time.Millisecond // A request that fails sooner has not waited at txgate.
+	watchBreak  = 10 * time.Minute       // So long, the client does without a request that is cut short.
 )
 
 // process is the name of this process at the gateways.
@@ -60,7 +61,7 @@ func (w *watch) run(c Client, g *gateway) {
 	for failures := 0; w.goesOn(); {
 		start := time.Now()
 		err := c.wait(g)
-		if isCutShort(err, time.Since(start)) { // Each repetition would roll transactions back again.
+		if c.isCutShort(g, err, time.Since(start)) { // Each repetition would roll transactions back again.
 			w.mu.Lock()
 			w.notBefore = time.Now().Add(watchBreak)
 			w.mu.Unlock()
@@ -88,14 +89,11 @@ func (c Client) wait(g *gateway) error {
 	return exchange(apart(client), request, new(answer))
 }
 
-// isCutShort returns true if a proxy or the program's own transport has not let the request wait for long enough.
-func isCutShort(err error, waited time.Duration) bool {
-	if foreign, ok := errors.AsType[foreignAnswer](err); ok {
-		return foreign.status == http.StatusGatewayTimeout
-	}
+// isCutShort returns true if a proxy or the program's own transport has ended the wait. That looks like the end of the
+// gateway, except that the gateway still answers.
+func (c Client) isCutShort(g *gateway, err error, waited time.Duration) bool {
 	if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
 		return false
 	}
-	failure, ok := errors.AsType[net.Error](err)
-	return ok && failure.Timeout() && waited < watchPeriod
+	return err != nil && refusal(err).Status == 0 && waited > refusalTime && waited < watchPeriod && c.probe(g)
 }

@@ -16,6 +16,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,7 @@ import (
 type gateway struct {
 	bank    *bank
 	address string
+	options []string
 	process *exec.Cmd
 }
 
@@ -49,7 +51,7 @@ func (g *gateway) url() string { return "http://" + g.address }
 func (g *gateway) start() *gateway {
 	var command []string
 	g.bank.must(json.Unmarshal([]byte(os.Getenv("TXGATE_COMMAND")), &command))
-	g.process = exec.Command(command[0], append(command[1:], "--listen", g.address)...)
+	g.process = exec.Command(command[0], slices.Concat(command[1:], []string{"--listen", g.address}, g.options)...)
 	g.bank.must(g.process.Start())
 	g.bank.await("txgate listens", func() bool {
 		conn, err := net.Dial("tcp", g.address)
@@ -65,8 +67,13 @@ func (g *gateway) kill() {
 	}
 }
 
-func (g *gateway) freeze() { g.process.Process.Signal(syscall.SIGSTOP) }
-func (g *gateway) thaw()   { g.process.Process.Signal(syscall.SIGCONT) }
+// freeze waits until all threads have stopped. The signal reaches only one of them at first.
+func (g *gateway) freeze() {
+	g.process.Process.Signal(syscall.SIGSTOP)
+	syscall.Wait4(g.process.Process.Pid, nil, syscall.WUNTRACED, nil)
+}
+
+func (g *gateway) thaw() { g.process.Process.Signal(syscall.SIGCONT) }
 
 // A twoGateways is a program that uses the first of two gateways, and gets plans there.
 type twoGateways struct {
@@ -261,14 +268,8 @@ func TestGatewaysTellARollbackAsOne(t *testing.T) {
 
 func TestGatewaysDoNotHideAServiceThatHasCommittedByItself(t *testing.T) {
 	eachLoss(t, func(p *twoGateways, lose func()) {
-		service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { lose() }))
-		defer service.Close()
-		caller := http.Client{Transport: &txcoord.Transport{Services: []string{service.URL}}}
-		p.expectError(p.book(background, func(tx *txcoord.Tx, _, _ *txcoord.Conn) error {
-			request, _ := http.NewRequestWithContext(tx.Context(background), http.MethodPost, service.URL, nil)
-			_, err := caller.Do(request)
-			return err
-		}), txcoord.ErrMixed)
+		err := p.callOnce(http.MethodPost, func(http.ResponseWriter, *http.Request) { lose() })
+		p.expectError(err, txcoord.ErrMixed)
 	})
 }
 

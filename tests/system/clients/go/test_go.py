@@ -39,6 +39,11 @@ def go_tests(tmp_path_factory):
     return str(golang.build(tmp_path_factory.mktemp("go") / "tests.test", *HERE.glob("*.go")))
 
 
+def other_keyring(cluster: Cluster) -> str:
+    return cluster.write("other.keyring", cluster.tool("txctl", "key", "new", "client", "other",
+                                                       cluster.path("other.key"), "--rm", "bank_pg")[1])
+
+
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(agents=("both",), settings={"lease": "8s"}) as cluster:
@@ -56,6 +61,7 @@ def cluster():
         cluster.gate = Gateway(cluster).start()
         cluster.variables |= cluster.gate.environment() | {
             "OTHER_TXGATE": Gateway(cluster, name="other_txgate", keys=cluster.gate).start().url,
+            "OTHER_KEYRING": other_keyring(cluster),
             "TXGATE_COMMAND": json.dumps([cluster.program("src/txgate/.libs/txgate"), "--coordinator", cluster.endpoint,
                                           "--keyring", cluster.gate.keyring]),
             "PG_DSN": cluster.postgres.conninfo("app"), "PG_ADMIN_DSN": cluster.postgres.conninfo(),
@@ -107,7 +113,8 @@ def run_cases(go_tests, cluster, chooses):
 
 
 def test_the_rules(go_tests, cluster):
-    run_cases(go_tests, cluster, lambda name: not name.startswith(("TestOrders", "TestGateways", "TestPlans")))
+    others = "TestOrders", "TestGateways", "TestPlans", "TestSlow"
+    run_cases(go_tests, cluster, lambda name: not name.startswith(others))
 
 
 def test_plans(go_tests, cluster):
@@ -116,6 +123,11 @@ def test_plans(go_tests, cluster):
 
 def test_several_gateways(go_tests, cluster):
     run_cases(go_tests, cluster, lambda name: name.startswith("TestGateways"))
+
+
+@pytest.mark.slow
+def test_slow_losses_of_gateways(go_tests: str, cluster: Cluster) -> None:
+    run_cases(go_tests, cluster, lambda name: name.startswith("TestSlow"))
 
 
 @pytest.mark.slow
