@@ -276,7 +276,10 @@ sql_status_t sql_mysql_run (sql_shell_t *shell, sql_database_t *database, const 
                         : sql_database_run (shell, database, sql, result);
     if (status == SQL_OK)
         status = s_walk (shell, database, first, true);
-    if (status == SQL_OK && sql_is (first, "call"))
+
+    /* The result of these does not tell whether they have generated an id. */
+    bool has_rows = *result && txc_result_columns (*result) > 0;
+    if (status == SQL_OK && (sql_is (first, "call") || (has_rows && sql_is (first, "insert replace"))))
         status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
 
     /* A setting outlasts a rollback, and a failed transaction could not be asked for it. */

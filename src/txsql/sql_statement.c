@@ -40,7 +40,7 @@ static bool s_needs_dialect (const char *sql)
     if (sql_statement_is_setting (sql) || sql_is (token, "copy") || sql_is_call (token))
         return true;
     for (; token.type != TOKEN_END; token = sql_next (token))
-        if (token.type == '@' || sql_is (token, "last_insert_id row_count found_rows"))
+        if (token.type == '@' || sql_is (token, "last_insert_id row_count found_rows returning"))
             return true;
     return false;
 }

@@ -97,6 +97,16 @@ def test_dumps_load_unchanged(site, pg_options, my_options):
     assert "my.sql: skipped 2 LOCK TABLES, 2 UNLOCK TABLES, 2 DISABLE KEYS, 2 ENABLE KEYS" in errors
 
 
+@pytest.mark.parametrize("end", [b"\r\n", b"\r"])
+def test_dumps_as_an_editor_saves_them(site, end):
+    def saved(*dumps):
+        return ["\ufeff".encode() + dump.rstrip().replace(b"\n", end) for dump in dumps]
+
+    before = dump_and_empty(site, change=saved)
+    site.run("", *BOTH)
+    assert contents(site) == before
+
+
 @pytest.mark.parametrize("bad, pg_options, row", [
     ("pg.sql", [], b"2\tb"), ("pg.sql", ["--inserts"], b"(2, 'b')"), ("my.sql", [], b"(2,'b')")])
 def test_a_bad_last_row_leaves_both_databases_empty(site, bad, pg_options, row):

@@ -84,6 +84,7 @@ def test_as_in_psql(site, text):
     "SET @b = X'00ff27', @d = 1e0 / 3, @l = _latin1 X'e4', @u = NULL, @e = '', @big = ~0"
     " | SELECT HEX(@b), CHARSET(@b), @d * 3, HEX(@l), COLLATION(@l), @u IS NULL, LENGTH(@e), @big",
     r"\begin | SET @a = 1, time_zone = '+01:00' | SELECT @b := 2 | \rollback | SELECT @a, @b, @@time_zone",
+    "INSERT INTO t (v) VALUES ('') RETURNING id | SELECT LAST_INSERT_ID()",
     "CALL seven (@n) | SELECT @n, @inner, @@time_zone",
     "INSERT INTO t (v) VALUES ('') | INSERT INTO t VALUES (9, LAST_INSERT_ID())"
     " | SELECT LAST_INSERT_ID(), MAX(v) FROM t WHERE id > 2",
