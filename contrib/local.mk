@@ -1,7 +1,7 @@
 # contrib: what is beside the product.
 EXTRA_DIST += contrib/bundle contrib/check contrib/check.py contrib/demo contrib/demo.py contrib/packages contrib/release contrib/sbom
 EXTRA_DIST += contrib/abi contrib/propagation contrib/common.sh contrib/coverage contrib/dev contrib/dev.py contrib/screenshots
-EXTRA_DIST += contrib/container contrib/debian contrib/helm
+EXTRA_DIST += contrib/container contrib/debian contrib/helm contrib/requirements.txt
 # Completion in shells.  bash looks for a file with the name of the program.
 EXTRA_DIST += contrib/completion/txcoord.bash contrib/completion/txcoord.zsh
 bashcompletiondir = $(datadir)/bash-completion/completions
