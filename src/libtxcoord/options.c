@@ -70,7 +70,7 @@ client_event_t options_begin_event (const txc_tx_options_t *options)
                             .read_only = options->read_only != 0,
                             .has_independent_calls = options->independent_calls != 0,
                             .isolation = (uint8_t) options->isolation,
-                            .mode = (uint8_t) (MODE_2PC + options->mode),
+                            .mode = (uint8_t) (MODE_2PC + (int) options->mode),
                             .flags =
                                 (options->recorded ? FLAG_RECORDED : 0u) | (options->batch ? FLAG_BATCH : 0u),
                             .grace_ms = options->grace_ms,

@@ -89,7 +89,7 @@ static bool s_plan (sim_t *sim, const sim_client_t *client, sim_caller_t *self)
     int32_t amount = (int32_t) sim_between (sim, 1, 50);
     self->statements[0] = (sim_statement_t){.writes = true, .amount = -amount};
     self->statements[1] = (sim_statement_t){.writes = true, .amount = amount};
-    self->statements[2] = (sim_statement_t){.verb = s_draw_verb (sim)};
+    self->statements[2] = (sim_statement_t){.verb = (uint8_t) s_draw_verb (sim)};
 
     const char *rms[] = {first, sim_percent (sim, 90) ? last : first, first};
     if (form.is_parallel && self->statements[2].verb == SIM_FAILS)

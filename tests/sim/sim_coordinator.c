@@ -324,7 +324,8 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     };
     if (sim_forgets)
         self->config.keep_ms = 6 * (uint32_t) sim_between (sim, 300, 1000);
-    self->config.timeout_ms = 100 << sim->seed % 8; /* Every library sets its own, so this must not matter. */
+    self->config.timeout_ms =
+        100u << sim->seed % 8; /* Every library sets its own, so this must not matter. */
     /* A log that may be restored takes no checkpoint, so the replica must not ask for one. */
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP])
         self->config.keep_bytes = 0;

@@ -85,8 +85,8 @@ static bool s_report_offer (sim_t *sim, sim_client_t *self, uint32_t index, cons
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     slot->own[rm->proc.index].is_offered = false;
-    sim_client_do (sim, self, &(client_event_t){.op = op, .tx = slot->tx, .rm = rm->proc.name}, index, 0,
-                   NULL);
+    sim_client_do (sim, self, &(client_event_t){.op = (uint8_t) op, .tx = slot->tx, .rm = rm->proc.name},
+                   index, 0, NULL);
     return self->proc.up;
 }
 

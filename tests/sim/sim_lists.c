@@ -118,7 +118,7 @@ void sim_lists_exec (sim_t *sim, sim_client_t *client, uint32_t index)
 
 static sim_statement_t s_statement (sim_t *sim, sim_verb_t verb)
 {
-    return (sim_statement_t){.id = ++sim->statements, .verb = verb, .n_rows = verb == SIM_PLAIN};
+    return (sim_statement_t){.id = ++sim->statements, .verb = (uint8_t) verb, .n_rows = verb == SIM_PLAIN};
 }
 
 /* Returns a database of the rest of the plan besides the script's, if there is one. */

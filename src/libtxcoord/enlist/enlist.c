@@ -143,7 +143,7 @@ client_event_t enlist_event (const script_t *script, op_t op)
 
     /* In MariaDB and MySQL, only a branch without a marker calls a procedure to keep the order. */
     bool calls_routine = is_postgresql || script->is_read_only_root;
-    return (client_event_t){.op = op,
+    return (client_event_t){.op = (uint8_t) op,
                             .rm = script->rm,
                             .lock = script->lock,
                             .needs_validation = is_postgresql && script->keeps_order,
