@@ -366,8 +366,9 @@ void txc_result_destroy (txc_result_t **self_p);
 int txc_result_rows (const txc_result_t *self);         /* the number of rows */
 int txc_result_columns (const txc_result_t *self);      /* the number of columns */
 int64_t txc_result_affected (const txc_result_t *self); /* the number of changed rows; -1: unknown */
-/* Returns the first value that the statement has generated for an AUTO_INCREMENT column of MariaDB or MySQL.
- * 0: it has generated none, or the resource manager is another one.  In PostgreSQL, use RETURNING. */
+/* Returns the first value that the statement has generated for an AUTO_INCREMENT column of MariaDB or MySQL,
+ * or else the last one that it has stored there, as mysql_insert_id does.  0: there is no such value, or the
+ * resource manager is another one.  In PostgreSQL, use RETURNING. */
 uint64_t txc_result_insert_id (const txc_result_t *self);
 const char *txc_result_name (const txc_result_t *self,
                              int column); /* the name of a column; "" if there is none */
