@@ -29,7 +29,7 @@ enum { S_CONNINFO_MAX = 840 };
 /* Parameters of libpq, and settings of the server. */
 static const struct {
     const char *name;
-    const char *harmless; /* values in lower case, without - and _ */
+    const char *harmless; /* values in lower case, without separators */
     const char *reason;
 } s_refused[] = {
     {"client_encoding", "utf8 unicode", "the agent always uses UTF8"},
@@ -39,13 +39,17 @@ static const struct {
     {"session_authorization", "", "the agent has roles of its own"},
     {"standard_conforming_strings", "1 on yes true", "the agent reads only standard strings"},
     {"default_transaction_read_only", "0 off no false", "the agent must write"},
+    {"synchronous_commit", "1 on yes true remoteapply", "each of its commits must be durable"},
+    {"lock_timeout", "0", "it has its own key lock_timeout"},
+    {"datestyle", "iso isomdy isodmy isoymd mdy dmy ymd", "it always prints dates in the style ISO"},
+    {"extra_float_digits", "1 2 3", "it always prints all digits"},
 };
 
 static void s_judge (administrator_t *self, const char *name, const char *value, const char *place)
 {
     char word[16] = "";
     for (size_t size = 0; *value && size < sizeof word - 1; value++)
-        if (!strchr ("-_", *value))
+        if (!strchr ("-_, ", *value) || (size == 0 && *value == '-'))
             word[size++] = (char) tolower ((unsigned char) *value);
 
     for (size_t i = 0; i < sizeof s_refused / sizeof *s_refused; i++) {
