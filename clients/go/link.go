@@ -3,11 +3,13 @@
 package txcoord
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -73,6 +75,27 @@ func isLoopback(host string) bool {
 	return strings.EqualFold(host, "localhost") || (err == nil && address.IsLoopback())
 }
 
+// readPEM returns the text of a file without a byte order mark, and with LF for each CR.
+func readPEM(path string) ([]byte, error) {
+	const sizeMax = 4 << 20
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	text, err := io.ReadAll(io.LimitReader(file, sizeMax+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(text) > sizeMax:
+		return nil, fmt.Errorf("%q is larger than 4 MiB", path)
+	case bytes.IndexByte(text, 0) >= 0:
+		return nil, fmt.Errorf("%q has a zero byte (NUL), as a text in UTF-16 has: save it as UTF-8", path)
+	}
+	return bytes.ReplaceAll(bytes.TrimPrefix(text, []byte("\uFEFF")), []byte("\r"), []byte("\n")), nil
+}
+
 // sharedClient returns a client that trusts only the authorities in this file. "" means those of the system.
 func sharedClient(authorities string) (*http.Client, error) {
 	if client, ok := sharedHTTP.Load(authorities); ok {
@@ -83,7 +106,7 @@ func sharedClient(authorities string) (*http.Client, error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 20 * time.Second,
 		TLSHandshakeTimeout: handshakeTimeout}
 	if authorities != "" {
-		text, err := os.ReadFile(authorities)
+		text, err := readPEM(authorities)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP requests to one address of txgate.
-import { readFileSync } from "node:fs";
+import { closeSync, openSync, readSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { isIPv4 } from "node:net";
@@ -43,13 +43,31 @@ function isLoopback(host: string): boolean {
   return host === "localhost" || host === "[::1]" || (isIPv4(host) && host.startsWith("127."));
 }
 
+/** Returns the text of a file without a byte order mark, and with LF at the end of each line. */
+function readPem(file: string): string {
+  const sizeMax = 4 << 20;
+  const bytes = Buffer.allocUnsafe(sizeMax + 1);
+  const descriptor = openSync(file, "r");
+  let size = 0;
+  try {
+    for (let got; (got = readSync(descriptor, bytes, size, bytes.length - size, null)) > 0; ) size += got;
+  } finally {
+    closeSync(descriptor);
+  }
+
+  if (size > sizeMax) throw new RangeError("the file is larger than 4 MiB");
+  const text = new TextDecoder().decode(bytes.subarray(0, size));
+  if (text.includes("\0")) throw new TypeError("the file has a zero byte (NUL), as UTF-16 has: save it as UTF-8");
+  return text.replaceAll(/\r\n?/g, "\n");
+}
+
 function trustedAuthorities(): https.AgentOptions {
   const file = process.env.TXCOORD_CA;
   if (!file) return {};
 
   let ca;
   try {
-    ca = readFileSync(file, "utf8");
+    ca = readPem(file);
   } catch (cause) {
     throw new TypeError(`txcoord: TXCOORD_CA: ${textOf(cause)}`, { cause });
   }

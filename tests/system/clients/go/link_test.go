@@ -80,7 +80,12 @@ func TestTheClientTrustsTheAuthorityThatTheEnvironmentNames(t *testing.T) {
 	expectBegin(t, client, "no such file")
 	os.WriteFile(file, []byte("text"), 0o600)
 	expectBegin(t, client, "has no certificate")
-	os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600)
+	os.WriteFile(file, []byte("t\x00e\x00"), 0o600)
+	expectBegin(t, client, "UTF-16")
+	os.Truncate(file, 5<<20)
+	expectBegin(t, client, "larger than 4 MiB")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	os.WriteFile(file, []byte("\uFEFF"+strings.ReplaceAll(string(text), "\n", "\r")), 0o600)
 	expectBegin(t, client, "the key has arrived")
 }
 
