@@ -201,13 +201,16 @@ def test_an_old_prepared_branch(cluster):
 def test_warnings_reach_status_console_and_metrics(cluster):
     """Nobody runs doctor here until the end: the agent finds the setting by itself."""
     address = f"127.0.0.1:{free_port()}"
-    gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint],
-                   cluster.path("txgate.log"))
+    gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint,
+                    "--token-file", cluster.path("token")], cluster.path("txgate.log"))
     cluster.others.append(gate)
 
     def get(path):
-        with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{address}{path}", timeout=30) as answer:
-            return answer.read().decode()
+        with contextlib.suppress(OSError), open(cluster.path("token"), encoding="ascii") as token:
+            request = urllib.request.Request(f"http://{address}{path}",
+                                             headers={"Authorization": f"Bearer {token.read().strip()}"})
+            with urllib.request.urlopen(request, timeout=30) as answer:
+                return answer.read().decode()
         return ""
 
     def await_all(result, metric):
