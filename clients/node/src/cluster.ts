@@ -9,6 +9,7 @@ import type { Options } from "./options.ts";
 import { type Answer, isError, textOf } from "./protocol.ts";
 
 const MAX_PLANS = 8; // A program with many shards uses few of them in one transaction.
+const UNKNOWN_MEMBER = "object item(s) left unpacked"; // txgate's JSON library says this of a request.
 
 const clusters = new Map<string, Cluster>();
 
@@ -65,7 +66,7 @@ export class Cluster {
    * answer or silence if the limit is reached first.
    */
   async #ask(requestFor: (gateway: Gateway) => Request, limit: Limit, settles: (answer: Answer) => boolean) {
-    const refusers = new Set<Gateway>(); // Their certificate or their keyring is wrong, but another one may be right.
+    const refusers = new Set<Gateway>(); // Their certificate, keyring or release is wrong, but another may be right.
     for (let n = 1; ; n++) {
       const gateway = this.#best();
       let answer: Answer | Silence;
@@ -77,7 +78,9 @@ export class Cluster {
       }
 
       if (!(answer instanceof Silence)) {
-        const isRefused = answer.status === 401 || answer.status === 403;
+        const isOlder = answer.status === 400 && !!answer.detail?.includes(UNKNOWN_MEMBER);
+        if (isOlder) answer.detail = `txgate is older than this package, so upgrade txgate: ${answer.detail}`;
+        const isRefused = isOlder || [401, 403, 421].includes(answer.status);
         if (isRefused ? refusers.add(gateway).size === this.#listed.length : settles(answer))
           return { answer, gateway };
       }

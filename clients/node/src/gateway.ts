@@ -14,6 +14,9 @@ const REPORT_DELAY = 20;
 const REPORT_TIME = 1000;
 const PRESENCE_PAUSE = 1000; // after an error
 const PRESENCE_TIME = 60_000; // after the last transaction
+const PRESENCE_PERIOD = 25_000; // after which txgate answers
+const PRESENCE_BREAK = 600_000; // after a proxy has closed the request
+const REFUSAL_TIME = 200; // A request that fails sooner has not waited at txgate.
 
 /** Limits a request and its repetitions.  `until` is a time of performance.now(). */
 export interface Limit {
@@ -114,10 +117,15 @@ export class Gateway {
     this.#isPresent = true;
 
     do {
+      const sentAt = performance.now();
       const answer = await this.#link.send(request, agent, true).answer.catch(() => undefined);
       if (answer && !isError(answer)) continue;
-      if (!answer && this.#transactions.size > 0) void this.isAlive();
-      await sleep(PRESENCE_PAUSE, undefined, { ref: false });
+
+      // If the gateway lives, a proxy has closed the request.  Each repetition would roll transactions back again.
+      const waited = performance.now() - sentAt;
+      const isClosed = !answer && this.#transactions.size > 0 && (await this.isAlive());
+      const isCutShort = isClosed && waited > REFUSAL_TIME && waited < PRESENCE_PERIOD;
+      await sleep(isCutShort ? PRESENCE_BREAK : PRESENCE_PAUSE, undefined, { ref: false });
     } while (this.#transactions.size > 0 || performance.now() < this.#usedAt + PRESENCE_TIME);
 
     this.#isPresent = false;

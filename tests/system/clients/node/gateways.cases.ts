@@ -6,6 +6,7 @@ import http from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { fetchFor, MixedError, resolve, RolledBackError, run, UnknownError } from "txcoord";
 
@@ -19,6 +20,9 @@ class Relay {
   target: string;
   readonly requests: string[] = [];
   faultOf: (path: string, body: string) => Fault | undefined = () => undefined;
+  edit = (body: string) => body;
+  /** The milliseconds after which the relay closes a program's waiting request. */
+  patience = 60_000;
   readonly #server = http.createServer(
     (request, response) => void this.#pass(request, response).catch(() => response.destroy()),
   );
@@ -45,7 +49,7 @@ class Relay {
   }
 
   async #pass(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
-    const [path, body] = [request.url!, await text(request)];
+    const [path, body] = [request.url!, this.edit(await text(request))];
     if (this.#hangs) return;
     if (path.startsWith("/v1/transactions")) this.requests.push(path.split("/")[4] ?? "begin");
 
@@ -58,7 +62,9 @@ class Relay {
             method: request.method!,
             headers,
             body: body || null,
-            signal: this.#stopped.signal,
+            signal: path.startsWith("/v1/programs/")
+              ? AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(this.patience)])
+              : this.#stopped.signal,
           });
     const content = (await answer?.text())?.replaceAll(this.target, this.url);
 
@@ -219,6 +225,29 @@ test("a success without a receipt is mixed, also if the gateway is lost or has r
   for (const fault of [ignore, (first: Relay) => first.die(), restart]) {
     await assert.rejects(callStranger(t, "POST", fault), MixedError);
   }
+});
+
+test("the error of an older gateway says to upgrade it", async (t) => {
+  const relay = await new Relay(process.env.TXGATE!).start(t);
+  relay.edit = (body) => body.replace('"program"', '"unknown"');
+  await assert.rejects(run(ignore, { url: relay.url }), /upgrade txgate/);
+  await run(() => new Job().write(newPools().both), { url: `${relay.url},${process.env.OTHER_TXGATE}` });
+});
+
+test("a proxy that closes the waiting request fails only one try", async (t) => {
+  const relay = await new Relay(process.env.TXGATE!).start(t);
+  const [job, { both }] = [new Job(), newPools()];
+  let tries = 0;
+  relay.patience = 400;
+  await run(
+    async () => {
+      assert.ok(++tries <= 2, "each try is rolled back");
+      await job.write(both);
+      await sleep(2000); // The request would be repeated and closed in this time.
+    },
+    { url: relay.url },
+  );
+  await job.has([1]);
 });
 
 test("the key does not cross the network in plain text", async () => {
