@@ -2,10 +2,12 @@
 noinst_LTLIBRARIES += src/txsql/libtxsql.la
 src_txsql_libtxsql_la_SOURCES = \
 	src/dialect/sql_tokens.c \
+	src/txsql/sql_block.c src/txsql/sql_block.h \
 	src/txsql/sql_command.c src/txsql/sql_command.h \
 	src/txsql/sql_copy.c src/txsql/sql_copy.h \
 	src/txsql/sql_database.c src/txsql/sql_database.h \
 	src/txsql/sql_dialects.c src/txsql/sql_dialects.h \
+	src/txsql/sql_dump.c src/txsql/sql_dump.h \
 	src/txsql/sql_input.c src/txsql/sql_input.h \
 	src/txsql/sql_interrupt.c src/txsql/sql_interrupt.h \
 	src/txsql/sql_load.c src/txsql/sql_load.h \

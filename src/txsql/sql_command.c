@@ -84,7 +84,7 @@ void sql_command_end (sql_shell_t *shell)
 
 sql_status_t sql_command_commit (sql_shell_t *shell)
 {
-    sql_settings_read_all (shell);
+    sql_settings_read_all (shell, true);
     tool_progress_start ("committing, which cannot be canceled");
     int rc = txc_tx_commit (shell->tx);
     tool_progress_stop();
@@ -126,7 +126,7 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
 
-    sql_settings_read_all (shell);
+    sql_settings_read_all (shell, false);
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
@@ -472,6 +472,11 @@ sql_status_t sql_command_run (sql_shell_t *shell, const char *text)
         s_wrong (shell, "no transaction is open; \\begin begins one");
     else
         status = s_commands[i].run (shell, &words);
+
+    /* Without their transaction, the next statements would each commit. */
+    if (status != SQL_OK && !shell->tx && i < COMMANDS &&
+        words_have ("\\begin \\snapshot", " ", words.words[0]))
+        shell->is_astray = true;
     free (copy);
     return status;
 }

@@ -124,7 +124,8 @@ sql_status_t sql_copy_out (sql_shell_t *shell, sql_database_t *database, const c
             const char *line = txc_result_value (rows, row, 0, &size);
             tool_print_data (shell->out, line, size);
         }
-        fflush (shell->out);
+        if (fflush (shell->out) != 0 || ferror (shell->out))
+            break; /* The caller tells it. */
         sql_shell_wait (shell);
         status = sql_shell_check (shell, txc_tx_fetch (shell->tx, &rows));
     }

@@ -25,6 +25,7 @@ struct sql_database {
     sql_syntax_t syntax;
     char name[SCHEMA_MAX + 1]; /* of the database in its server */
     buffer_t settings;         /* see sql_settings.h */
+    bool has_got_sql;          /* the script takes it for a database of SQL */
     bool has_lost_counts;      /* ROW_COUNT() would not be that of the script's last statement here */
     bool has_hidden_variables; /* a procedure may have set variables that txsql could not find */
 

@@ -4,14 +4,16 @@
 #include "txsql/sql_input.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
 #include "base/mem.h"
 
-enum { CHUNK_SIZE = 64 << 10 };
+enum { CHUNK_SIZE = 64 << 10, PATIENCE_MS = 100 };
 
 struct sql_input {
     int fd; /* -1: nothing more can be read from a file */
@@ -72,6 +74,11 @@ void sql_input_destroy (sql_input_t **self_p)
     *self_p = NULL;
 }
 
+static bool s_is_readable (const sql_input_t *self, int timeout_ms)
+{
+    return poll (&(struct pollfd){.fd = self->fd, .events = POLLIN}, 1, timeout_ms) > 0;
+}
+
 /* Adds more bytes to the unread ones.  False: there are none. */
 static bool s_fill (sql_input_t *self, sql_purpose_t purpose)
 {
@@ -84,8 +91,12 @@ static bool s_fill (sql_input_t *self, sql_purpose_t purpose)
     if (self->fd < 0)
         return false;
 
-    if (self->progress)
-        self->progress (self->arg, self->offset);
+    for (bool waits = self->progress != NULL; waits; waits = !s_is_readable (self, PATIENCE_MS)) {
+        if (!self->progress (self->arg, self->offset)) {
+            self->failure = "the load is canceled";
+            return false;
+        }
+    }
 
     char chunk[CHUNK_SIZE];
     ssize_t size = TEMP_FAILURE_RETRY (read (self->fd, chunk, sizeof chunk));
@@ -145,6 +156,16 @@ const char *sql_input_failure (const sql_input_t *self)
 bool sql_input_is_terminal (const sql_input_t *self)
 {
     return self->ask != NULL;
+}
+
+bool sql_input_is_exhausted (const sql_input_t *self)
+{
+    const char *rest = (const char *) self->unread.bytes + self->start;
+    if (self->ask || rest[strspn (rest, " \t\r\n")])
+        return false;
+
+    int size;
+    return self->fd < 0 || (s_is_readable (self, 0) && ioctl (self->fd, FIONREAD, &size) == 0 && size == 0);
 }
 
 void sql_input_watch (sql_input_t *self, sql_progress_fn *progress, void *arg)

@@ -43,8 +43,12 @@ const char *sql_input_failure (const sql_input_t *self);
 
 bool sql_input_is_terminal (const sql_input_t *self);
 
-/* From now on, each read from the file tells the function how many bytes were read before it. */
-typedef void sql_progress_fn (void *arg, uint64_t offset);
+/* True if only blanks are left, and no more can come.  Does not wait. */
+bool sql_input_is_exhausted (const sql_input_t *self);
+
+/* From now on, the function is told how many bytes were read: before each read from the file, and ten times a
+ * second while that waits.  If it returns false, the input fails. */
+typedef bool sql_progress_fn (void *arg, uint64_t offset);
 void sql_input_watch (sql_input_t *self, sql_progress_fn *progress, void *arg);
 
 /* True for the line that ends the data of a COPY. */

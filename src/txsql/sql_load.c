@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "cli/output.h"
 #include "cli/terminal.h"
+#include "txsql/sql_block.h"
 #include "txsql/sql_command.h"
 #include "txsql/sql_interrupt.h"
 #include "txsql/sql_native.h"
@@ -46,6 +47,7 @@ typedef struct s_load {
     sql_shell_t *shell;
     s_list_t inserts;   /* They share round trips. */
     s_list_t sequences; /* No rollback undoes setval, so these wait for as long as possible. */
+    buffer_t changed;   /* a line for each call of setval that may have run */
 } s_load_t;
 
 int sql_load_open (const char *path, const char **name)
@@ -140,6 +142,51 @@ static bool s_may_use_sequence (const char *sql, sql_token_t first)
     return !sql_is (first, "set reset comment grant revoke");
 }
 
+static void s_note_calls (s_load_t *load, const sql_database_t *database, sql_token_t token)
+{
+    for (; token.type != TOKEN_END; token = sql_next (token)) {
+        if (!sql_is (sql_unquoted (token), "setval") || sql_next (token).type != '(')
+            continue;
+        const char *argument = sql_next (sql_next (token)).text;
+        char *line = sql_format ("@%s %.*s\n", database->rm, (int) strcspn (argument, ",\n"), argument);
+        buffer_add (&load->changed, line, strlen (line));
+        free (line);
+    }
+}
+
+/* Call this before a statement is sent. */
+static void s_note_sequences (s_load_t *load, const sql_database_t *database, const char *sql)
+{
+    if (!strcasestr (sql, "setval"))
+        return;
+
+    sql_token_t first = sql_database_tokens (database, sql);
+    bool is_block = database->syntax.dialect == SQL_POSTGRESQL && sql_is (first, "do");
+    char *body = is_block ? sql_body_of (first) : NULL;
+    s_note_calls (load, database, body ? sql_database_tokens (database, body) : first);
+    free (body);
+}
+
+static sql_status_t s_send_sequences (s_load_t *load)
+{
+    const s_held_t *held = ARRAY_OF (s_held_t, load->sequences.held);
+    for (uint32_t i = 0; i < ARRAY_COUNT (s_held_t, load->sequences.held); i++)
+        s_note_sequences (load, held[i].database, held[i].sql);
+    return s_send (load->shell, &load->sequences);
+}
+
+static void s_tell_sequences (s_load_t *load)
+{
+    if (load->changed.size == 0)
+        return;
+
+    fputs ("no rollback undoes setval, so check the values of these sequences:\n", load->shell->errors);
+    buffer_add (&load->changed, "", 1);
+    char *rest = (char *) load->changed.bytes;
+    while (*rest)
+        tool_print (load->shell->errors, "    %s\n", strsep (&rest, "\n"));
+}
+
 /* --- files ------------------------------------------------------------------------------- */
 
 static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, const sql_item_t *item,
@@ -147,7 +194,8 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
 {
     sql_shell_t *shell = load->shell;
     sql_token_t first = sql_database_tokens (database, item->text);
-    bool is_insert = sql_is (first, "insert replace") && !strcasestr (item->text, "returning");
+    bool is_insert = sql_is (first, "insert replace") && !strcasestr (item->text, "returning") &&
+                     !strcasestr (item->text, "set_config");
     if (!is_insert) {
         bool is_skipped;
         if (s_send (shell, &load->inserts) != SQL_OK ||
@@ -156,6 +204,8 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
         if (is_skipped)
             return SQL_OK;
     }
+    if (sql_block_before (shell, database, item->text) != SQL_OK)
+        return SQL_FAILED;
     if (s_sets_sequence (first)) {
         s_hold (shell, &load->sequences, database, item);
         database->has_held_sequences = true;
@@ -163,10 +213,11 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
     }
     if (database->has_held_sequences && s_may_use_sequence (item->text, first)) {
         database->has_held_sequences = false;
-        if (s_send (shell, &load->sequences) != SQL_OK)
+        if (s_send_sequences (load) != SQL_OK)
             return SQL_FAILED;
     }
 
+    s_note_sequences (load, database, item->text);
     if (is_insert) {
         s_hold (shell, &load->inserts, database, item);
         bool is_full = load->inserts.bytes >= LIST_BYTES ||
@@ -177,7 +228,7 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
     sql_status_t status = sql_statement_run (shell, item, split, NULL);
     if (status != SQL_OK)
         sql_native_advise (shell, database, item->text);
-    return status;
+    return status == SQL_OK ? sql_block_after (shell, database, item->text) : status;
 }
 
 static sql_status_t s_run_item (s_load_t *load, sql_database_t *database, const sql_item_t *item,
@@ -194,10 +245,11 @@ static sql_status_t s_run_item (s_load_t *load, sql_database_t *database, const 
         return SQL_FAILED;
     if (item->kind == SQL_UNREADABLE)
         return sql_shell_fail (shell, database->rm, "%s", item->text);
-    return item->kind == SQL_COMMAND ? sql_native_command (shell, database, item->text) : SQL_OK;
+    return item->kind == SQL_COMMAND ? sql_native_command (shell, database, item->text)
+                                     : sql_block_end_session (shell, database);
 }
 
-static void s_show_progress (void *arg, uint64_t offset)
+static bool s_show_progress (void *arg, uint64_t offset)
 {
     const s_source_t *source = arg;
     char text[160];
@@ -208,6 +260,7 @@ static void s_show_progress (void *arg, uint64_t offset)
     else
         snprintf (text, sizeof text, "loading @%s: %" PRIu64 " MB", source->database->rm, offset / 1000000);
     tool_progress_change (text);
+    return !sql_interrupt_is_pending();
 }
 
 static sql_status_t s_run_file (s_load_t *load, s_source_t *source)
@@ -221,7 +274,7 @@ static sql_status_t s_run_file (s_load_t *load, s_source_t *source)
     shell->line = 1;
 
     /* As with the database's own client, a file does not get the settings of an earlier one. */
-    sql_status_t status = sql_settings_reset (shell, database);
+    sql_status_t status = sql_settings_renew (shell, database);
     for (sql_item_t item = {.kind = SQL_COMMAND}; status == SQL_OK && item.kind != SQL_END;) {
         item = sql_split_next (split);
         status = s_run_item (load, database, &item, split);
@@ -237,13 +290,14 @@ static sql_status_t s_run_file (s_load_t *load, s_source_t *source)
 /* --- the transaction ---------------------------------------------------------------------- */
 
 /* A write to a table without transactions can make the outcome mixed. */
-static sql_status_t s_roll_back (sql_shell_t *shell)
+static sql_status_t s_roll_back (sql_shell_t *shell, bool has_set_sequences)
 {
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
     if (rc == TXC_OK || rc == TXC_ETIMEDOUT) {
-        tool_print (shell->errors, "nothing was loaded: %s is %srolled back\n", txc_tx_gtrid (shell->tx),
+        tool_print (shell->errors, "%s loaded: %s is %srolled back\n",
+                    has_set_sequences ? "no rows were" : "nothing was", txc_tx_gtrid (shell->tx),
                     rc == TXC_OK ? "" : "being ");
         return SQL_FAILED;
     }
@@ -268,7 +322,7 @@ static sql_status_t s_run_all (sql_shell_t *shell, s_source_t *sources, int n, u
     for (int i = 0; i < n && status == SQL_OK; i++)
         status = s_run_file (&load, &sources[i]);
     if (status == SQL_OK)
-        status = s_send (shell, &load.sequences);
+        status = s_send_sequences (&load);
     s_clear (&load.inserts);
     s_clear (&load.sequences);
 
@@ -276,7 +330,10 @@ static sql_status_t s_run_all (sql_shell_t *shell, s_source_t *sources, int n, u
     if (status == SQL_OK)
         status = sql_command_commit (shell);
     if (status == SQL_FAILED)
-        status = s_roll_back (shell);
+        status = s_roll_back (shell, load.changed.size > 0);
+    if (status != SQL_OK)
+        s_tell_sequences (&load);
+    free (load.changed.bytes);
     sql_interrupt_close();
     sql_command_drop (shell);
     return status;

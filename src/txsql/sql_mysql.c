@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/quote.h"
+#include "txsql/sql_block.h"
 #include "txsql/sql_dialects.h"
 #include "txsql/sql_scan.h"
 #include "txsql/sql_words.h"
@@ -157,21 +158,49 @@ static bool s_is_character_set (const s_assignment_t *self)
     return s_is_named (self, "names character_set_client character_set_results character_set_connection");
 }
 
+/* Copies a value that is one word, or a variable.  *rest receives the token after it. */
+static sql_status_t s_copy_value (sql_shell_t *shell, sql_database_t *database, const s_assignment_t *self,
+                                  char value[SQL_NAME_SIZE], sql_token_t *rest)
+{
+    sql_copy_exact (self->value, value);
+    *rest = sql_next (self->value);
+    if (self->value.type != '@')
+        return SQL_OK;
+
+    txc_result_t *result;
+    if (sql_database_ask (shell, database, &result, "SELECT %.*s LIMIT 1", s_value_size (self),
+                          self->value.text) != SQL_OK)
+        return SQL_FAILED;
+    copy_text (value, SQL_NAME_SIZE, txc_result_is_null (result, 0, 0) ? "NULL" : sql_value (result, 0));
+    txc_result_destroy (&result);
+    *rest = self->end;
+    return SQL_OK;
+}
+
+static sql_status_t s_skip_autocommit (sql_shell_t *shell, sql_database_t *database,
+                                       const s_assignment_t *self)
+{
+    char value[SQL_NAME_SIZE];
+    sql_token_t rest;
+    if (s_copy_value (shell, database, self, value, &rest) != SQL_OK)
+        return SQL_FAILED;
+
+    sql_token_t word = {.type = TOKEN_WORD, .text = value, .size = strlen (value)};
+    if (!s_is_end (rest) || !sql_is (word, "0 off false 1 on true default"))
+        return sql_shell_fail (shell, database->rm,
+                               "autocommit must be 0, 1, or a variable with such a value");
+    sql_block_set_autocommit (shell, !sql_is (word, "0 off false"));
+    shell->skipped[SQL_SKIPPED_AUTOCOMMIT]++;
+    return SQL_OK;
+}
+
 static sql_status_t s_set_character_set (sql_shell_t *shell, sql_database_t *database,
                                          const s_assignment_t *self)
 {
     char name[SQL_NAME_SIZE];
-    sql_copy_exact (self->value, name);
-    sql_token_t rest = sql_next (self->value);
-    if (self->value.type == '@') {
-        txc_result_t *result;
-        if (sql_database_ask (shell, database, &result, "SELECT %.*s LIMIT 1", s_value_size (self),
-                              self->value.text) != SQL_OK)
-            return SQL_FAILED;
-        copy_text (name, sizeof name, txc_result_is_null (result, 0, 0) ? "NULL" : sql_value (result, 0));
-        txc_result_destroy (&result);
-        rest = self->end;
-    }
+    sql_token_t rest;
+    if (s_copy_value (shell, database, self, name, &rest) != SQL_OK)
+        return SQL_FAILED;
     if (sql_dialect_encode (shell, database, name) != SQL_OK)
         return SQL_FAILED;
 
@@ -195,15 +224,17 @@ static sql_status_t s_run_apart (sql_shell_t *shell, sql_database_t *database, c
                                  bool *is_done)
 {
     *is_done = true;
+    sql_token_t saved = self->value;
+    if (s_saves (self) && shell->is_loading && s_take_scope (&saved) && sql_is (saved, "autocommit"))
+        return sql_database_ask (shell, database, NULL, "SELECT %d LIMIT 1 INTO @%s", !shell->block.is_manual,
+                                 QUOTE (MY_NAME, self->name));
     if (s_saves (self))
         return sql_database_ask (shell, database, NULL, "SELECT %.*s LIMIT 1 INTO @%s", s_value_size (self),
                                  self->value.text, QUOTE (MY_NAME, self->name));
     if (s_is_character_set (self))
         return s_set_character_set (shell, database, self);
-    if (s_is_named (self, "autocommit") && shell->is_loading) {
-        shell->skipped[SQL_SKIPPED_AUTOCOMMIT]++;
-        return SQL_OK;
-    }
+    if (s_is_named (self, "autocommit") && shell->is_loading)
+        return s_skip_autocommit (shell, database, self);
 
     *is_done = false;
     bool is_off = sql_is (self->value, "off false default") || *self->value.text == '0';
@@ -220,13 +251,6 @@ static sql_status_t s_note_parameter (sql_shell_t *shell, sql_database_t *databa
     if (self->is_variable || s_is_character_set (self) ||
         s_is_named (self, "autocommit insert_id rand_seed1 rand_seed2 last_insert_id identity"))
         return SQL_OK;
-
-    /* This value would stop the clock. */
-    bool is_zero = self->value.size == 1 && *self->value.text == '0';
-    if (s_is_named (self, "timestamp") && (is_zero || sql_is (self->value, "default"))) {
-        sql_settings_forget (database, SQL_PARAMETER, self->name);
-        return SQL_OK;
-    }
     return sql_settings_note (shell, database, SQL_PARAMETER, self->name);
 }
 

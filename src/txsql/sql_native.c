@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cli/output.h"
+#include "txsql/sql_block.h"
 #include "txsql/sql_dialects.h"
 #include "txsql/sql_words.h"
 
@@ -66,7 +67,7 @@ sql_status_t sql_native_skip (sql_shell_t *shell, sql_database_t *database, cons
     *is_skipped = kind != SQL_SKIPPED_KINDS;
     if (*is_skipped)
         shell->skipped[kind]++;
-    return kind == SQL_SKIPPED_COMMIT ? sql_settings_end_local (shell, database) : SQL_OK;
+    return *is_skipped ? sql_block_skip (shell, database, kind) : SQL_OK;
 }
 
 void sql_native_tell_skipped (sql_shell_t *shell)
@@ -131,7 +132,10 @@ static sql_status_t s_connect (sql_shell_t *shell, sql_database_t *database, con
 
     if (sql_dialect_use (shell, database, name) != SQL_OK)
         return SQL_FAILED;
-    return database->syntax.dialect == SQL_POSTGRESQL ? sql_settings_reset (shell, database) : SQL_OK;
+    if (database->syntax.dialect != SQL_POSTGRESQL)
+        return SQL_OK;
+    return sql_block_end_session (shell, database) == SQL_OK ? sql_settings_renew (shell, database)
+                                                             : SQL_FAILED;
 }
 
 static sql_status_t s_run_command (sql_shell_t *shell, sql_database_t *database, const char *name,

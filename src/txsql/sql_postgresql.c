@@ -129,6 +129,12 @@ static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, con
         return sql_dialect_encode (shell, database, set.name);
     }
 
+    bool is_local = set.is_local || s_is_named (&set, "transaction constraints");
+    if (is_local && shell->is_loading && !shell->block.begin_line)
+        return sql_shell_fail (
+            shell, database->rm,
+            "this setting lasts only for a transaction, so psql would ignore it here: put it "
+            "between BEGIN and COMMIT");
     if ((set.is_local || s_is_for_transaction (&set)) &&
         sql_dialect_need_transaction (shell, database, "this setting") != SQL_OK)
         return SQL_FAILED;
@@ -174,6 +180,8 @@ static sql_status_t s_note_all (sql_shell_t *shell, sql_database_t *database, sq
             status = s_note (shell, database, &set);
         } else if (sql_is (sql_unquoted (token), "set_config") && sql_next (token).type == '(') {
             status = s_note_set_config (shell, database, token);
+        } else if (!is_body && sql_is (token, "setseed") && sql_next (token).type == '(') {
+            status = sql_dialect_need_transaction (shell, database, "the seed");
         }
     }
     return status;
@@ -181,13 +189,7 @@ static sql_status_t s_note_all (sql_shell_t *shell, sql_database_t *database, sq
 
 static sql_status_t s_note_block (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
 {
-    while (token.type != TOKEN_END && *token.text != '$')
-        token = sql_next (token);
-    if (token.type != TOKEN_CONSTANT)
-        return SQL_OK;
-
-    size_t tag = strcspn (token.text + 1, "$") + 2;
-    char *body = sql_format ("%.*s", (int) (token.size - 2 * tag), token.text + tag);
+    char *body = sql_body_of (token);
     sql_status_t status = s_note_all (shell, database, sql_database_tokens (database, body), true);
     free (body);
     return status;

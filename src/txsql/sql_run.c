@@ -48,7 +48,9 @@ static sql_status_t s_run_statement (sql_shell_t *shell, const sql_item_t *item,
         status = s_run_alone (shell, item, split, data);
     }
 
-    if (status != SQL_OK && sql_statement_is_setting (item->text))
+    /* Without their BEGIN, the next statements would each commit. */
+    bool begins = sql_is (sql_first (item->text, false), "begin start xa");
+    if (status != SQL_OK && (begins || sql_statement_is_setting (item->text)))
         shell->is_astray = true;
     return status;
 }
@@ -93,6 +95,7 @@ bool sql_run_script (sql_shell_t *shell, sql_input_t *input, sql_input_t *data, 
     bool go_on = true;
     for (sql_item_t item = {.kind = SQL_COMMAND}; go_on && item.kind != SQL_END;) {
         item = sql_split_next (split);
+        shell->is_last = !shell->has_next_script && sql_split_is_exhausted (split);
         sql_status_t status = sql_run_item (shell, &item, split, data);
         if (status != SQL_OK && keep_going && shell->is_astray)
             fputs ("the script ends here in spite of --keep-going, because its next statements could do "

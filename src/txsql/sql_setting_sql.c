@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/quote.h"
 #include "txsql/sql_scan.h"
+#include "txsql/sql_words.h"
 
 /* --- PostgreSQL --------------------------------------------------------------------------- */
 
@@ -88,6 +89,23 @@ static sql_status_t s_read_pg (sql_shell_t *shell, sql_database_t *database, con
     return SQL_OK;
 }
 
+#define S_PG_TEMPORARY                                                                                       \
+    " FROM pg_catalog.pg_class WHERE pg_catalog.pg_my_temp_schema() <> 0"                                    \
+    " AND relnamespace = pg_catalog.pg_my_temp_schema() AND relkind IN ('r', 'p', 'v', 'S')"
+
+static sql_status_t s_drop_pg_table (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    txc_result_t *result;
+    sql_status_t status = sql_database_ask (
+        shell, database, &result, "SELECT relname" S_PG_TEMPORARY " AND pg_catalog.lower(relname) = %s",
+        QUOTE (PG_STRING, name));
+    if (status == SQL_OK && txc_result_rows (result) > 0)
+        status = sql_database_ask (shell, database, NULL, "DROP TABLE pg_temp.%s CASCADE",
+                                   QUOTE (PG_NAME, sql_value (result, 0)));
+    txc_result_destroy (&result);
+    return status;
+}
+
 /* --- MariaDB and MySQL ---------------------------------------------------------------------- */
 
 /* Returns the first value as a constant of its type, or NULL if it is a string. */
@@ -120,6 +138,21 @@ static sql_status_t s_read_my_parameter (sql_shell_t *shell, sql_database_t *dat
     free (value);
     txc_result_destroy (&result);
     return SQL_OK;
+}
+
+/* A clock that runs has another value each time, and SET would stop it. */
+static sql_status_t s_read_my_clock (sql_shell_t *shell, sql_database_t *database, char **restore)
+{
+    char *again = NULL;
+    sql_status_t status = s_read_my_parameter (shell, database, "timestamp", restore);
+    if (status == SQL_OK)
+        status = s_read_my_parameter (shell, database, "timestamp", &again);
+    if (status != SQL_OK || strcmp (*restore, again) != 0) {
+        free (*restore);
+        *restore = NULL;
+    }
+    free (again);
+    return status;
 }
 
 /* A snapshot runs SELECT, but not SET. */
@@ -163,6 +196,8 @@ sql_status_t sql_setting_read (sql_shell_t *shell, sql_database_t *database, sql
         return s_read_insert_id (shell, database, restore);
     if (kind == SQL_VARIABLE)
         return s_read_my_variable (shell, database, name, restore);
+    if (database->syntax.dialect == SQL_MYSQL && strcmp (name, "timestamp") == 0)
+        return s_read_my_clock (shell, database, restore);
     if (database->syntax.dialect == SQL_MYSQL)
         return s_read_my_parameter (shell, database, name, restore);
     return s_read_pg (shell, database, name, restore);
@@ -171,6 +206,8 @@ sql_status_t sql_setting_read (sql_shell_t *shell, sql_database_t *database, sql
 sql_status_t sql_setting_reset (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                 const char *name)
 {
+    if (kind == SQL_TEMPORARY)
+        return s_drop_pg_table (shell, database, name);
     if (kind == SQL_VARIABLE)
         return sql_database_ask (shell, database, NULL, "SELECT NULL LIMIT 1 INTO @%s",
                                  QUOTE (MY_NAME, name));
@@ -196,16 +233,80 @@ sql_status_t sql_setting_reset (sql_shell_t *shell, sql_database_t *database, sq
     return status;
 }
 
-#define S_MY_PARAMETERS "SELECT 'time_zone', 0 FROM DUAL WHERE @@time_zone <> @@GLOBAL.time_zone"
+/* --- the search -------------------------------------------------------------------------------- */
 
-const char *sql_setting_search (const sql_database_t *database)
+/* Each row of a search has a name, and its kind: p for a parameter, v for a variable, t for a temporary
+ * table, and h if the session may have temporary tables that the server does not list. */
+
+/* The agent itself makes the settings that this leaves out. */
+static const char s_pg_search[] =
+    "SELECT name, 'p' FROM pg_catalog.pg_settings WHERE source = 'session' AND CASE name"
+    " WHEN 'DateStyle' THEN setting <> 'ISO, ' || pg_catalog.split_part(reset_val, ', ', 2)"
+    " WHEN 'extra_float_digits' THEN setting <> '1'"
+    " ELSE name !~ '^(application_name|lock_timeout|tcp_user_timeout|synchronous_commit|transaction_.*)$' END"
+    " UNION ALL SELECT relname::pg_catalog.text, 't'" S_PG_TEMPORARY;
+
+/* These change what statements do.  A comparison of all variables would cost much more. */
+#define S_MY(name) "SELECT '" name "', 'p' FROM DUAL WHERE @@" name " <> @@GLOBAL." name
+#define S_OR(name) " UNION ALL " S_MY (name)
+/* clang-format off */
+#define S_MY_PARAMETERS                                                                                      \
+    S_MY ("time_zone") S_OR ("sql_safe_updates") S_OR ("foreign_key_checks") S_OR ("sql_select_limit")       \
+    S_OR ("auto_increment_increment") S_OR ("auto_increment_offset") S_OR ("div_precision_increment")        \
+    S_OR ("group_concat_max_len") S_OR ("lc_time_names") S_OR ("default_week_format")                        \
+    S_OR ("sql_auto_is_null") S_OR ("max_join_size")
+/* clang-format on */
+
+/* MySQL shows variables only with a right on those of all sessions. */
+static const char s_mysql_search[] = S_MY_PARAMETERS " LIMIT 100";
+static const char s_mariadb_search[] = S_MY_PARAMETERS
+    " UNION ALL SELECT LOWER(VARIABLE_NAME), 'v' FROM information_schema.USER_VARIABLES"
+    " UNION ALL SELECT 'tables', 'h' FROM information_schema.SESSION_STATUS"
+    " WHERE VARIABLE_NAME = 'COM_CREATE_TEMPORARY_TABLE' AND VARIABLE_VALUE <> '0' LIMIT 100000";
+
+static sql_status_t s_tell_found (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                                  const char *text, sql_found_fn *found)
 {
-    if (database->syntax.dialect == SQL_POSTGRESQL) /* The agent itself makes the settings of this list. */
-        return "SELECT pg_catalog.lower(name), 0 FROM pg_catalog.pg_settings WHERE source = 'session'"
-               " AND name !~ '^(DateStyle|extra_float_digits|application_name|lock_timeout|tcp_user_timeout"
-               "|synchronous_commit|transaction_.*)$'";
-    if (!database->syntax.is_mariadb) /* MySQL shows variables only with a right on those of all sessions. */
-        return S_MY_PARAMETERS " LIMIT 1";
-    return S_MY_PARAMETERS " UNION ALL SELECT LOWER(VARIABLE_NAME), 1 FROM information_schema.USER_VARIABLES"
-                           " LIMIT 100000";
+    char name[SQL_NAME_SIZE];
+    sql_copy_name ((sql_token_t){.type = TOKEN_WORD, .text = text, .size = strlen (text)}, name);
+    return found (shell, database, kind, name);
+}
+
+/* Finds the temporary tables that hide permanent ones.  A use of any other fails by itself after its end. */
+static sql_status_t s_search_my_tables (sql_shell_t *shell, sql_database_t *database, sql_found_fn *found)
+{
+    txc_result_t *tables, *shown = NULL;
+    sql_status_t status = sql_database_ask (
+        shell, database, &tables,
+        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE IN"
+        " ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_NAME NOT LIKE 'txcoord%%' LIMIT 1000000");
+    for (int row = 0; status == SQL_OK && row < txc_result_rows (tables); row++) {
+        const char *name = txc_result_value (tables, row, 0, NULL);
+        status = sql_database_ask (shell, database, &shown, "SHOW CREATE TABLE %s", QUOTE (MY_NAME, name));
+        if (status == SQL_OK && sql_is (sql_next (sql_first (sql_value (shown, 1), true)), "temporary"))
+            status = s_tell_found (shell, database, SQL_TEMPORARY, name, found);
+        txc_result_destroy (&shown);
+    }
+    txc_result_destroy (&tables);
+    return status;
+}
+
+sql_status_t sql_setting_search (sql_shell_t *shell, sql_database_t *database, sql_found_fn *found)
+{
+    const char *query = database->syntax.dialect == SQL_POSTGRESQL ? s_pg_search
+                        : database->syntax.is_mariadb              ? s_mariadb_search
+                                                                   : s_mysql_search;
+    txc_result_t *rows;
+    sql_status_t status = sql_database_ask (shell, database, &rows, "%s", query);
+    for (int row = 0; status == SQL_OK && row < txc_result_rows (rows); row++) {
+        char letter = *txc_result_value (rows, row, 1, NULL);
+        sql_setting_kind_t kind = letter == 'p'   ? SQL_PARAMETER
+                                  : letter == 'v' ? SQL_VARIABLE
+                                                  : SQL_TEMPORARY;
+        status = letter == 'h'
+                     ? s_search_my_tables (shell, database, found)
+                     : s_tell_found (shell, database, kind, txc_result_value (rows, row, 0, NULL), found);
+    }
+    txc_result_destroy (&rows);
+    return status;
 }

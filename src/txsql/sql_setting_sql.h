@@ -12,11 +12,15 @@
 sql_status_t sql_setting_read (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                const char *name, char **restore);
 
-/* Gives a parameter or a variable its default. */
+/* Gives a parameter or a variable its default, or drops a temporary table of PostgreSQL. */
 sql_status_t sql_setting_reset (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                 const char *name);
 
-/* Returns a query for the settings that a routine may have changed: the name, and 1 for a variable. */
-const char *sql_setting_search (const sql_database_t *database);
+typedef sql_status_t sql_found_fn (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
+                                   const char *name);
+
+/* Calls the function for each setting and temporary table in which the session differs from a new one, as far
+ * as the server tells.  The names are in lower case. */
+sql_status_t sql_setting_search (sql_shell_t *shell, sql_database_t *database, sql_found_fn *found);
 
 #endif

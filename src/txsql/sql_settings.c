@@ -130,6 +130,16 @@ sql_status_t sql_settings_note_local (sql_shell_t *shell, sql_database_t *databa
     return must_read ? s_read (shell, database, setting) : SQL_OK;
 }
 
+sql_status_t sql_settings_note_local_table (sql_shell_t *shell, sql_database_t *database, const char *name)
+{
+    s_setting_t *setting = s_add (shell, database, SQL_TEMPORARY, name);
+    if (!setting)
+        return SQL_FAILED;
+    s_stage (setting, S_READ, NULL);
+    setting->is_local = true;
+    return SQL_OK;
+}
+
 sql_status_t sql_settings_note_doubt (sql_shell_t *shell, sql_database_t *database, const char *name)
 {
     s_setting_t *setting = s_add (shell, database, SQL_PARAMETER, name);
@@ -212,16 +222,34 @@ sql_status_t sql_settings_require (sql_shell_t *shell, sql_database_t *database,
 
 /* --- the end of a transaction ---------------------------------------------------------------- */
 
-sql_status_t sql_settings_read (sql_shell_t *shell, sql_database_t *database)
+static sql_status_t s_read_changed (sql_shell_t *shell, sql_database_t *database, const char *only)
 {
     SETTINGS_EACH (database, setting) {
-        /* A load has no next transaction, but its next statement can depend on the mode. */
-        bool is_needed = !shell->is_loading || strcmp (setting->name, "sql_mode") == 0;
+        bool is_needed = !only || strcmp (setting->name, only) == 0;
         if (is_needed && setting->change == S_UNREAD && setting->kind != SQL_TEMPORARY &&
             s_read (shell, database, setting) != SQL_OK)
             return SQL_FAILED;
     }
     return SQL_OK;
+}
+
+/* A load has no next transaction, but its next statement can depend on the mode. */
+sql_status_t sql_settings_read (sql_shell_t *shell, sql_database_t *database)
+{
+    return s_read_changed (shell, database, shell->is_loading ? "sql_mode" : NULL);
+}
+
+sql_status_t sql_settings_read_each (sql_shell_t *shell, sql_database_t *database)
+{
+    return s_read_changed (shell, database, NULL);
+}
+
+/* Returns the statement for the value that the setting had when txsql last saw it, or NULL. */
+static const char *s_last_seen (const s_setting_t *setting)
+{
+    return setting->change == S_UNCHANGED ? setting->restore
+           : setting->change == S_READ    ? setting->staged
+                                          : NULL;
 }
 
 /* PostgreSQL does not show whether a routine has used SET or SET LOCAL. */
@@ -230,53 +258,62 @@ static sql_status_t s_compare (sql_shell_t *shell, sql_database_t *database, con
     s_setting_t *setting = s_add (shell, database, SQL_PARAMETER, name);
     if (!setting)
         return SQL_FAILED;
-    if (setting->change != S_UNCHANGED || setting->is_local)
+    if (setting->change == S_UNREAD || setting->change == S_UNKNOWABLE || setting->is_local)
         return SQL_OK;
 
-    sql_status_t status = s_read (shell, database, setting);
-    if (!setting->restore || !setting->staged || strcmp (setting->restore, setting->staged) != 0)
-        setting->change = S_UNKNOWABLE;
+    char *now;
+    sql_status_t status = sql_setting_read (shell, database, SQL_PARAMETER, name, &now);
+    const char *before = s_last_seen (setting);
+    s_stage (setting, before && now && strcmp (before, now) == 0 ? S_READ : S_UNKNOWABLE, now);
     return status;
 }
 
 static sql_status_t s_suspect (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                const char *name)
 {
-    if (database->syntax.dialect == SQL_POSTGRESQL)
+    if (database->syntax.dialect == SQL_POSTGRESQL && kind == SQL_PARAMETER)
         return s_compare (shell, database, name);
-    return sql_settings_note (shell, database, kind, name);
+
+    const s_setting_t *setting = s_find (database, kind, name);
+    return setting && setting->is_local ? SQL_OK : sql_settings_note (shell, database, kind, name);
 }
 
-/* Notes the settings that routines have changed. */
-static sql_status_t s_search (sql_shell_t *shell, sql_database_t *database)
+sql_status_t sql_settings_search (sql_shell_t *shell, sql_database_t *database)
 {
-    txc_result_t *found;
-    sql_status_t status = sql_database_ask (shell, database, &found, "%s", sql_setting_search (database));
-    if (status == SQL_OK && database->syntax.is_mariadb) /* Only there the search finds all variables. */
+    if (database->syntax.is_mariadb) /* Only there the search finds all variables. */
         database->call = SQL_NO_CALL;
-    for (int row = 0; status == SQL_OK && row < txc_result_rows (found); row++) {
-        const char *name = txc_result_value (found, row, 0, NULL);
-        bool is_variable = *txc_result_value (found, row, 1, NULL) == '1';
-        status = s_suspect (shell, database, is_variable ? SQL_VARIABLE : SQL_PARAMETER, name);
-    }
-    txc_result_destroy (&found);
+    sql_status_t status = sql_setting_search (shell, database, s_suspect);
 
     /* The search misses custom parameters, and those that have their defaults again. */
     for (uint32_t i = 0; status == SQL_OK && i < ARRAY_COUNT (s_setting_t, database->settings); i++) {
         const s_setting_t *setting = &ARRAY_OF (s_setting_t, database->settings)[i];
-        if (setting->restore && setting->change == S_UNCHANGED)
+        if (shell->is_loading ? s_last_seen (setting) != NULL
+                              : setting->restore && setting->change == S_UNCHANGED)
             status = s_suspect (shell, database, setting->kind, setting->name);
     }
     return status;
 }
 
-void sql_settings_read_all (sql_shell_t *shell)
+/* Any statement can run a trigger or a function.  Only the rest of the script would miss what these change.
+ */
+static sql_status_t s_search_if_needed (sql_shell_t *shell, sql_database_t *database, bool is_commit)
+{
+    bool may_last = database->call != SQL_NO_CALL ||
+                    (!shell->is_snapshot && (is_commit || database->syntax.dialect == SQL_MYSQL));
+    if (!database->has_branch || !may_last || shell->is_last)
+        return SQL_OK;
+    if (database->has_got_sql && sql_database_learn (shell, database) != SQL_OK)
+        return SQL_FAILED;
+    return database->syntax.dialect == SQL_OTHER ? SQL_OK : sql_settings_search (shell, database);
+}
+
+void sql_settings_read_all (sql_shell_t *shell, bool is_commit)
 {
     for (sql_database_t *database = shell->databases; database && !shell->is_loading;
          database = database->next) {
         if (database->has_failed || shell->doomed || txc_tx_is_rollback_only (shell->tx))
             continue;
-        if ((database->call != SQL_NO_CALL && s_search (shell, database) != SQL_OK) ||
+        if (s_search_if_needed (shell, database, is_commit) != SQL_OK ||
             sql_settings_read (shell, database) != SQL_OK)
             txc_tx_set_rollback_only (shell->tx, "txsql could not read the script's settings");
     }
@@ -380,17 +417,37 @@ sql_status_t sql_settings_reset (sql_shell_t *shell, sql_database_t *database)
     return SQL_OK;
 }
 
+sql_status_t sql_settings_renew (sql_shell_t *shell, sql_database_t *database)
+{
+    if (database->has_branch && sql_setting_search (shell, database, s_suspect) != SQL_OK)
+        return SQL_FAILED;
+    database->has_branch = true;
+
+    SETTINGS_EACH (database, setting)
+        if (setting->kind == SQL_TEMPORARY && setting->change == S_UNREAD)
+            return sql_shell_fail (
+                shell, database->rm,
+                "the temporary table %s would end here, but the load has only one session: "
+                "drop the table after its last use",
+                setting->name);
+    return sql_settings_reset (shell, database);
+}
+
 sql_status_t sql_settings_end_local (sql_shell_t *shell, sql_database_t *database)
 {
     SETTINGS_EACH (database, setting) {
+        if (setting->change == S_UNKNOWABLE)
+            return sql_shell_fail (
+                shell, database->rm,
+                "txsql cannot tell whether the new value of %s would outlast the file's "
+                "transaction: begin that with BEGIN, and run SET or RESET before its COMMIT",
+                setting->name);
         if (!setting->is_local)
             continue;
-        if (setting->change == S_UNKNOWABLE)
-            return s_tell_lost (shell, database->rm, setting);
 
         sql_status_t status = setting->staged
                                   ? sql_database_ask (shell, database, NULL, "%s", setting->staged)
-                                  : sql_setting_reset (shell, database, SQL_PARAMETER, setting->name);
+                                  : sql_setting_reset (shell, database, setting->kind, setting->name);
         if (status != SQL_OK)
             return status;
         setting->is_local = false;

@@ -30,6 +30,9 @@ sql_status_t sql_settings_note (sql_shell_t *shell, sql_database_t *database, sq
 /* Call this before a statement that changes a parameter of PostgreSQL only until the transaction ends. */
 sql_status_t sql_settings_note_local (sql_shell_t *shell, sql_database_t *database, const char *name);
 
+/* Notes a temporary table with ON COMMIT DROP, whose end the script expects. */
+sql_status_t sql_settings_note_local_table (sql_shell_t *shell, sql_database_t *database, const char *name);
+
 /* Notes a change of such a parameter that may be local or not. */
 sql_status_t sql_settings_note_doubt (sql_shell_t *shell, sql_database_t *database, const char *name);
 
@@ -52,8 +55,15 @@ bool sql_settings_are_lost (const sql_database_t *database);
 /* Reads the values that have changed. */
 sql_status_t sql_settings_read (sql_shell_t *shell, sql_database_t *database);
 
-/* Does so in all databases where it is still possible, before the transaction ends.  An error is told. */
-void sql_settings_read_all (sql_shell_t *shell);
+/* Does so also in a load, so that sql_settings_search can compare them. */
+sql_status_t sql_settings_read_each (sql_shell_t *shell, sql_database_t *database);
+
+/* Asks the server for the settings and temporary tables that no statement has named, and notes them. */
+sql_status_t sql_settings_search (sql_shell_t *shell, sql_database_t *database);
+
+/* Searches and reads in all databases where it is still possible, before the transaction ends.  An error is
+ * told. */
+void sql_settings_read_all (sql_shell_t *shell, bool is_commit);
 
 /* Keeps or loses what was read, after the transaction has ended with this outcome. */
 void sql_settings_end (sql_shell_t *shell, int outcome);
@@ -68,7 +78,10 @@ sql_status_t sql_settings_reset_one (sql_shell_t *shell, sql_database_t *databas
 /* Gives all parameters and variables their defaults. */
 sql_status_t sql_settings_reset (sql_shell_t *shell, sql_database_t *database);
 
-/* Ends the local values, as a COMMIT would. */
+/* Does the same where a native client would begin a session.  Fails if a temporary table is left. */
+sql_status_t sql_settings_renew (sql_shell_t *shell, sql_database_t *database);
+
+/* Ends the local values and tables, as a COMMIT would. */
 sql_status_t sql_settings_end_local (sql_shell_t *shell, sql_database_t *database);
 
 /* Frees the shell's databases with their settings. */

@@ -31,6 +31,15 @@ typedef enum sql_skipped {
     SQL_SKIPPED_KINDS
 } sql_skipped_t;
 
+/* The transaction that a native file would have in a session of its own.  A line 0 means none. */
+typedef struct sql_block {
+    uint64_t begin_line;      /* of the open BEGIN */
+    uint64_t work_line;       /* of the first write that has no COMMIT yet, while autocommit is off */
+    uint64_t lock_line;       /* of the open LOCK TABLES */
+    bool is_manual;           /* autocommit is off */
+    bool has_set_constraints; /* since the BEGIN */
+} sql_block_t;
+
 typedef struct sql_database sql_database_t;
 
 typedef struct sql_shell {
@@ -42,6 +51,8 @@ typedef struct sql_shell {
     bool is_alone;    /* the open transaction was begun for one statement */
     bool is_loading;  /* the open transaction runs native files */
     bool quit;
+    bool has_next_script; /* another --command follows */
+    bool is_last;         /* nothing follows the current statement or command */
     bool is_astray; /* a setting or a statement's end is missing, so the rest of a script must not run */
     bool quiet;     /* tells nothing but results and errors */
     tool_format_t format;
@@ -52,6 +63,7 @@ typedef struct sql_shell {
     uint64_t line;
     sql_database_t *databases;           /* those that the input has named */
     uint64_t skipped[SQL_SKIPPED_KINDS]; /* in the file that is being loaded */
+    sql_block_t block;                   /* of that file */
 } sql_shell_t;
 
 /* Raises self->status to this status, and returns the argument. */

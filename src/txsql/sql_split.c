@@ -9,6 +9,7 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
+#include "txsql/sql_dump.h"
 #include "txsql/sql_scan.h"
 
 struct sql_split {
@@ -16,6 +17,7 @@ struct sql_split {
     sql_syntax_fn *syntax_of;
     void *arg;
     sql_scan_t scan;
+    sql_dump_t dump;
     bool is_line_neutral; /* the current line has no quote or comment about which the dialects differ */
     char *kept_line;      /* the rest of a line, while the data of a COPY is read */
     char rm[RM_NAME_MAX + 1];
@@ -61,6 +63,8 @@ static bool s_read_line (sql_split_t *self, sql_purpose_t purpose)
         return false;
     }
 
+    if (scan->is_native && !scan->now.first_line && scan->now.comments == 0)
+        sql_dump_see (&self->dump, &scan->line);
     free (self->kept_line);
     self->kept_line = NULL;
     scan->at = scan->line.text;
@@ -73,6 +77,13 @@ void sql_split_drop_line (sql_split_t *self)
 {
     self->scan.at = self->scan.end = "";
     self->scan.line.end_size = 0;
+}
+
+bool sql_split_is_exhausted (const sql_split_t *self)
+{
+    sql_scan_t rest = self->scan;
+    sql_scan_skip_blanks (&rest);
+    return rest.at == rest.end && sql_input_is_exhausted (self->input);
 }
 
 sql_input_t *sql_split_lend_input (sql_split_t *self)
@@ -194,6 +205,14 @@ static sql_step_t s_end_input (sql_split_t *self)
         return sql_scan_fail (scan, "the %s that begins in line %" PRIu64 " has no end",
                               scan->now.quote ? "quote" : "comment", scan->now.open_line);
     }
+
+    sql_dump_t dump = self->dump;
+    self->dump = (sql_dump_t){0};
+    if (sql_dump_missing (&dump))
+        return sql_scan_fail (scan, "the dump lacks its closing line \"%s...\"; is the file cut off?",
+                              sql_dump_missing (&dump));
+    if (dump.is_dump && scan->now.first_line)
+        return sql_scan_fail (scan, "the last statement of the dump has no delimiter; is the file cut off?");
     return SQL_STEP_DONE;
 }
 

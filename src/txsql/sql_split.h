@@ -54,8 +54,12 @@ typedef struct sql_split sql_split_t;
 sql_split_t *sql_split_new (sql_input_t *input, const char *rm, sql_syntax_fn *syntax_of, void *arg);
 void sql_split_destroy (sql_split_t **self_p);
 
-/* Reads the next item.  The end of a file also ends a statement, but that of a terminal drops it. */
+/* Reads the next item.  The end of a file also ends a statement, but that of a terminal drops it.  A dump
+ * that is cut off ends with SQL_UNREADABLE. */
 sql_item_t sql_split_next (sql_split_t *self);
+
+/* True if it is known without a wait that no item follows. */
+bool sql_split_is_exhausted (const sql_split_t *self);
 
 /* Returns the input, from which the caller may read the data of a COPY.  As in psql, the rest of the
  * statement's line comes after the data. */

@@ -3,6 +3,7 @@
 
 #include "txsql/sql_statement.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include <txcoord/txc_control.h>
@@ -30,7 +31,7 @@ bool sql_statement_is_setting (const char *sql)
     sql_token_t first = sql_first (sql, false);
     if (s_is_sql_set (first) || sql_is (first, "reset use discard") || sql_creates_temporary (first, name))
         return true;
-    return strncmp (sql, "/*", 2) == 0 || strcasestr (sql, "set_config") != NULL;
+    return strncmp (sql, "/*", 2) == 0 || strcasestr (sql, "set_config") || strcasestr (sql, "setseed");
 }
 
 /* The splitter has already asked for the dialect if the tokens depend on it. */
@@ -46,13 +47,8 @@ static bool s_needs_dialect (const char *sql)
 }
 
 /* Without its temporary table, a statement would use a permanent one with the same name. */
-static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
+static sql_status_t s_require_tables (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
 {
-    bool is_set = sql_is (token, "set reset");
-    if (!sql_settings_are_lost (database) || (is_set && database->syntax.dialect == SQL_POSTGRESQL))
-        return SQL_OK;
-    if (!s_is_sql_set (token) && sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
-        return SQL_FAILED;
     if (sql_is (token, "drop") && sql_is (sql_next (token), "temporary"))
         return SQL_OK;
 
@@ -71,16 +67,38 @@ static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *data
     return SQL_OK;
 }
 
+static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
+{
+    bool is_set = sql_is (token, "set reset");
+    if (!sql_settings_are_lost (database) || (is_set && database->syntax.dialect == SQL_POSTGRESQL))
+        return SQL_OK;
+    if (!s_is_sql_set (token) && sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
+        return SQL_FAILED;
+    if (database->syntax.dialect != SQL_POSTGRESQL || !sql_is (token, "do"))
+        return s_require_tables (shell, database, token);
+
+    char *body = sql_body_of (token);
+    sql_status_t status = s_require_tables (shell, database, sql_database_tokens (database, body));
+    free (body);
+    return status;
+}
+
 static sql_status_t s_note_tables (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
 {
     char name[SQL_NAME_SIZE];
     if (sql_creates_temporary (token, name)) {
         while (token.type != TOKEN_END && !sql_take (&token, "commit"))
             token = sql_next (token);
-        if (!sql_is (token, "drop")) /* With ON COMMIT DROP, the script expects the table to end. */
-            return sql_settings_note (shell, database, SQL_TEMPORARY, name);
-    } else if (sql_is (token, "drop")) {
+        return sql_is (token, "drop") ? sql_settings_note_local_table (shell, database, name)
+                                      : sql_settings_note (shell, database, SQL_TEMPORARY, name);
+    }
+    if (sql_is (token, "drop")) {
         for (; token.type != TOKEN_END; token = sql_next (token)) {
+            if (database->syntax.dialect == SQL_POSTGRESQL && sql_next (token).type == '.' &&
+                !sql_is (token, "pg_temp")) {
+                token = sql_next (sql_next (token)); /* That one is permanent. */
+                continue;
+            }
             sql_copy_name (token, name);
             sql_settings_forget (database, SQL_TEMPORARY, name);
         }
@@ -99,10 +117,8 @@ static sql_status_t s_run_plain (sql_shell_t *shell, sql_database_t *database, c
     else
         status = sql_database_run (shell, database, sql, &result);
 
-    /* A dump calls these functions only for their effects. */
     sql_token_t first = sql_database_tokens (database, sql);
-    bool is_noise =
-        shell->is_loading && sql_is (first, "select") && sql_is (sql_next (first), "pg_catalog setval");
+    bool is_noise = shell->is_loading && sql_is_call_of_dump (first);
     if (status == SQL_OK && !result)
         sql_result_print_tag (shell, "OK");
     else if (status == SQL_OK && !is_noise)
@@ -123,7 +139,14 @@ static sql_status_t s_run_plain (sql_shell_t *shell, sql_database_t *database, c
 
 static sql_status_t s_prepare (sql_shell_t *shell, sql_database_t *database, const char *sql)
 {
-    if (database->knowledge == SQL_UNASKED && s_needs_dialect (sql))
+    if (sql_is (sql_first (sql, false), "select insert update delete replace merge with values table create "
+                                        "alter truncate explain execute"))
+        database->has_got_sql = true;
+
+    /* The search before the commit needs the dialect, and by then the question would need a second
+     * connection. */
+    bool will_search = database->has_got_sql && shell->is_alone && !shell->is_last;
+    if (database->knowledge == SQL_UNASKED && (will_search || s_needs_dialect (sql)))
         sql_database_learn (shell, database);
     if (database->knowledge == SQL_UNANSWERED) {
         database->knowledge = SQL_UNASKED;
@@ -151,6 +174,12 @@ sql_status_t sql_statement_run (sql_shell_t *shell, const sql_item_t *item, sql_
     } else if (status == SQL_OK) {
         status = copy == SQL_COPY_OUT ? sql_copy_out (shell, database, item->text)
                                       : s_run_plain (shell, database, item->text);
+    }
+
+    /* The next statement may delete the rows that this one was to export. */
+    if (status == SQL_OK && (fflush (shell->out) != 0 || ferror (shell->out))) {
+        shell->is_astray = true;
+        status = sql_shell_fail (shell, NULL, "cannot write the output, so the transaction cannot commit");
     }
 
     /* After an error of the database, the library decides whether a savepoint can undo it. */

@@ -90,6 +90,26 @@ bool sql_is_call (sql_token_t first)
     return has_routine;
 }
 
+bool sql_is_call_of_dump (sql_token_t first)
+{
+    return sql_is (first, "select") && sql_is (sql_next (first), "pg_catalog setval");
+}
+
+char *sql_body_of (sql_token_t token)
+{
+    while (token.type != TOKEN_END && token.type != TOKEN_STRING && *token.text != '$')
+        token = sql_next (sql_is (token, "language") ? sql_next (token) : token);
+    if (token.type != TOKEN_CONSTANT && token.type != TOKEN_STRING)
+        return mem_strdup ("");
+
+    size_t tag = token.type == TOKEN_STRING ? 1 : strcspn (token.text + 1, "$") + 2;
+    char *body = sql_format ("%.*s", (int) (token.size - 2 * tag), token.text + tag), *to = body;
+    for (const char *at = body; *at; at += 1 + (token.type == TOKEN_STRING && *at == '\''))
+        *to++ = *at;
+    *to = '\0';
+    return body;
+}
+
 bool sql_creates_temporary (sql_token_t token, char name[SQL_NAME_SIZE])
 {
     if (sql_is (token, "select with")) {

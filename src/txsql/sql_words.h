@@ -24,6 +24,12 @@ bool sql_is_utf8 (const char *name);
 /* True for a statement that is there to run a routine: CALL, DO, and a SELECT of only functions. */
 bool sql_is_call (sql_token_t first);
 
+/* True for the calls that a dump makes only for their effects, such as of setval. */
+bool sql_is_call_of_dump (sql_token_t first);
+
+/* Returns the code of a DO block of PostgreSQL, which the caller frees. */
+char *sql_body_of (sql_token_t first);
+
 /* True if the statement creates a temporary table or view.  Copies its name. */
 bool sql_creates_temporary (sql_token_t first, char name[SQL_NAME_SIZE]);
 

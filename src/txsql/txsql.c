@@ -85,6 +85,7 @@ static void s_run_commands (sql_shell_t *shell, const s_arguments_t *arguments)
         const char *text = arguments->commands[i];
         sql_input_t *input = sql_input_of_text (text);
         shell->file = strpbrk (text, "\r\n") ? "<command>" : NULL;
+        shell->has_next_script = i + 1 < arguments->n_commands;
         go_on = sql_run_script (shell, input, s_has_data (text) ? NULL : data, arguments->keep_going);
         sql_input_destroy (&input);
     }

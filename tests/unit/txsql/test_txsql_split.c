@@ -98,7 +98,12 @@ static void test_executable_comments (void **state)
 static void test_commands_of_native_files (void **state)
 {
     (void) state;
-    CHECK_NATIVE ("pg", "-- c\n\\restrict k\n/* c */\nSELECT 1 \\g\n", "2 \\restrict k", "4 @pg SELECT 1");
+    CHECK_NATIVE ("pg", "-- c\n\\restrict k\n/* c */\nSELECT 1 \\g\n\\unrestrict k", "2 \\restrict k",
+                  "4 @pg SELECT 1", "5 \\unrestrict k");
+    CHECK_NATIVE ("pg", "SELECT '\n-- PostgreSQL database dump\n'",
+                  "1 @pg SELECT '\n-- PostgreSQL database dump\n'");
+    CHECK_NATIVE ("my", "INSERT INTO `t` VALUES (1)",
+                  "1 the last statement of the dump has no delimiter; is the file cut off?");
     CHECK_NATIVE ("my", "use a\nsource b.sql\nDELIMITER $$\nBEGIN a; END$$\ndelimiter ;\nb;", "1 @my use a",
                   "2 @my source b.sql", "4 @my BEGIN a; END", "6 @my b");
     CHECK_NATIVE ("my", "DELIMITER\n", "1 DELIMITER needs 1 to 15 characters, without a backslash");

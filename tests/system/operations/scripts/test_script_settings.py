@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A setting of a script holds for the rest of it, as in a session of the database's own client, or the script stops."""
+import subprocess
+
 import pytest
 
 from cluster import poll
@@ -10,8 +12,18 @@ pytestmark = pytest.mark.asan
 POSTGRESQL = """CREATE FUNCTION go_to_trial () RETURNS text LANGUAGE sql
     AS $$ SELECT set_config('search_path', 'trial', false) $$;
 CREATE FUNCTION become (tenant text) RETURNS text LANGUAGE sql
-    AS $$ SELECT set_config('app.tenant', tenant, false) $$;"""
-MARIADB = """CREATE PROCEDURE seven (OUT n INT) SET n = 7, @inner = 8, time_zone = '+03:00';"""
+    AS $$ SELECT set_config('app.tenant', tenant, false) $$;
+CREATE FUNCTION hide () RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE t (id int); END $$;
+CREATE FUNCTION days_first () RETURNS void LANGUAGE plpgsql AS $$ BEGIN SET datestyle = 'ISO, DMY'; END $$;
+CREATE FUNCTION leave () RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN SET search_path = trial; RETURN NULL; END $$;
+CREATE TABLE door (id int);
+GRANT ALL ON door TO txagent;
+CREATE TRIGGER leave AFTER INSERT ON door EXECUTE FUNCTION leave ();"""
+MARIADB = """CREATE PROCEDURE seven (OUT n INT) SET n = 7, @inner = 8, time_zone = '+03:00';
+CREATE PROCEDURE be_careful () SET sql_safe_updates = 1, foreign_key_checks = 0;
+CREATE PROCEDURE hide () CREATE TEMPORARY TABLE t (id INT);
+CREATE PROCEDURE scratch () CREATE TEMPORARY TABLE notes (id INT);
+CREATE TRIGGER total BEFORE UPDATE ON t FOR EACH ROW SET @total = IFNULL(@total, 0) + NEW.id;"""
 
 
 @pytest.fixture(scope="module")
@@ -85,7 +97,10 @@ def test_as_in_psql(site, text):
     " | SELECT HEX(@b), CHARSET(@b), @d * 3, HEX(@l), COLLATION(@l), @u IS NULL, LENGTH(@e), @big",
     r"\begin | SET @a = 1, time_zone = '+01:00' | SELECT @b := 2 | \rollback | SELECT @a, @b, @@time_zone",
     "INSERT INTO t (v) VALUES ('') RETURNING id | SELECT LAST_INSERT_ID()",
-    "CALL seven (@n) | SELECT @n, @inner, @@time_zone",
+    "INSERT INTO t (v) VALUES ('x') | INSERT INTO t (v) VALUES ('y') RETURNING v | SELECT LAST_INSERT_ID()",
+    "CALL seven (@n) | SELECT @n, @inner, @@time_zone", "CALL scratch () | SELECT COUNT(*) FROM t",
+    "CALL be_careful () | SELECT @@sql_safe_updates, @@foreign_key_checks", "UPDATE t SET v = '' | SELECT @total",
+    "SET @zero = 0 | SET timestamp = @zero | SET @then = NOW(6) | SELECT NOW(6) > @then",
     "INSERT INTO t (v) VALUES ('') | INSERT INTO t VALUES (9, LAST_INSERT_ID())"
     " | SELECT LAST_INSERT_ID(), MAX(v) FROM t WHERE id > 2",
     r"\begin | UPDATE t SET v = @v := 'x' | SET @n = ROW_COUNT() | \commit | SELECT @n, @v",
@@ -112,6 +127,17 @@ def test_as_in_mariadb(site, text):
     ("bank_my", "SET `sql_mode` = nonsense", "sql_mode"),
     ("bank_pg", "CREATE TEMP TABLE t (id int)", "temporary table"),
     ("bank_pg", "SELECT 1 INTO TEMPORARY T", "temporary table"),
+    ("bank_pg", "DO $$BEGIN CREATE TEMP TABLE t (id int); END$$", "temporary table"),
+    ("bank_pg", "SELECT hide ()", "temporary table"), ("bank_my", "CALL hide ()", "temporary table"),
+    ("bank_pg", "SET search_path = pg_temp, public | CREATE TABLE t (id int)", "temporary table"),
+    ("bank_pg", r"\begin | CREATE TEMP TABLE x () | ALTER TABLE x RENAME TO t | \commit", "temporary table"),
+    ("bank_pg", "CREATE TEMP TABLE t () | DO $$BEGIN DELETE FROM t; END$$", "temporary table"),
+    ("bank_pg", "CREATE TEMP TABLE t () | DROP TABLE IF EXISTS elsewhere.t", "temporary table"),
+    ("bank_pg", "UPDATE pg_settings SET setting = 'trial' WHERE name = 'search_path'", "search_path"),
+    ("bank_pg", "SELECT go_to_trial () FROM t", "search_path"), ("bank_pg", "INSERT INTO door SELECT 1", "search_path"),
+    ("bank_pg", "SELECT days_first ()", "datestyle"), ("bank_pg", "SELECT setseed(0.5)", "\\begin"),
+    ("bank_pg", "BEGIN", "ends here"), ("bank_my", "START TRANSACTION", "ends here"),
+    ("bank_my", "XA START 'x'", "ends here"), ("bank_pg", r"\begin nonsense", "ends here"),
     ("bank_my", "USE mysql", "only in the database bank"), ("bank_my", "SET NAMES latin1", "UTF-8"),
     ("bank_my", "SET @@character_set_client = 'sjis'", "UTF-8"), ("bank_my", "SET autocommit = 0", "autocommit"),
     ("bank_my", "/*!40101 SET sql_mode = nonsense */", "sql_mode"), ("bank_my", "SET ROLE boss", "role"),
@@ -185,3 +211,22 @@ def test_the_dialect_is_found_while_the_script_has_the_only_connection(site):
 def test_another_script_has_none_of_the_settings(site):
     site.run("@bank_pg SET search_path = trial; @bank_pg SELECT 1; @bank_my SET @a = 1; @bank_my SELECT 1;")
     assert site.values("@bank_pg SELECT current_schema; @bank_my SELECT @a IS NULL;") == ["public", "1"]
+
+
+def test_a_table_that_the_commit_drops_is_not_missed(site):
+    site.run(script("bank_pg", r"\begin | CREATE TEMP TABLE t () ON COMMIT DROP | \commit | DELETE FROM t"))
+    assert site.ids("public") == []
+
+
+def test_each_command_gets_the_settings_of_the_one_before(site):
+    assert site.values("", "-c", "@bank_my UPDATE t SET v = ''", "-c", "@bank_my SELECT @total") == ["3"]
+
+
+@pytest.mark.parametrize("export", ["COPY t TO STDOUT", "SELECT * FROM t", "DELETE FROM t RETURNING *",
+                                    r"\begin | COPY (DELETE FROM t RETURNING *) TO STDOUT | \commit"])
+def test_a_failed_export_stops_the_script(site, export):
+    with open("/dev/full", "wb") as full:
+        done = subprocess.run([site.program("txsql"), "-C", site.endpoint, "-qk"], env=site.environment(), text=True,
+                              input=script("bank_pg", f"{export} | DELETE FROM t"), stdout=full, stderr=subprocess.PIPE,
+                              timeout=120, check=False)
+    assert done.returncode >= 2 and "cannot write the output" in done.stderr and site.ids("public") == [1, 2]
