@@ -236,7 +236,8 @@ sql_status_t sql_setting_reset (sql_shell_t *shell, sql_database_t *database, sq
 /* --- the search -------------------------------------------------------------------------------- */
 
 /* Each row of a search has a name, and its kind: p for a parameter, v for a variable, t for a temporary
- * table, and h if the session may have temporary tables that the server does not list. */
+ * table, s for one that has the name of a permanent one, and h if the session may have some that the server
+ * does not list. */
 
 /* The agent itself makes the settings that this leaves out. */
 static const char s_pg_search[] =
@@ -244,7 +245,9 @@ static const char s_pg_search[] =
     " WHEN 'DateStyle' THEN setting <> 'ISO, ' || pg_catalog.split_part(reset_val, ', ', 2)"
     " WHEN 'extra_float_digits' THEN setting <> '1'"
     " ELSE name !~ '^(application_name|lock_timeout|tcp_user_timeout|synchronous_commit|transaction_.*)$' END"
-    " UNION ALL SELECT relname::pg_catalog.text, 't'" S_PG_TEMPORARY;
+    " UNION ALL SELECT relname::pg_catalog.text, CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_class other"
+    " WHERE other.relname = pg_class.relname AND other.relpersistence <> 't') THEN 's' ELSE 't' "
+    "END" S_PG_TEMPORARY;
 
 /* These change what statements do.  A comparison of all variables would cost much more. */
 #define S_MY(name) "SELECT '" name "', 'p' FROM DUAL WHERE @@" name " <> @@GLOBAL." name
@@ -284,7 +287,7 @@ static sql_status_t s_search_my_tables (sql_shell_t *shell, sql_database_t *data
         const char *name = txc_result_value (tables, row, 0, NULL);
         status = sql_database_ask (shell, database, &shown, "SHOW CREATE TABLE %s", QUOTE (MY_NAME, name));
         if (status == SQL_OK && sql_is (sql_next (sql_first (sql_value (shown, 1), true)), "temporary"))
-            status = s_tell_found (shell, database, SQL_TEMPORARY, name, found);
+            status = s_tell_found (shell, database, SQL_HIDING, name, found);
         txc_result_destroy (&shown);
     }
     txc_result_destroy (&tables);
@@ -302,6 +305,7 @@ sql_status_t sql_setting_search (sql_shell_t *shell, sql_database_t *database, s
         char letter = *txc_result_value (rows, row, 1, NULL);
         sql_setting_kind_t kind = letter == 'p'   ? SQL_PARAMETER
                                   : letter == 'v' ? SQL_VARIABLE
+                                  : letter == 's' ? SQL_HIDING
                                                   : SQL_TEMPORARY;
         status = letter == 'h'
                      ? s_search_my_tables (shell, database, found)

@@ -25,6 +25,7 @@ typedef struct s_setting {
 
     char *restore; /* the statement that gives a new branch the value; NULL: it needs none */
     bool is_lost;
+    bool is_hiding; /* a temporary table has the name of a permanent one */
 
     s_change_t change;
     char *staged;
@@ -205,9 +206,11 @@ static sql_status_t s_tell_lost (sql_shell_t *shell, const char *rm, const s_set
 sql_status_t sql_settings_require (sql_shell_t *shell, sql_database_t *database, sql_setting_kind_t kind,
                                    const char *name)
 {
-    SETTINGS_EACH (database, setting)
-        if (s_is_lost (setting) && setting->kind == kind && (!name || strcmp (setting->name, name) == 0))
+    SETTINGS_EACH (database, setting) {
+        bool has_kind = kind == SQL_HIDING ? setting->is_hiding : setting->kind == kind;
+        if (s_is_lost (setting) && has_kind && (!name || strcmp (setting->name, name) == 0))
             return s_tell_lost (shell, database->rm, setting);
+    }
 
     bool may_be_hidden = database->has_hidden_variables && database->call != SQL_PROCEDURE_CALL;
     if (kind != SQL_VARIABLE || !may_be_hidden || s_find (database, kind, name))
@@ -274,8 +277,15 @@ static sql_status_t s_suspect (sql_shell_t *shell, sql_database_t *database, sql
     if (database->syntax.dialect == SQL_POSTGRESQL && kind == SQL_PARAMETER)
         return s_compare (shell, database, name);
 
-    const s_setting_t *setting = s_find (database, kind, name);
-    return setting && setting->is_local ? SQL_OK : sql_settings_note (shell, database, kind, name);
+    if (kind != SQL_TEMPORARY && kind != SQL_HIDING)
+        return sql_settings_note (shell, database, kind, name);
+
+    s_setting_t *table = s_add (shell, database, SQL_TEMPORARY, name);
+    if (table && !table->is_local) {
+        table->change = S_UNREAD;
+        table->is_hiding = kind == SQL_HIDING;
+    }
+    return table ? SQL_OK : SQL_FAILED;
 }
 
 sql_status_t sql_settings_search (sql_shell_t *shell, sql_database_t *database)

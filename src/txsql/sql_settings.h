@@ -19,7 +19,8 @@ typedef enum sql_setting_kind {
     SQL_PARAMETER, /* of the server; each statement may depend on it */
     SQL_VARIABLE,  /* @name of MariaDB and MySQL */
     SQL_INSERT_ID, /* their LAST_INSERT_ID(); its name is "" */
-    SQL_TEMPORARY  /* a table, which is always lost */
+    SQL_TEMPORARY, /* a table, which is always lost */
+    SQL_HIDING /* in a search and in sql_settings_require: such a table with the name of a permanent one */
 } sql_setting_kind_t;
 
 /* Notes that a statement of the open transaction has changed this setting, or may have.  Fails if the script

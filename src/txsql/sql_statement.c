@@ -74,6 +74,8 @@ static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *data
         return SQL_OK;
     if (!s_is_sql_set (token) && sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
         return SQL_FAILED;
+    if (sql_is_call (token) && sql_settings_require (shell, database, SQL_HIDING, NULL) != SQL_OK)
+        return SQL_FAILED; /* The routine can name any table. */
     if (database->syntax.dialect != SQL_POSTGRESQL || !sql_is (token, "do"))
         return s_require_tables (shell, database, token);
 

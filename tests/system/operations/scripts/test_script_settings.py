@@ -16,12 +16,14 @@ CREATE FUNCTION become (tenant text) RETURNS text LANGUAGE sql
 CREATE FUNCTION hide () RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE t (id int); END $$;
 CREATE FUNCTION days_first () RETURNS void LANGUAGE plpgsql AS $$ BEGIN SET datestyle = 'ISO, DMY'; END $$;
 CREATE FUNCTION leave () RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN SET search_path = trial; RETURN NULL; END $$;
+CREATE FUNCTION wipe () RETURNS void LANGUAGE plpgsql AS $$ BEGIN DELETE FROM t; END $$;
 CREATE TABLE door (id int);
 GRANT ALL ON door TO txagent;
 CREATE TRIGGER leave AFTER INSERT ON door EXECUTE FUNCTION leave ();"""
 MARIADB = """CREATE PROCEDURE seven (OUT n INT) SET n = 7, @inner = 8, time_zone = '+03:00';
 CREATE PROCEDURE be_careful () SET sql_safe_updates = 1, foreign_key_checks = 0;
 CREATE PROCEDURE hide () CREATE TEMPORARY TABLE t (id INT);
+CREATE PROCEDURE wipe () DELETE FROM t;
 CREATE PROCEDURE scratch () CREATE TEMPORARY TABLE notes (id INT);
 CREATE TRIGGER total BEFORE UPDATE ON t FOR EACH ROW SET @total = IFNULL(@total, 0) + NEW.id;"""
 
@@ -132,6 +134,8 @@ def test_as_in_mariadb(site, text):
     ("bank_pg", "SET search_path = pg_temp, public | CREATE TABLE t (id int)", "temporary table"),
     ("bank_pg", r"\begin | CREATE TEMP TABLE x () | ALTER TABLE x RENAME TO t | \commit", "temporary table"),
     ("bank_pg", "CREATE TEMP TABLE t () | DO $$BEGIN DELETE FROM t; END$$", "temporary table"),
+    ("bank_pg", "SELECT hide () | SELECT wipe ()", "temporary table"),
+    ("bank_my", "CREATE TEMPORARY TABLE t (id INT) | CALL wipe ()", "temporary table"),
     ("bank_pg", "CREATE TEMP TABLE t () | DROP TABLE IF EXISTS elsewhere.t", "temporary table"),
     ("bank_pg", "UPDATE pg_settings SET setting = 'trial' WHERE name = 'search_path'", "search_path"),
     ("bank_pg", "SELECT go_to_trial () FROM t", "search_path"), ("bank_pg", "INSERT INTO door SELECT 1", "search_path"),
@@ -215,6 +219,11 @@ def test_another_script_has_none_of_the_settings(site):
 
 def test_a_table_that_the_commit_drops_is_not_missed(site):
     site.run(script("bank_pg", r"\begin | CREATE TEMP TABLE t () ON COMMIT DROP | \commit | DELETE FROM t"))
+    assert site.ids("public") == []
+
+
+def test_a_lost_table_that_hides_none_lets_routines_run(site):
+    site.run(script("bank_pg", "CREATE TEMP TABLE notes () | SELECT wipe ()"))
     assert site.ids("public") == []
 
 
