@@ -99,6 +99,13 @@ static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
         conn->dirt = MY_DIRTY;
         return rcs[0];
     }
+
+    /* A server sends no report if the state is as it has last told.  MY_ASK_FIRST would fail a second time.
+     */
+    if (rcs[1] == 0 && conn->awaits_report) {
+        my_note_dirt (conn, MY_MAYBE_DIRTY);
+        conn->awaits_report = false;
+    }
     return rcs[1];
 }
 
@@ -111,10 +118,7 @@ static int s_fetch_report (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
     /* The server never reports the user variables and locks of a statement that has returned rows. */
     my_note_dirt (conn, MY_MAYBE_DIRTY);
-    int rc = s_ask_state (conn, error);
-    if (rc == 0) /* MySQL can answer without a report, and MY_ASK_FIRST would fail a second time. */
-        conn->awaits_report = false;
-    return rc == MY_LOST ? MY_LOST : 0;
+    return s_ask_state (conn, error) == MY_LOST ? MY_LOST : 0;
 }
 
 typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;

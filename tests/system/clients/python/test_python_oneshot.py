@@ -324,6 +324,14 @@ def test_the_option_read_only_refuses_writes(client, rm, isolation):
     client.oneshot([(rm, write)])  # The agent's connection does not stay read-only.
 
 
+def test_a_serializable_reader_commits_after_a_query_that_changes_no_state(client):
+    """The agent asks for the server's report after a new query, and the server does not repeat that report."""
+    with client.begin(read_only=True, isolation="serializable", recorded=True) as tx:
+        tx.execute("bank_pg", BALANCE)
+        tx.execute("bank_my", "SELECT bal AS a_new_form FROM acct WHERE id = 1")
+        assert tx.execute("bank_my", "SELECT abs(-1)").scalar() == 1
+
+
 # --- a wrong number of rows before a statement that waits
 
 @contextlib.contextmanager
