@@ -167,11 +167,10 @@ def test_a_gateway_has_branches_at_agents(cluster: Cluster, is_last: bool) -> No
         gate.kill()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("cluster", ["tcp_3"], indirect=True)
 def test_a_reload_and_a_new_leader_are_no_evidence(cluster: Cluster, puppet_programs: Programs) -> None:
     """The reload cuts all connections."""
-    if not cluster.network:
-        pytest.skip("one replica without keys has neither")
-
     def revoke_a_key() -> None:
         del cluster.network.lines["former"]
         cluster.network.write()
@@ -190,9 +189,9 @@ def test_a_reload_and_a_new_leader_are_no_evidence(cluster: Cluster, puppet_prog
         assert puppet.answer() == "committed"
 
 
+@pytest.mark.parametrize("cluster", ["ipc_1"], indirect=True)
 def test_a_living_program_can_try_again(cluster: Cluster, puppet_programs: Programs) -> None:
-    if cluster.network:
-        pytest.skip("the library would go past the relay, to the endpoints of the members")
+    """With several replicas, the library would go past the relay, to the endpoints of the members."""
     path = cluster.path("relay.sock")
 
     def start_relay() -> subprocess.Popen[bytes]:
