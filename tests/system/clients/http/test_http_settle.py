@@ -120,6 +120,8 @@ def test_one_phase_at_an_agent(shop: Shop, rm: str, with_leader: bool, commits: 
     branch = ok(tx.sql(rm, UPDATE))["branch"]
     if commits:
         ok(tx.commit())
+    # The gateway answers without waiting for its notices.  They reach the leader before a later recorded commit.
+    ok(Tx(shop.gate).commit())
     with vanished(shop, with_leader):
         answer = settle(shop, "POST", f"{tx.path}/commit", {"branch": branch} if with_leader else {})
         state = "committed" if commits else "rolled_back"
