@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What every benchmark does: alternating candidates, medians, rows; and the tables of the baseline."""
+import glob
 import json
 import os
 import re
@@ -86,12 +87,11 @@ class Bench:
                 if label in ours:
                     forced[label] += self.forced_writes() - before
                 time.sleep(1)  # what this one still flushes is not the next one's
-        others = [median_tps(runs) for label, runs in results.items() if label not in ours and label != "floor"]
-        floor = median_tps(results["floor"]) if "floor" in results else None
-        return [self.row(name, clients, results[label], forced[label], max(others, default=None), floor)
+        others = [median_tps(runs) for label, runs in results.items() if label not in ours]
+        return [self.row(name, clients, results[label], forced[label], max(others, default=None))
                 for label, name in ours.items()]
 
-    def row(self, name, clients, runs, forced, baseline, floor=None):
+    def row(self, name, clients, runs, forced, baseline):
         tps, commits = median_tps(runs), sum(one["commits"] for one in runs)
         row = {"name": name, "clients": clients, "ours": round(tps, 1),
                "baseline": round(baseline, 1) if baseline else None,
@@ -101,19 +101,22 @@ class Bench:
                "aborts": sum(one["aborts"] for one in runs),
                "forced_writes_per_commit": round(forced / commits, 3) if commits else None,
                "range": [round(min(one["tps"] for one in runs), 1), round(max(one["tps"] for one in runs), 1)]}
-        if floor:
-            row["floor_ratio"] = round(tps / floor, 3)
         self.rows.append(row)
         baseline_text = f"{row['baseline']:9.1f}" if baseline else "        -"
         ratio_text = f"{row['ratio']:6.3f}" if baseline else "     -"
         print(f"{name:24} {clients:4} {row['ours']:9.1f} {baseline_text} {ratio_text} {row['p50_ms']:8.3f} "
-              f"{row['p99_ms']:8.3f}  {row['forced_writes_per_commit']}" +
-              (f"  floor {floor:.1f} {row['floor_ratio']:.3f}" if floor else ""), flush=True)
+              f"{row['p99_ms']:8.3f}  {row['forced_writes_per_commit']}", flush=True)
         return row
 
 
 def median_tps(runs):
     return statistics.median(one["tps"] for one in runs)
+
+
+def spread(figures, baseline):
+    """Returns the median, the lowest and the highest ratio of the rounds."""
+    ratios = [figure / other for figure, other in zip(figures, baseline)]
+    return [round(ratio, 3) for ratio in (statistics.median(ratios), min(ratios), max(ratios))]
 
 
 def filesystem(folder):
@@ -124,6 +127,20 @@ def filesystem(folder):
 def processor_seconds(pid):
     """Of a process with its threads."""
     return time.clock_gettime(~pid << 3 | 2)  # the clock that clock_getcpuclockid(3) returns
+
+
+def postgres_seconds(postgres):
+    """The processor time of the server and of all its processes, also of those that have ended."""
+    ticks = 0
+    for file in glob.glob("/proc/[0-9]*/stat"):
+        try:
+            with open(file, encoding="ascii", errors="replace") as stat:
+                fields = stat.read().rpartition(")")[2].split()
+        except OSError:
+            continue
+        if str(postgres.process.pid) in (file.split("/")[2], fields[1]):
+            ticks += sum(map(int, fields[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def header(bench):

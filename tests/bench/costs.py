@@ -1,20 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What keys, HTTP, monitoring and deadlocks cost."""
-import contextlib
-import json
+"""What keys, monitoring and deadlocks cost."""
 import os
 import statistics
 import sys
 import threading
 import time
 import urllib.request
-from http.client import HTTPConnection
 
-from bench import Bench, bench_tables, check_total, header, own_accounts, processor_seconds
+from bench import Bench, bench_tables, check_total, header, own_accounts
 from cluster import Failure, Process, poll
 from databases import free_port
 from groups import bank_cluster, csv
-from shop import TOP, Gateway
 
 
 def start(cluster):
@@ -71,123 +67,6 @@ def keys(options):
                         lambda: rate(second, kind, clients))
                 for kind in options.kinds or ("together", "enlisted", "log") for clients in options.clients or
                 (1, 16, 64)]
-
-
-def http(options):
-    """transfers through txgate, four requests each, against the same with libtxcoord"""
-    with bank_cluster(options, options.replicas) as cluster:
-        start(cluster)
-        cluster.variables |= Gateway(cluster).start().environment()
-        bench = Bench(cluster, options)
-        header(bench)
-        for clients in options.clients or (1, 16, 64):
-            bench.alternate_several(clients,
-                                    {kind: lambda kind=kind: bench.ours(kind, clients) for kind in ("http", "threads")},
-                                    {"http": "txgate", "threads": "libtxcoord"})
-        check_total(cluster)
-        return bench.rows
-
-
-def family_seconds(pid):
-    """The processor time of a process, and of its children that live."""
-    seconds = processor_seconds(pid)
-    for other in filter(str.isdigit, os.listdir("/proc")):
-        with contextlib.suppress(OSError), open(f"/proc/{other}/status", "rb") as status:
-            if f"\nPPid:\t{pid}\n".encode() in status.read():
-                seconds += processor_seconds(int(other))
-    return seconds
-
-
-class OwnConnections:
-    """A Python program that transfers on its own connections, through txgate or with the library."""
-
-    def __init__(self, cluster, gate):
-        sys.path.insert(0, os.path.join(TOP, "clients", "python"))
-        os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.3"))
-        import psycopg2  # only this benchmark needs the drivers
-        import pymysql
-        import txcoord.psycopg2
-        self.client = txcoord.Client(cluster.endpoint)
-        self.gate = HTTPConnection("127.0.0.1", gate.port)
-        self.headers = {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"}
-        self.connections = {"bank_pg": psycopg2.connect(cluster.postgres.conninfo("app", database="bench"),
-                                                        connection_factory=txcoord.psycopg2.Connection),
-                            "bank_my": pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bench",
-                                                       autocommit=True)}
-        self.connections["bank_pg"].autocommit = True
-
-    def run(self, rm, statements):
-        """Returns the reply for txgate."""
-        cursor = self.connections[rm].cursor()
-        for sql in ["; ".join(statements)] if rm == "bank_pg" else statements:
-            cursor.execute(sql)
-        return {"values": cursor.fetchone()} if cursor.description else {}
-
-    def work(self, account):
-        self.run("bank_pg", [f"UPDATE acct SET bal = bal - 1 WHERE id = {account}"])
-        self.run("bank_my", [f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"])
-
-    def request(self, method, path, **body):
-        self.gate.request(method, path, json.dumps(body).encode(), self.headers)
-        answer = self.gate.getresponse()
-        if answer.status >= 300:
-            raise Failure(answer.read())
-        return json.load(answer)
-
-    def operate(self, method, path, done, **body):
-        """Runs the steps of a request.  Returns the last replies, for the next request."""
-        while "steps" in (answer := self.request(method, path, **body, **done)):
-            replies = {rm: self.run(rm, statements) for rm, statements in answer["steps"].items()}
-            done = {"done": {"round": answer["round"], "replies": replies}}
-            if answer["last"] and answer["phase"] == "begin":
-                break
-        return done
-
-    def txgate(self, account):
-        path, done = "/v1/transactions/" + self.request("POST", "/v1/transactions")["id"], {}
-        for rm, dialect in (("bank_pg", "postgresql"), ("bank_my", "mariadb")):
-            done = self.operate("PUT", f"{path}/connections/{rm}", done, dialect=dialect, session=rm)
-        self.work(account)
-        self.operate("POST", f"{path}/commit", done)
-
-    def library(self, account):
-        with self.client.begin() as tx:
-            for rm, connection in self.connections.items():
-                tx.enlist(rm, connection)
-            self.work(account)
-
-
-def http_own(options):
-    """processor time of a transfer on the program's own connections: through txgate, against the Python package"""
-    transfers = 100
-    with bank_cluster(options, 1) as cluster:
-        start(cluster)
-        program = OwnConnections(cluster, Gateway(cluster).start())
-        pids = {name: process.pid for name, process in cluster.processes.items()}
-        pids |= {"postgresql": cluster.postgres.process.pid, "mariadb": cluster.mariadb.process.pid}
-
-        def used():
-            return {name: family_seconds(pid) for name, pid in pids.items()} | {"program": time.process_time()}
-
-        def measure(transfer):
-            program.gate.close()  # txgate closes an idle connection; the next request opens a new one
-            before = used()
-            for account in range(transfers):
-                transfer(account)
-            poll(lambda: json.loads(cluster.txctl("--json", "list")[1])["transactions"] == [], 30,
-                 "the agents have finished")
-            return {name: (seconds - before[name]) / transfers * 1e6 for name, seconds in used().items()}
-
-        rounds = [{transfer.__name__: measure(transfer)
-                   for transfer in (program.txgate, program.library)[::-1 if number % 2 else 1]}
-                  for number in range(options.rounds)]
-        rows = []
-        for kind in ("txgate", "library"):
-            medians = {name: round(statistics.median(one[kind][name] for one in rounds)) for name in rounds[0][kind]}
-            print(f"{kind:8} {sum(medians.values()):6} us:", ", ".join(f"{name} {us}" for name, us in medians.items()))
-            rows.append({"name": f"http_own/{kind}", "us": medians})
-        check_total(cluster)
-        return rows
 
 
 def scraped(options):

@@ -2,7 +2,6 @@
 """The Java shop under txcoord, Narayana and Atomikos: the same program, drivers and databases, without its HTTP
 server."""
 import contextlib
-import glob
 import os
 import re
 import shutil
@@ -13,7 +12,7 @@ import ecosystem
 import hosts
 import jvm
 import order_entry
-from bench import SWEEP_MS, agents, filesystem, processor_seconds
+from bench import SWEEP_MS, agents, filesystem, postgres_seconds, processor_seconds
 from cluster import Failure, poll
 from databases import free_port
 from network import SlowLoopback
@@ -50,20 +49,6 @@ def start(cluster, path, manager, connections):
 def measure(shop, threads, seconds, tenths):
     commits, took, p50, p99 = map(int, shop.ask(f"{threads} {seconds * 1000:.0f} {tenths}").split())
     return {"commits": commits, "tps": commits / took * 1e9, "p50": p50 / 1e6, "p99": p99 / 1e6}
-
-
-def postgres_seconds(postgres):
-    """The processor time of the server and of all its processes, also of those that have ended."""
-    ticks = 0
-    for file in glob.glob("/proc/[0-9]*/stat"):
-        try:
-            with open(file, encoding="ascii", errors="replace") as stat:
-                fields = stat.read().rpartition(")")[2].split()
-        except OSError:
-            continue
-        if str(postgres.process.pid) in (file.split("/")[2], fields[1]):
-            ticks += sum(map(int, fields[11:15]))
-    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def clocks(cluster, shop):

@@ -3,11 +3,6 @@ EXTRA_PROGRAMS = tests/bench/transfers
 tests_bench_transfers_SOURCES = tests/bench/transfers.c
 tests_bench_transfers_LDADD = src/libtxcoord/libtxcoord.la
 tests_bench_transfers_CPPFLAGS = $(AM_CPPFLAGS)
-if HAVE_CURL
-tests_bench_transfers_SOURCES += tests/bench/http.c tests/bench/http.h
-tests_bench_transfers_CPPFLAGS += -DBENCH_HTTP $(CURL_CFLAGS)
-tests_bench_transfers_LDADD += $(CURL_LIBS)
-endif
 if HAVE_LIBPQ
 if HAVE_MYSQL
 tests_bench_transfers_SOURCES += tests/bench/own.c tests/bench/own.h
@@ -52,6 +47,11 @@ tests_bench_orders_SOURCES = tests/bench/orders.c tests/bench/terminal.c tests/b
 tests_bench_orders_CPPFLAGS = $(AM_CPPFLAGS) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
 tests_bench_orders_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \
 	src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
+EXTRA_PROGRAMS += tests/bench/loads/load
+tests_bench_loads_load_SOURCES = tests/bench/loads/load.c
+tests_bench_loads_load_CPPFLAGS = $(tests_bench_orders_CPPFLAGS)
+tests_bench_loads_load_LDADD = src/libtxcoord-tx/libtxcoord-tx-pg.la src/libtxcoord-tx/libtxcoord-tx-mysql.la \
+	src/libtxcoord-tx/libtxcoord-tx.la $(tests_bench_orders_LDADD)
 EXTRA_PROGRAMS += tests/bench/decision_logger
 tests_bench_decision_logger_SOURCES = tests/bench/decision_logger.c
 tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)

@@ -10,7 +10,7 @@ import types
 import golang
 import hosts
 import order_entry
-from bench import agents, filesystem, run_csv
+from bench import agents, filesystem, run_csv, spread
 from cluster import Cluster, Failure
 from idle import DEFAULT_TIMES
 from network import SlowLoopback
@@ -23,8 +23,11 @@ WAYS = (*BASELINES, "by_hand", "crossing", "crossing_go", "enlisted", "lists", "
 
 def ratio(runs, baseline):
     """Returns the median, the least and the greatest ratio of the rounds."""
-    ratios = [one["tps"] / other["tps"] for one, other in zip(runs, baseline)]
-    return [statistics.median(ratios), min(ratios), max(ratios)]
+    return spread(*([one["tps"] for one in own] for own in (runs, baseline)))
+
+
+def uses_go(options):
+    return any(way.endswith("_go") for way in options.kinds or WAYS)
 
 
 def start_gateway(cluster):
@@ -41,7 +44,9 @@ def command(cluster, way, clients, seconds, percent):
 
 
 def compare(cluster, options, clients, percent):
-    runs = {way: [] for way in (*BASELINES, *(options.kinds or WAYS[:-1]))}
+    ways = options.kinds or WAYS[:-1]
+    baselines = BASELINES if uses_go(options) else BASELINES[:-1]
+    runs = {way: [] for way in (*baselines, *ways)}
     for turn in range(options.rounds):
         for way in list(runs)[::-1 if turn % 2 else 1]:
             runs[way].append(run_csv(command(cluster, way, clients, options.seconds, percent), cluster.environment()))
@@ -51,7 +56,7 @@ def compare(cluster, options, clients, percent):
         row = {"name": f"orders/{way}", "clients": clients, "cross_percent": percent, "replicas": options.replicas,
                "binlog": options.binlog, "round_trip_ms": options.round_trip,
                **{key: statistics.median(one[key] for one in own) for key in ("tps", "p50", "p99")},
-               "ratios": {name: ratio(own, runs[name]) for name in BASELINES},
+               "ratios": {name: ratio(own, runs[name]) for name in baselines},
                "failures": sum(one["aborts"] for one in own)}
         print(f"{way:11} {clients:7} {percent:7} {row['tps']:8.0f}",
               *("{:5.2f} ({:.2f}-{:.2f})".format(*one) for one in row["ratios"].values()),
@@ -77,7 +82,8 @@ def orders(options):
     """an order-entry load after TPC-C, with its warehouses in PostgreSQL and MariaDB, against plain commits"""
     counts = options.clients or (CLIENTS,)
     with shop(options, max(counts), **DEFAULT_TIMES) as cluster:
-        start_gateway(cluster)
+        if uses_go(options):
+            start_gateway(cluster)
         print(f"file system: {filesystem(cluster.folder)}; replicas: {options.replicas}; binary log: {options.binlog}; "
               f"round trip: {options.round_trip} ms; rounds: {options.rounds} of {options.seconds} s")
         print(f"{'':11} clients cross % a second  to plain (range)    to plain_lists       to plain_go  p50 ms  p99 ms "

@@ -14,7 +14,6 @@
  *         batch-ordered   both of these
  *         mem        as threads, over two in-memory resource managers
  *         enlisted   as threads, each on connections of its own (own.h)
- *         http       as threads, through txgate (http.h)
  *   MODE: how transactions are ended: 2pc (without it) or 3pc
  *   TIMES: a file to be written: when each commit was answered, in µs of CLOCK_MONOTONIC
  *   $BENCH_WARM_UP: seconds of load before the measurement
@@ -45,10 +44,7 @@
 #ifdef BENCH_OWN
 #include "own.h"
 #endif
-#ifdef BENCH_HTTP
-#include "http.h"
 #include "../lib/last.h"
-#endif
 
 /* WARM_UP: transfers of each client that are not counted; the first ones of a session fill its caches. */
 enum { SAMPLES_MAX = 200000, CLIENTS_MAX = 1024, WARM_UP = 8, PAIRS_MAX = 16, NAME_SIZE = 24 };
@@ -65,7 +61,7 @@ typedef struct options {
     int clients;
     double seconds, warm_up;
     const char *endpoint;
-    bool processes, hint, together, oneshot, ordered, batch, mem, enlisted, http;
+    bool processes, hint, together, oneshot, ordered, batch, mem, enlisted;
     int pairs;
     char rms[2 * PAIRS_MAX][NAME_SIZE]; /* PostgreSQL and MariaDB in turn */
     unsigned rows;
@@ -168,10 +164,6 @@ static int s_transact (worker_t *self, txc_tx_t *tx, int amount)
 static bool s_move (worker_t *self, int amount)
 {
     const options_t *options = self->options;
-#ifdef BENCH_HTTP
-    if (options->http)
-        return http_transfer (amount, s_draw (self) % options->rows, s_draw (self) % options->rows);
-#endif
     txc_tx_options_t how = {.mode = options->mode,
                             .parallel = options->together || (options->oneshot && !options->ordered),
                             .batch = options->batch};
@@ -353,9 +345,6 @@ static const char *const s_kinds[] = {"threads",  "processes", "hint",    "toget
 #ifdef BENCH_OWN
                                       "enlisted",
 #endif
-#ifdef BENCH_HTTP
-                                      "http",
-#endif
                                       NULL};
 
 /* An unknown kind is refused, because its figures would be those of "threads" under another name. */
@@ -409,7 +398,6 @@ int main (int argc, char **argv)
                          .hint = strcmp (kind, "hint") == 0,
                          .mem = strcmp (kind, "mem") == 0,
                          .enlisted = strcmp (kind, "enlisted") == 0,
-                         .http = strcmp (kind, "http") == 0,
                          .mode = mode_named (mode),
                          .rows = argc > 5 ? (unsigned) atoi (argv[5]) : 10000,
                          .times = argc > 6 ? argv[6] : NULL};

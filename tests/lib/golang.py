@@ -23,7 +23,8 @@ def build(program: Path | str, *sources: Path | str, package: Path | str = f"{TO
     with tempfile.TemporaryDirectory() as scratch:
         for name in "go.mod", "go.sum":
             shutil.copyfile(MODULE / name, Path(scratch, name))
-        go(MODULE, "mod", "edit", f"-replace=txcoord={package}", f"{scratch}/go.mod")
+        go(MODULE, "mod", "edit", *(f"-replace=txcoord{part}={package}{part}" for part in ("", "/txgorm", "/txpgx")),
+           f"{scratch}/go.mod")
         go(MODULE, *command, "-buildvcs=false", f"-modfile={scratch}/go.mod", "-o", program, *sources)
     return Path(program)
 

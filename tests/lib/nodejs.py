@@ -48,20 +48,22 @@ def tool(name: str) -> Path:
 
 
 @functools.cache
-def _compiled() -> Path:
+def _compiled(top: Path) -> Path:
+    package, manifest = (top / path.relative_to(TOP) for path in (PACKAGE, MANIFEST))
+
     def compile_into(directory: Path) -> None:
-        shutil.copy(MANIFEST, directory)
-        call(tool("tsc"), "--project", PACKAGE, "--outDir", directory / "clients/node/dist",
+        shutil.copy(manifest, directory)
+        call(tool("tsc"), "--project", package, "--outDir", directory / "clients/node/dist",
              "--typeRoots", libraries() / "@types")
 
-    return _made_once("txcoord", [*sorted(PACKAGE.glob("src/*.ts")), PACKAGE / "tsconfig.json", MANIFEST],
+    return _made_once("txcoord", [*sorted(package.glob("src/*.ts")), package / "tsconfig.json", manifest],
                       compile_into)
 
 
-def project(directory: Path, *sources: Path) -> Path:
-    """Copies files that have no package of their own into a new project, and returns that."""
+def project(directory: Path, *sources: Path, top: Path = Path(TOP)) -> Path:
+    """Copies files that have no package of their own into a new project, and returns that.  top: txcoord's tree."""
     home = directory / "project"
-    shutil.copytree(_compiled(), home / "node_modules/txcoord")
+    shutil.copytree(_compiled(top), home / "node_modules/txcoord")
     (directory / "node_modules").symlink_to(libraries())
     (home / "package.json").write_text('{"type": "module"}\n', "ascii")
     for source in sources:
@@ -69,6 +71,7 @@ def project(directory: Path, *sources: Path) -> Path:
     return home
 
 
-def command(directory: Path, source: Path) -> list[str]:
+def command(directory: Path, source: Path, top: Path = Path(TOP)) -> list[str]:
     """Returns the command that runs a program of one file.  It also works with another PATH."""
-    return [call("node", "--print", "process.execPath").strip(), str(project(directory, source) / source.name)]
+    return [call("node", "--print", "process.execPath").strip(),
+            str(project(directory, source, top=top) / source.name)]

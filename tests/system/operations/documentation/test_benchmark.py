@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`tests/bench/run report` writes the page of benchmarks, its plot and the README's figures from one run."""
+import argparse
+import contextlib
 import importlib
 import json
 import re
@@ -11,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import idle
-from cluster import Cluster
+from cluster import Cluster, Failure
 from paths import TOP
 
 RUN = f"{TOP}/tests/bench/run"
@@ -159,6 +161,7 @@ def test_no_page_is_written_while_parts_are_missing(tmp_path):
 @pytest.mark.parametrize("command", [
     [RUN, "transfers", "--kinds", "threads,typo"],
     [RUN, "kv", "--kinds", "typo"],
+    [RUN, "interfaces", "--interfaces", "c,typo"],
     [RUN, "report", "--kinds", "typo"],
     [RUN, "report", "--parts", "hot,typo"],
     ["tests/bench/naive_2pc", "1", "1", "host=/nowhere", "/nowhere", "1", "par", "ipc:///nowhere", "typo"],
@@ -171,9 +174,42 @@ def test_an_unknown_kind_of_load_is_refused(command):
 
 
 @pytest.mark.slow
-def test_go_is_measured_against_c(tmp_path):
-    subprocess.run([RUN, "go", "--clients", "2", "--seconds", "0.1", "--rounds", "1", "--json", tmp_path / "rows.json"],
-                   check=True)
-    rows = read_rows(tmp_path / "rows.json")
-    for kind in ("conn", "joining", "txpgx"):
-        assert rows[f"go/{kind}", 2]["ratio"] == round(rows[f"go/{kind}", 2]["ours"] / rows["go/C", 2]["ours"], 3)
+def test_each_feature_is_measured_through_each_interface(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(f"{TOP}/tests/bench")
+    table = importlib.import_module("interfaces")
+    done = subprocess.run([RUN, "interfaces", "--seconds", "0", "--rounds", "1", "--json", tmp_path / "rows.json"],
+                          stdout=subprocess.PIPE, text=True, check=True)
+
+    assert set(read_rows(tmp_path / "rows.json")) == {
+        (f"interfaces/{name}/{feature}/{size}", 1) for name, interface in table.INTERFACES.items()
+        for feature in table.FEATURES if feature not in interface.lacks for size in table.SIZES}
+    ratios = [float(ratio) for ratio in re.findall(r"(\S+) \(\d", done.stdout.partition("worst ratio first")[2])]
+    assert ratios and ratios == sorted(ratios)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", [["interfaces", "--interfaces", "c", "--kinds", "copy", "--sizes", "small"],
+                                     ["enlisted"]], ids=lambda command: command[0])
+def test_another_build_runs_in_the_same_rounds(tmp_path, command):
+    subprocess.run([RUN, *command, "--before", ".", "--clients", "2", "--seconds", "0.1", "--rounds", "1", "--json",
+                    tmp_path / "rows.json"], check=True)
+    (row,) = read_rows(tmp_path / "rows.json").values()
+    assert row["ratio"][0] > 0 and row["ratio_before"][0] > 0
+
+
+@pytest.mark.slow
+def test_a_load_that_reports_other_work_than_it_has_done_is_found(monkeypatch):
+    monkeypatch.syspath_prepend(f"{TOP}/tests/bench")
+    table, stage = importlib.import_module("interfaces"), importlib.import_module("stage")
+    with stage.open_stage(".", ".", argparse.Namespace(binlog=False, replicas=1, agents="one")) as opened:
+        with contextlib.closing(table.Side(opened, table.INTERFACES["c"], True, 1)) as side:
+            side.rate(0, "default", table.transfers(1))
+            opened.check_books()
+
+            opened.expect(table.effect(table.transfers(1)), 1)
+            with pytest.raises(Failure, match="the loads have reported"):
+                opened.check_books()
+
+            opened.postgres("DELETE FROM item")
+            with pytest.raises(Failure, match="wrong rows"):
+                side.rate(0, "default", table.queries(3))
