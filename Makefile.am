@@ -27,7 +27,7 @@ pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA =
 
 # Every program links these.
-program_libs = src/status/libstatus.la src/config/libconfig.la src/cli/libcli.la src/os/libos.la
+program_libs = src/status/libstatus.la src/config/libconfig.la src/os/libsecret.la src/cli/libcli.la src/os/libos.la
 
 include src/base/local.mk
 include src/os/local.mk

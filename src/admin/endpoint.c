@@ -9,25 +9,14 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "config/settings.h"
-
-static const config_key_t s_keys[] = {{.path = "coordinator", .type = KEY_STRING},
-                                      {.path = "key", .type = KEY_STRING},
-                                      {.path = "keyring", .type = KEY_STRING},
-                                      {0}};
-
-static bool s_is_file_named (void)
-{
-    const char *named = getenv ("TXCOORD_CONFIG");
-    return named && *named;
-}
+#include "config/client_file.h"
 
 /* Returns NULL if there is no file.  A file that the user has named must exist. */
 static const char *s_file (void)
 {
     static const char installed[] = SYSCONF_DIR "/" TOOL_CONFIG_FILE;
-    if (s_is_file_named())
-        return getenv ("TXCOORD_CONFIG");
+    if (client_file_named())
+        return client_file_named();
     return access (installed, F_OK) == 0 ? installed : NULL;
 }
 
@@ -50,20 +39,18 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
     if (option && *option)
         return mem_strdup (option);
 
-    const char *variable = getenv ("TXCOORD");
-    bool has_variable = variable && *variable;
-    if (has_variable && !s_is_file_named())
+    const char *variable = client_file_endpoints (NULL);
+    if (variable && !client_file_named())
         return mem_strdup (variable);
     if (!s_file())
         return s_default (error);
 
-    config_t *config = config_load (s_file(), s_keys, error);
+    config_t *config = client_file_load (s_file(), error);
     if (!config)
         return NULL;
 
-    const char *listed = config_string (config, "coordinator");
-    const char *fallback = has_variable ? variable : TOOL_DEFAULT_ENDPOINT;
-    char *endpoints = mem_strdup (listed ? listed : fallback);
+    const char *found = client_file_endpoints (config);
+    char *endpoints = mem_strdup (found ? found : TOOL_DEFAULT_ENDPOINT);
     config_destroy (&config);
     return endpoints;
 }
@@ -72,7 +59,7 @@ int tool_endpoint_keys (errinfo_t *error)
 {
     if (!s_file())
         return TXC_OK;
-    config_t *config = config_load (s_file(), s_keys, error);
+    config_t *config = client_file_load (s_file(), error);
     if (!config)
         return error->code;
 

@@ -9,9 +9,8 @@
 #define TOOL_DEFAULT_ENDPOINT "ipc:///run/txcoord/socket"
 
 /* Returns the list of endpoints from the first of these that has one: `option` (--coordinator, may be NULL),
- * the file $TXCOORD_CONFIG, $TXCOORD, client.cfg in the system's configuration directory, and the default.  A
- * named file counts first, so that a variable which was left in the shell cannot send a command to another
- * cluster.  The caller frees the list.  Returns NULL with *error set on failure. */
+ * the file $TXCOORD_CONFIG, $TXCOORD, client.cfg in the system's configuration directory, and the default.
+ * The caller frees the list.  Returns NULL with *error set on failure. */
 char *tool_endpoint_choose (const char *option, errinfo_t *error);
 
 /* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg, unless they are

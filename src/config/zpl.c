@@ -3,7 +3,6 @@
 
 #include "config/zpl.h"
 
-#include <czmq.h>
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
@@ -62,7 +61,8 @@ static bool s_is_over (const char *text)
     return *text == 0 || *text == '#';
 }
 
-static int s_check_value (const s_reader_t *self, const char *value)
+/* Copies the value that follows '=' in a line, without its quotes or a comment. */
+static int s_read_value (const s_reader_t *self, const char *value, char copy[LINE_SIZE_MAX + 1])
 {
     if (s_is_over (value))
         return s_wrong (self, "there is no value after '='");
@@ -72,6 +72,7 @@ static int s_check_value (const s_reader_t *self, const char *value)
             return s_wrong (self, "the closing quote is missing");
         if (!s_is_over (end + 1))
             return s_wrong (self, "there is text after the closing quote");
+        snprintf (copy, LINE_SIZE_MAX + 1, "%.*s", (int) (end - value - 1), value + 1);
         return TXC_OK;
     }
 
@@ -81,30 +82,25 @@ static int s_check_value (const s_reader_t *self, const char *value)
                         "'#' begins a comment: put the value in quotes, or write a blank before the comment");
     if (strcspn (value, "\"'") < size)
         return s_wrong (self, "the value contains a quote: put the whole value in the other kind of quotes");
+
+    while (value[size - 1] == ' ' || value[size - 1] == '\t')
+        size--;
+    snprintf (copy, LINE_SIZE_MAX + 1, "%.*s", (int) size, value);
     return TXC_OK;
 }
 
-/* Adds a line that has passed the checks.  zconfig gets each line alone, because it needs quadratic time for
- * a whole file. */
-static int s_add_item (s_reader_t *self, unsigned depth, const char *text)
+static int s_add_item (s_reader_t *self, unsigned depth, const char *name, size_t name_size, char *value)
 {
-    zconfig_t *root = zconfig_str_load (text), *node = root ? zconfig_child (root) : NULL;
-    if (!node) {
-        zconfig_destroy (&root);
-        return s_wrong (self, "the line is not valid ZPL");
-    }
-
-    char path[PATH_SIZE_MAX + 1], *value = zconfig_value (node);
+    char path[PATH_SIZE_MAX + 1];
     zpl_item_t *parent = depth > 0 ? &self->zpl->items[self->parents[depth - 1]] : NULL;
-    int size = snprintf (path, sizeof path, "%s%s%s", parent ? parent->path : "", parent ? "/" : "",
-                         zconfig_name (node));
+    int size = snprintf (path, sizeof path, "%s%s%.*s", parent ? parent->path : "", parent ? "/" : "",
+                         (int) name_size, name);
     if (parent)
         parent->children++;
 
     self->parents[depth] = self->zpl->n_items;
     self->depth_max = depth + 1;
     zpl_append (self->zpl, &(zpl_item_t){path, value, self->line, 0, value});
-    zconfig_destroy (&root);
     return size > PATH_SIZE_MAX
                ? s_wrong (self, "with those of its sections, the name is longer than 255 bytes")
                : TXC_OK;
@@ -143,8 +139,9 @@ static int s_read_line (s_reader_t *self, const char *text)
         return s_wrong (self,
                         "a line must be 'section' or 'key = value'; a name has letters, digits, '_' and '-'");
 
-    int rc = *rest == '=' ? s_check_value (self, s_skip_blanks (rest + 1)) : TXC_OK;
-    return rc ? rc : s_add_item (self, depth, name);
+    char value[LINE_SIZE_MAX + 1] = "";
+    int rc = *rest == '=' ? s_read_value (self, s_skip_blanks (rest + 1), value) : TXC_OK;
+    return rc ? rc : s_add_item (self, depth, name, size, value);
 }
 
 /* --- the items -------------------------------------------------------------- */

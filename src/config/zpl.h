@@ -2,9 +2,8 @@
 /*
  * zpl.h - a ZPL file as a list of lines with paths.
  *
- * czmq's zconfig parses the lines.  But it silently cuts a line of more than 1,024 bytes, ends a password at
- * a
- * '#', and tells no line numbers.  So this module checks every line first.
+ * The reader is stricter than czmq's zconfig, which silently cuts a long line, ends a password at a '#', and
+ * tells no line numbers.
  *
  * In a value, ${NAME} stands for a variable of the environment, ${CONFIG_DIR}
  * for the directory of the file, and $${ for "${".  Variables are replaced

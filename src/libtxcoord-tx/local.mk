@@ -15,7 +15,7 @@ src_libtxcoord_tx_libxo_la_SOURCES = \
 	src/libtxcoord-tx/tx.c \
 	src/libtxcoord-tx/xa.c src/libtxcoord-tx/xa.h \
 	src/dialect/xa_code.c src/dialect/xa_code.h
-src_libtxcoord_tx_libxo_la_LIBADD = src/config/libconfig.la src/core/protocol/libprotocol.la src/base/libbase.la
+src_libtxcoord_tx_libxo_la_LIBADD = src/config/libconfig.la src/os/libsecret.la src/core/protocol/libprotocol.la src/base/libbase.la
 
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx.la
 src_libtxcoord_tx_libtxcoord_tx_la_SOURCES =

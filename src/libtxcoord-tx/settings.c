@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "config/client_file.h"
 
 #define DEFAULT_FILE SYSCONF_DIR "/tx.cfg"
 #define ISOLATIONS   "default|read_committed|repeatable_read|serializable"
@@ -162,11 +163,25 @@ static void s_defaults (xo_config_t *self)
     self->outcome_wait_ms = 60000;
 }
 
+static int s_follow_environment (xo_config_t *self, errinfo_t *error)
+{
+    config_t *client_file = NULL;
+    if (client_file_named() && !(client_file = client_file_load (client_file_named(), error)))
+        return error->code;
+
+    const char *endpoints = client_file_endpoints (client_file);
+    if (endpoints) {
+        free (self->coordinator);
+        self->coordinator = mem_strdup (endpoints);
+    }
+    config_destroy (&client_file);
+    return TXC_OK;
+}
+
 int xo_config_load (xo_config_t *self, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
     const char *file = getenv (XO_CONFIG_VARIABLE);
-    const char *endpoints = getenv ("TXCOORD");
     bool named = file && *file;
     if (!named && access (DEFAULT_FILE, F_OK) != 0)
         s_defaults (self);
@@ -182,11 +197,10 @@ int xo_config_load (xo_config_t *self, errinfo_t *error)
         }
     }
 
-    if (endpoints && *endpoints) {
-        free (self->coordinator);
-        self->coordinator = mem_strdup (endpoints);
-    }
-    return TXC_OK;
+    int rc = s_follow_environment (self, error);
+    if (rc != TXC_OK)
+        xo_config_fini (self);
+    return rc;
 }
 
 void xo_config_fini (xo_config_t *self)

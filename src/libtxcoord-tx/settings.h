@@ -28,7 +28,7 @@ typedef struct xo_config {
 } xo_config_t;
 
 /* Reads the file that $TXCOORD_TX_CONFIG names, or else /etc/txcoord/tx.cfg.  Without that file, each setting
- * has its default.  $TXCOORD overrides the file's coordinator, as with the tools.  Returns TXC_OK,
+ * has its default.  $TXCOORD_CONFIG and $TXCOORD override the file's coordinator.  Returns TXC_OK,
  * TXC_ECONFIG or TXC_EIO.  After an error, self is empty. */
 int xo_config_load (xo_config_t *self, errinfo_t *error);
 

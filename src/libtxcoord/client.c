@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sized.h"
+#include "config/client_file.h"
 #include "libtxcoord/fork.h"
 #include "os/guest.h"
 
@@ -205,12 +206,10 @@ static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *o
 
 static txc_client_t *s_connect (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
-    if (!endpoints)
-        endpoints = secure_getenv ("TXCOORD");
     if (!endpoints || !*endpoints) {
-        error_set (
-            error, TXC_EINVAL,
-            "the coordinator's endpoint is missing: pass one such as \"tcp://host:port\", or set $TXCOORD");
+        error_set (error, TXC_EINVAL,
+                   "the coordinator's endpoint is missing: pass one such as \"tcp://host:port\", or set "
+                   "$TXCOORD or $TXCOORD_CONFIG");
         return NULL;
     }
 
@@ -226,13 +225,38 @@ static txc_client_t *s_connect (const char *endpoints, const txc_client_options_
     return self;
 }
 
+/* What the program has left out comes from the environment, and from the file that $TXCOORD_CONFIG names. The
+ * variables of the keys count before that file, as in the tools; net_use_client_key reads them. */
+static txc_client_t *s_connect_as_configured (const char *endpoints, txc_client_options_t options,
+                                              errinfo_t *error)
+{
+    bool needs_key = !options.key && !getenv ("TXCOORD_KEY");
+    bool needs_keyring = !options.keyring && !getenv ("TXCOORD_KEYRING");
+    config_t *file = NULL;
+    if (client_file_named() && (!endpoints || needs_key || needs_keyring)) {
+        int guest_state = guest_enter();
+        file = client_file_load (client_file_named(), error);
+        guest_leave (guest_state);
+        if (!file)
+            return NULL;
+    }
+
+    if (file && needs_key)
+        options.key = config_string (file, "key");
+    if (file && needs_keyring)
+        options.keyring = config_string (file, "keyring");
+    txc_client_t *self = s_connect (endpoints ? endpoints : client_file_endpoints (file), &options, error);
+    config_destroy (&file);
+    return self;
+}
+
 txc_client_t *txc_client_new_sized (const char *endpoints, const txc_client_options_t *given, size_t size)
 {
     errinfo_t error;
     txc_client_options_t options;
     txc_client_t *self = NULL;
     if (sized_copy (&options, sizeof options, given, size, &error) == TXC_OK)
-        self = s_connect (endpoints, &options, &error);
+        self = s_connect_as_configured (endpoints, options, &error);
     if (!self)
         client_set_last_error (&error);
     return self;

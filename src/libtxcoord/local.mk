@@ -39,7 +39,7 @@ unwinding_objects = src/libtxcoord/run.lo
 $(unwinding_objects): AM_CFLAGS += -fexceptions
 digesting_objects = src/libtxcoord/propagation.lo
 $(digesting_objects): AM_CFLAGS += $(SODIUM_CFLAGS)
-src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la $(SODIUM_LIBS)
+src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la src/config/libconfig.la $(SODIUM_LIBS)
 
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
 src_libtxcoord_libtxcoord_la_SOURCES =

@@ -206,7 +206,8 @@ typedef struct txc_timings {
 /* --- clients ------------------------------------------------------------ */
 
 /* Connects to a coordinator and opens a session.  endpoints: the endpoints of its replicas, separated by
- * commas ("tcp://a:7400,tcp://b:7400"); one that answers is enough.  NULL: $TXCOORD.  options can be NULL.
+ * commas ("tcp://a:7400,tcp://b:7400"); one that answers is enough.  NULL: those of the file that
+ * $TXCOORD_CONFIG names, or else $TXCOORD.  That file can also name the key.  options can be NULL.
  * Returns the client, which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
 static inline txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options);
 
