@@ -104,9 +104,14 @@ static ctl_status_t s_report_error (const s_backup_t *self, int rc)
         return CTL_OK;
     ctl_refuse ("%s [%s]", txc_tx_error (self->tx).text, txc_code_name (rc));
     if (rc == TXC_EPERM)
-        ctl_refuse (
-            "a backup needs an operator's key that may use the databases: make one with txctl key new "
-            "operator backup --rm RM,... (doc/operations/backups.md)");
+        fputs (
+            "txctl: a backup reads all data, so it needs an operator's key with databases. Add these lines\n"
+            "below \"operators\" in cluster.cfg, and run txctl apply:\n"
+            "    backup\n"
+            "        databases = *\n"
+            "Then name backup/client.cfg in TXCOORD_CONFIG. In Kubernetes, add the second line to the\n"
+            "operator that is there. For a keyring of your own, see rm= in doc/operations/security.md.\n",
+            stderr);
     return CTL_REFUSED;
 }
 

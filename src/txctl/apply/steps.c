@@ -169,9 +169,33 @@ static void s_print_programs_before (const steps_t *self)
               "that change.");
 }
 
+/* True if `other` has each replica of `layout` with the same keys.  A replica's endpoint cannot change. */
+static bool s_replicas_are_in (const layout_t *layout, const layout_t *other)
+{
+    PRINCIPALS_EACH (layout, replica) {
+        if (replica->kind != PRINCIPAL_REPLICA || replica->phase == PRINCIPAL_LEAVING)
+            continue;
+        const layout_principal_t *same = layout_principal (other, PRINCIPAL_REPLICA, replica->name);
+        if (!same || strcmp (same->key, replica->key) != 0 ||
+            strcmp (same->spare_key, replica->spare_key) != 0 ||
+            same->keeps_former_key != replica->keeps_former_key)
+            return false;
+    }
+    return true;
+}
+
+/* An application knows a replica by its key and its endpoint, so the new number of a replaced one does not
+ * concern it. */
+static bool s_applications_need_keyring (const steps_t *self)
+{
+    bool has_same_replicas = self->verified && s_replicas_are_in (self->layout, self->verified) &&
+                             s_replicas_are_in (self->verified, self->layout);
+    return self->layout->replica_keys != self->layout->verified_replica_keys && !has_same_replicas;
+}
+
 static void s_print_programs_after (const steps_t *self)
 {
-    bool has_new_keyring = self->layout->replica_keys != self->layout->verified_replica_keys;
+    bool has_new_keyring = s_applications_need_keyring (self);
     PRINCIPALS_EACH (self->layout, principal) {
         if (principal_is_in_cluster (principal))
             continue;

@@ -212,6 +212,16 @@ def test_a_password_waits_for_the_last_machine(site):
     site.take_steps(said)
 
 
+def test_the_remedy_for_a_refused_backup_works(site):
+    dump = (f"PGPASSWORD={PASSWORD} TXCOORD_CONFIG=cluster/{{0}}/client.cfg "
+            f"txctl dump dump_of_{{0}} --rm bank_pg bank_pg={SERVER}/bank")
+    said = site.refused(dump.format("operator"))
+    assert "TXC_EPERM" in said and "cluster.cfg" in said and "key new" not in said
+    site.edit(" operators\n" + re.sub(r"(?m)^", "+", re.search(r"^    backup\n.*", said, re.MULTILINE)[0]))
+    site.take_steps(site.must("txctl apply cluster"))
+    assert "is complete" in site.must(dump.format("backup"))
+
+
 def test_a_running_replica_is_not_replaced(site):
     before = files(site, "cluster")
     assert "runs: check the host" in site.refused("txctl replace cluster 10.77.0.3 --yes")
@@ -228,7 +238,9 @@ def test_a_lost_machine_is_replaced(site):
     site.switch_on(3)
     assert "txctl replace" in site.refused("ssh root@10.77.0.3 sh <cluster/host3/install")
     assert "--yes" in site.refused(command)
-    assert site.take_steps(site.must(f"{command} --yes")) == lines(*blocks("cluster.md", heading, "text"))
+    said = site.must(f"{command} --yes")
+    assert steps(said) == lines(*blocks("cluster.md", heading, "text")), "it asks for nothing that the page omits"
+    assert site.take_steps(said) == steps(said)
     assert site.members() == [1, 2, 4]
 
     # Now a commit needs the vote of the new replica, and the application has the old keyring.
