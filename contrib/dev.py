@@ -3,20 +3,30 @@
 import contextlib
 import ctypes
 import os
+import secrets
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/lib"))
-from databases import MariaDb, Postgres  # noqa: E402
+from databases import MariaDb, Postgres, free_port  # noqa: E402
 from processes import Failure  # noqa: E402
 
 STATE = Path(".txcoord")
 STOP = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PR_SET_PDEATHSIG = 1
+
+
+class Database(NamedTuple):
+    name: str
+    url: str  # for txcoord dev, which gets it in its command line, and so without a password
+    shell: str
+    jdbc: str
 
 
 def as_child(stop_signal):
@@ -28,21 +38,56 @@ def as_child(stop_signal):
     return {"start_new_session": True, "preexec_fn": lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, stop_signal)}
 
 
+def start_postgres(stack: contextlib.ExitStack, directory: str) -> Database:
+    """Only this user can reach the socket, which needs no password.  The port needs one."""
+    port, password = free_port(), secrets.token_hex(16)
+    server = Postgres(f"{directory}/pg", ["listen_addresses=127.0.0.1", f"port={port}"])
+    os.chmod(server.folder, 0o700)
+    Path(server.data, "pg_hba.conf").write_text("local all all trust\nhost all all 127.0.0.1/32 scram-sha-256\n")
+    stack.callback(server.stop)
+    server.start(**as_child(signal.SIGINT))  # After SIGTERM, PostgreSQL would wait for its last client.
+
+    # The password goes through a pipe, because every user can read a command line.
+    subprocess.run([f"{server.bin}/psql", "-Xq", "-v", "ON_ERROR_STOP=1", f"{server.conninfo(database='postgres')} "
+                    f"port={port}"], input=f"CREATE DATABASE bank; ALTER ROLE postgres PASSWORD '{password}';",
+                   text=True, check=True)
+    return Database("bank_pg", url=f"{server.url()}&port={port}",
+                    shell=f"psql -h {server.folder} -p {port} -U postgres bank",
+                    jdbc=f"jdbc:postgresql://127.0.0.1:{port}/bank?user=postgres&password={password}")
+
+
+def start_mariadb(stack: contextlib.ExitStack, directory: str) -> Database:
+    """The account root@localhost serves the socket and the port, so both need its password."""
+    port, password = free_port(), secrets.token_hex(16)
+    server = MariaDb(f"{directory}/my")
+    os.chmod(server.folder, 0o700)
+
+    # The server runs this file before it accepts a connection.  A new server has several roots without a password.
+    script = Path(server.folder, "init.sql")
+    script.write_text("DELETE FROM mysql.global_priv WHERE user <> 'mariadb.sys' AND (user, host) <> ('root', "
+                      "'localhost');\nFLUSH PRIVILEGES;\n"
+                      f"ALTER USER root@localhost IDENTIFIED BY '{password}';\nCREATE DATABASE bank;\n")
+    script.chmod(0o644)
+    server.options += ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}", f"--init-file={script}"]
+    stack.callback(server.stop)
+    server.start(**as_child(signal.SIGTERM))
+
+    options, password_file = Path(directory, "mariadb.cnf"), Path(directory, "mariadb.password")
+    options.write_text(f"[client]\nsocket={server.socket}\nuser=root\npassword={password}\n")
+    password_file.write_text(password)
+    return Database("bank_my", url=f"{server.url()}&password_file={quote(str(password_file))}",
+                    shell=f"mariadb --defaults-file={options} bank",
+                    jdbc=f"jdbc:mariadb://127.0.0.1:{port}/bank?user=root&password={password}")
+
+
 def start_databases(stack, directory):
-    """Returns their URLs.  The servers have no passwords, so only this user may reach their sockets."""
+    """Returns their arguments for txcoord dev."""
     os.chmod(directory, 0o711)  # As root, each server runs as its own user.
-    postgres, mariadb = Postgres(f"{directory}/pg"), MariaDb(f"{directory}/my")
-    # After SIGTERM, PostgreSQL would wait for its last client.
-    for server, stop_signal in (postgres, signal.SIGINT), (mariadb, signal.SIGTERM):
-        os.chmod(server.folder, 0o700)
-        stack.callback(server.stop)
-        server.start(**as_child(stop_signal))
-    postgres.psql("-c", "CREATE DATABASE bank", database="postgres")
-    mariadb.sql("CREATE DATABASE bank", database=None)
-    print(f"Two private databases run until Ctrl-C. Their shells:\n"
-          f"  psql -h {postgres.folder} -U postgres bank\n"
-          f"  mariadb --no-defaults -S {mariadb.socket} -u root bank\n", flush=True)
-    return f"bank_pg={postgres.url(database='bank')}", f"bank_my={mariadb.url(database='bank')}"
+    databases = start_postgres(stack, directory), start_mariadb(stack, directory)
+    print("Two private databases run until Ctrl-C. Their shells:", *(f"  {one.shell}" for one in databases),
+          "Their URLs for JDBC, which change with each start:", *(f"  {one.name}  {one.jdbc}" for one in databases),
+          sep="\n", end="\n\n", flush=True)
+    return [f"{one.name}={one.url}" for one in databases]
 
 
 def main(txcoord):

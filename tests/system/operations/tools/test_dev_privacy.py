@@ -8,9 +8,11 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
+import jvm
 import txcoord
 from browser import Tab, chromium, open_tab  # noqa: F401
 from dev import Dev
@@ -24,6 +26,23 @@ from shop import send
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="only root can be another user")]
 
 CARD = "4111111111111111"
+JAVA = """public class Transfer {
+    public static void main(String[] arguments) throws Exception {
+        var postgres = new org.postgresql.ds.PGSimpleDataSource();
+        postgres.setUrl(arguments[1]);
+        var mariadb = new org.mariadb.jdbc.MariaDbDataSource(arguments[2]);
+        try (var manager = new txcoord.TxcTransactionManager(arguments[0])) {
+            manager.begin();
+            for (var pool : java.util.List.of(manager.dataSource("bank_pg", postgres),
+                    manager.dataSource("bank_my", mariadb))) {
+                try (var connection = pool.getConnection()) {
+                    connection.createStatement().execute("UPDATE acct SET bal = 7 WHERE id = 2");
+                }
+            }
+            manager.commit();
+        }
+    }
+}"""
 
 
 def run(*command: str | Path, user: str = "nobody") -> str:
@@ -59,9 +78,14 @@ def link(dev: Dev) -> str:
     return dev.field(r"^  Console +(\S+)")
 
 
+def jdbc_urls(dev: Dev) -> list[str]:
+    return [dev.field(rf"^  {name} +(jdbc:\S+)") for name in ("bank_pg", "bank_my")]
+
+
 def secrets(dev: Dev) -> list[str]:
     passwords = [file.read_text().strip() for file in dev.cwd.glob(".txcoord/databases/*password")]
     assert len(passwords) == 4
+    passwords += [url.partition("password=")[2] for url in jdbc_urls(dev)]
     return [CARD, link(dev).partition("#token=")[2], dev.field(r"Bearer (\S+)'"), *passwords]
 
 
@@ -111,9 +135,31 @@ def test_the_databases_let_only_the_developer_in(dev: Dev) -> None:
     for shell, option in zip(shells, ("-c", "-e"), strict=True):
         query = f"{shell} {option} 'SELECT bal FROM acct WHERE id = 1'"
         assert CARD in run("sh", "-c", query, user="root")
-        assert re.search(r"Permission denied|\(13\)", run("sh", "-c", query))
+        assert re.search(r"Permission denied|\(13\)|Could not open required defaults file", run("sh", "-c", query))
 
     pids = family(dev.child.pid)
     listeners = [line for line in run("ss", "-Hltnp", user="root").splitlines()
                  if any(f"pid={pid}," in line for pid in pids)]
-    assert len(listeners) == 1 and "txgate" in listeners[0] and " 127.0.0.1:" in listeners[0]
+    assert len(listeners) == 3 and all(" 127.0.0.1:" in listener for listener in listeners)
+
+
+def test_the_ports_of_the_databases_need_a_password(dev: Dev) -> None:
+    pg, my = (urlsplit(url.removeprefix("jdbc:")).port for url in jdbc_urls(dev))
+    psql, mariadb = re.findall(r"^  (psql .*|mariadb .*)", dev.said(), re.MULTILINE)
+    roles = run("sh", "-c", f"{psql} -Atc 'SELECT rolname FROM pg_roles WHERE rolcanlogin'", user="root").split()
+    users = run("sh", "-c", f"{mariadb} -Ne 'SELECT user FROM mysql.user WHERE host > \"\"'", user="root").split()
+    assert "postgres" in roles and "root" in users
+
+    for role in roles:
+        assert "no password supplied" in run("psql", "-Xw", "-h", "127.0.0.1", "-p", str(pg), "-U", role, "bank")
+    for user in *users, "anybody":
+        assert "Access denied" in run("mariadb", "--no-defaults", "-h", "127.0.0.1", "-P", str(my), "-u", user)
+
+
+def test_java_commits_with_the_printed_urls(dev: Dev, tmp_path: Path) -> None:
+    (tmp_path / "Transfer.java").write_text(JAVA)
+    path = jvm.javac(tmp_path, [tmp_path / "Transfer.java"], *jvm.JDBC)
+    subprocess.run(jvm.java(path, "Transfer", dev.endpoint, *jdbc_urls(dev)), check=True)
+    with txcoord.Client(dev.endpoint) as client, client.begin() as tx:
+        for rm in "bank_pg", "bank_my":
+            assert tx.execute(rm, "SELECT id FROM acct WHERE bal = 7").rows == [(2,)]
