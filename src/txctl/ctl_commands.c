@@ -17,8 +17,8 @@
 const ctl_command_t ctl_commands[] = {
     {"status", "", CTL_TOPIC_DAILY, REMOTE, ctl_status_show, ASKING,
      "whether all is well, in at most ten lines",
-     "Exit status: 0 all is well; 3 there is a problem; 1 nobody answered; 2 the key\n"
-     "was refused; 4 no problem is known, but a part of the cluster cannot be seen.\n"
+     "Exit status: 0 all is well; 3 there is a problem; 2 the key was refused; 4 no\n"
+     "problem is known, but the cluster or a part of it cannot be seen.\n"
      "Warnings of \"doctor\" are counted, but are not problems.\n",
      "status --verbose"},
     {"doctor", "", CTL_TOPIC_DAILY, REMOTE, ctl_doctor, "checking the daemons and the databases",
