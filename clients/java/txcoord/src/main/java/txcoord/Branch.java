@@ -19,7 +19,7 @@ interface Branch {
     enum Call { SQL, START, END, PREPARE, COMMIT, ROLLBACK, FORGET }
 
     /** As in txc_step_t. The XID is null for statements. */
-    record Step(Call call, List<String> sqls, boolean needsAutoCommit, Xid xid, int flags) {}
+    record Step(Call call, List<String> sqls, boolean needsAutoCommit, boolean isPipeline, Xid xid, int flags) {}
 
     /** As in txc_sql_reply_t. Strings and the elements of {@code values} can be null. */
     record Reply(int number, String sqlstate, String text, boolean warned, List<String> values) {

@@ -333,7 +333,7 @@ final class Libtxcoord {
             boolean wasInterrupted = Thread.interrupted(); // A driver might give up its call.
             try {
                 for (MemorySegment next = first; next.address() != 0; ) {
-                    MemorySegment at = sized(next, NativeStep.NEXT + Long.BYTES);
+                    MemorySegment at = sized(next, NativeStep.IS_PIPELINE + Integer.BYTES);
                     next = at.get(ADDRESS, NativeStep.NEXT);
                     NativeStep step = new NativeStep(at, branches.get(string(at.get(ADDRESS, NativeStep.RM))));
                     // An interrupt would close the socket on which a virtual thread waits.
@@ -361,7 +361,7 @@ final class Libtxcoord {
         /** The offsets of the fields on a system with 64 bits. The step begins with its reply. */
         static final int LOST = 0, NUMBER = 4, SQLSTATE = 8, TEXT = 80, WARNED = 336, N_VALUES = 340, VALUES = 344,
                 NEEDS_AUTOCOMMIT = 1120, N_SQLS = 1124, CALL = 1128, FLAGS = 1132, FORMAT_ID = 1136, GTRID = 1144,
-                BQUAL = 1152, SQLS = 1160, RM = 1168, NEXT = 1176;
+                BQUAL = 1152, SQLS = 1160, RM = 1168, NEXT = 1176, IS_PIPELINE = 1184;
 
         void run() {
             try {
@@ -376,11 +376,12 @@ final class Libtxcoord {
             if (call == Branch.Call.SQL) {
                 MemorySegment texts = sized(at.get(ADDRESS, SQLS), ADDRESS.byteSize() * at.get(JAVA_INT, N_SQLS));
                 List<String> sqls = texts.elements(ADDRESS).map(text -> string(text.get(ADDRESS, 0))).toList();
-                return new Branch.Step(call, sqls, at.get(JAVA_INT, NEEDS_AUTOCOMMIT) != 0, null, 0);
+                return new Branch.Step(call, sqls, at.get(JAVA_INT, NEEDS_AUTOCOMMIT) != 0,
+                        at.get(JAVA_INT, IS_PIPELINE) != 0, null, 0);
             }
             Xid xid = new BranchId(at.get(JAVA_INT, FORMAT_ID), string(at.get(ADDRESS, GTRID)),
                     string(at.get(ADDRESS, BQUAL)));
-            return new Branch.Step(call, List.of(), false, xid, at.get(JAVA_INT, FLAGS));
+            return new Branch.Step(call, List.of(), false, false, xid, at.get(JAVA_INT, FLAGS));
         }
 
         private void write(Branch.Reply reply) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -11,6 +12,7 @@ import java.util.List;
 import java.util.Objects;
 import javax.sql.DataSource;
 import org.postgresql.core.BaseConnection;
+import org.postgresql.core.QueryExecutor;
 import org.postgresql.core.TransactionState;
 import org.postgresql.core.v3.QueryExecutorImpl;
 import org.postgresql.jdbc.PreferQueryMode;
@@ -30,6 +32,7 @@ import org.postgresql.util.ServerErrorMessage;
  */
 final class PostgresBranch extends JdbcBranch {
     private static final java.lang.reflect.Field COPY_LOCK = findCopyLock();
+    private static final Method SET_QUERY_MODE = findSetQueryMode();
 
     private static final String HAS_LEFT = "txcoord: the program has ended its transaction on the driver's own "
             + "connection, so its work in this database may be committed: let only the manager end a transaction";
@@ -149,6 +152,10 @@ final class PostgresBranch extends JdbcBranch {
             throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
         }
         if (step.needsAutoCommit()) setAutoCommit(true);
+
+        // One simple query costs the server less than four messages for each statement.
+        PreferQueryMode former = driver.getPreferQueryMode();
+        if (!step.isPipeline()) setQueryMode(PreferQueryMode.SIMPLE);
         try (Statement statement = driver.createStatement()) {
             List<String> values = lastRow(statement, String.join("; ", step.sqls()));
             return new Reply(0, null, null, lacksStandby(statement.getWarnings()), values);
@@ -156,6 +163,25 @@ final class PostgresBranch extends JdbcBranch {
             ServerErrorMessage error = e.getServerErrorMessage();
             if (error == null) throw e;
             return new Reply(0, error.getSQLState(), error.getMessage());
+        } finally {
+            setQueryMode(former);
+        }
+    }
+
+    /** Does nothing with an older driver, whose mode is fixed. */
+    private void setQueryMode(PreferQueryMode mode) {
+        try {
+            if (SET_QUERY_MODE != null) SET_QUERY_MODE.invoke(driver.getQueryExecutor(), mode);
+        } catch (ReflectiveOperationException e) {
+            throw new AssertionError(e);
+        }
+    }
+
+    private static Method findSetQueryMode() {
+        try {
+            return QueryExecutor.class.getMethod("setPreferQueryMode", PreferQueryMode.class);
+        } catch (NoSuchMethodException e) {
+            return null;
         }
     }
 
