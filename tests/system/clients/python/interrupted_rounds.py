@@ -156,6 +156,7 @@ async def a_joined_transaction(r):
             await r.tx.reattach(await joined.detach())
         await r.tx.drop(await r.tx.export())
         if r.api is txcoord:
+            r.tx.take_response(r.tx.begin_request("GET", "http://service/", b"", None, "True", None), 0, None)
             with txcoord.alone():
                 assert not r.tx.is_rollback_only(), "a dropped call lets the transaction commit"
 
