@@ -12,42 +12,93 @@ import importlib
 import select
 import threading
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from .codes import Code, Isolation
 from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, UNREAD, Adapter, Driver, MySql, Psycopg3, Reply,
-                      after_begin, below_proxies, is_driver, last_reply, refuse_closed, session_of)
+                      Sends, below_proxies, is_driver, last_reply, packages_of, refuse_closed, session_of)
 from .enlist import RefusesEnd, renew
 from .native import ConnectionInfo, plain_error
+from .uninterrupted import Empty, SimpleQueue
 
 Returned = TypeVar("Returned")
+
+
+class _Errand[Result]:
+    """A coroutine that an event loop runs for another thread.
+
+    run_coroutine_threadsafe would need two more turns of the loop, and a condition variable.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, Result]) -> None:
+        self._loop, self._work = loop, work
+        self._task: asyncio.Task[None] | None = None  # The loop has only a weak reference to it.
+        self._is_abandoned = False
+        self._ends: SimpleQueue[tuple[Any, BaseException | None]] = SimpleQueue()
+        loop.call_soon_threadsafe(self._begin)
+
+    def _begin(self) -> None:
+        if self._is_abandoned:
+            self._work.close()
+        else:
+            self._task = asyncio.Task(self._run(), loop=self._loop, eager_start=True)
+
+    async def _run(self) -> None:
+        try:
+            self._ends.put((await self._work, None))
+        except (asyncio.CancelledError, GeneratorExit):
+            self._ends.put((None, concurrent.futures.CancelledError()))
+            raise
+        except BaseException as failure:
+            self._ends.put((None, failure))
+            if not isinstance(failure, Exception):  # A KeyboardInterrupt must end the loop, too.
+                raise
+
+    def _abandon(self) -> None:
+        """The work must not go on if the program runs its loop again."""
+        self._is_abandoned = True
+        if self._task is not None and not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(self._task.cancel)
+
+    def result(self) -> Result:
+        """Waits for the coroutine.  ConnectionError: the event loop has stopped."""
+        while True:
+            try:
+                returned, failure = self._ends.get(timeout=1)
+                break
+            except Empty:
+                if not self._loop.is_running():
+                    self._abandon()
+                    raise ConnectionError("the connection's event loop has stopped in the middle of a "
+                                          "transaction") from None
+        if failure is not None:
+            raise failure
+        return cast(Result, returned)
 
 
 class _OnLoop(Adapter):
     """An Adapter whose work is done by coroutines.  A subclass must have _run or _run_all."""
 
-    NEEDS_LOOP = SENDS = True
+    NEEDS_LOOP = True
+    SENDS = Sends.ALL
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self._loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
 
-    def _submit(self, work: Coroutine[Any, Any, Returned]) -> concurrent.futures.Future[Returned]:
+    def _submit(self, work: Coroutine[Any, Any, Returned]) -> _Errand[Returned]:
         """Has the event loop do it.  ConnectionError: there is none any more."""
         # The garbage collector can end a forgotten transaction in the loop's own thread.
         if self._loop.is_closed() or threading.get_ident() == self._thread:
             work.close()
             raise ConnectionError("the connection's event loop cannot end the transaction any more")
-        return asyncio.run_coroutine_threadsafe(work, self._loop)
+        return _Errand(self._loop, work)
 
-    def _wait(self, doing: concurrent.futures.Future[Returned]) -> Returned:
-        while not concurrent.futures.wait([doing], timeout=1).done:
-            if not self._loop.is_running():
-                if not self._loop.is_closed():
-                    doing.cancel()
-                raise ConnectionError("the connection's event loop has stopped in the middle of a transaction")
-        return doing.result()
+    def _clean_up(self, work: Coroutine[Any, Any, None]) -> None:
+        """Waits until the event loop has done it, unless that has ended."""
+        with contextlib.suppress(ConnectionError):
+            self._submit(work).result()
 
     def run(self, sql: str) -> Reply:
         return self.start([sql])()
@@ -57,23 +108,17 @@ class _OnLoop(Adapter):
 
         def finish() -> Reply:
             try:
-                return self._wait(doing)
+                return doing.result()
             except (Exception, concurrent.futures.CancelledError) as error:  # the errors of a server are replies
                 return Reply(lost=True, text=str(error) or type(error).__name__)
 
         return finish
 
     def discard(self) -> None:
-        with contextlib.suppress(ConnectionError):
-            self._wait(self._submit(self._discard()))
+        self._clean_up(self._discard())
 
     def renew_pool(self) -> None:
-        with contextlib.suppress(ConnectionError):
-            self._wait(self._submit(self._renew_pool()))
-
-    def end(self) -> None:
-        with contextlib.suppress(ConnectionError):
-            self._wait(self._submit(self._end()))
+        self._clean_up(self._renew_pool())
 
     async def _run_all(self, sqls: Sequence[str]) -> Reply:
         replies = []
@@ -90,9 +135,6 @@ class _OnLoop(Adapter):
         raise NotImplementedError
 
     async def _renew_pool(self) -> None:
-        pass
-
-    async def _end(self) -> None:
         pass
 
 
@@ -211,10 +253,8 @@ class _Asyncpg(_OnLoop):
         try:
             if sql.startswith("SELECT"):
                 return Reply(values=await self._select(sql))
-            if sql.startswith("BEGIN"):
-                self._block = self.connection.transaction()
-                await self._block.start()
-                sql = after_begin(sql)
+            if sql.startswith("BEGIN"):  # The Transaction's own start would cost a round trip.
+                self._own._top_xact = self._block = self.connection.transaction()
             tag = await self._execute(sql)
             return Reply(tag=tag, warned=any(warnings))
         except self._module.PostgresError as error:
@@ -226,10 +266,10 @@ class _Asyncpg(_OnLoop):
         if not self._is_returned():
             self.connection.terminate()
 
-    async def _end(self) -> None:
-        if self._block is not None and not self._is_returned():
-            # Its own rollback would be a warning in the server's log: nothing is open there any more.
-            self._block._connection._top_xact = None
+    def end(self) -> None:
+        # Its own rollback would be a warning in the server's log: nothing is open there any more.
+        if self._own._top_xact is self._block:
+            self._own._top_xact = None
 
 
 class _AdaptedAsyncpg(_Asyncpg):
@@ -267,10 +307,10 @@ class _AdaptedAsyncpg(_Asyncpg):
         info.read_only, info.deferrable = bool(self._adapter.readonly), bool(self._adapter.deferrable)
         return info
 
-    async def _end(self) -> None:
+    def end(self) -> None:
         self._adapter.isolation_level = self._level
         self._set_transaction(None)
-        await super()._end()
+        super().end()
 
 
 class _Psycopg(_OnLoop, Psycopg3):
@@ -297,15 +337,17 @@ class _Psycopg(_OnLoop, Psycopg3):
             return UNREAD
         replies: list[Reply] = []
         try:
-            while self._has_pipeline():
+            while in_pipeline := self._has_pipeline():
                 with contextlib.suppress(self.connection.Error):
                     async with self.connection.pipeline():
                         break
             async with self.connection.lock:
-                with contextlib.ExitStack() as undo:
-                    self._send(sqls, undo)
+                try:
+                    self._send(sqls, in_pipeline)
                     for event in self._receive(replies):
                         await self._await_socket(event)
+                finally:
+                    self._resume(in_pipeline)
         except self.connection.Error as error:
             return self._failure(error)
         return last_reply(replies)
@@ -315,8 +357,12 @@ class _Psycopg(_OnLoop, Psycopg3):
             self._is_discarded = True
             await self.connection.close()
 
-    async def _end(self) -> None:
-        if self._needs_rollback and not (await self._run_all(["BEGIN"])).has_failed:
+    def end(self) -> None:
+        if self._needs_rollback:
+            self._clean_up(self._roll_back())
+
+    async def _roll_back(self) -> None:
+        if not (await self._run_all(["BEGIN"])).has_failed:
             with contextlib.suppress(self.connection.Error):
                 await self.connection.rollback()
 
@@ -365,7 +411,7 @@ class _SqlAlchemy(_OnLoop):
 
     def begin(self) -> None:
         self._driver.begin()
-        self._wait(self._submit(self._begin()))
+        self._submit(self._begin()).result()
 
     def describe(self) -> ConnectionInfo:
         return self._driver.describe()
@@ -397,9 +443,12 @@ class _SqlAlchemy(_OnLoop):
     async def _discard(self) -> None:
         self._is_spoiled = True
 
+    def end(self) -> None:
+        self._driver.end()
+        self._clean_up(self._end())
+
     async def _end(self) -> None:
         self._guard.end()
-        await self._driver._end()
         # SQLAlchemy rolls back at the end of the connection's block.  An error there would hide the outcome, and look
         # retryable.
         if not self._is_spoiled and not self._had_transaction and self._alchemist.in_transaction():
@@ -430,7 +479,7 @@ def driver_below(adapter: Any) -> _OnLoop:
 
 def _driver_for(connection: Any) -> _OnLoop:
     connection = below_proxies(connection)
-    names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__}
+    names = packages_of(connection)
     if "asyncpg" in names:
         return _Asyncpg(connection)
     if "psycopg" in names and hasattr(connection, "__aenter__"):

@@ -4,6 +4,7 @@
 Only the library judges the replies (txc_steps.h).
 """
 import contextlib
+import enum
 import functools
 import importlib
 import inspect
@@ -21,6 +22,7 @@ from .watcher import LOCK_TIMEOUT, Watcher
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_IN_TRANSACTION = range(3)  # states of a session
+LIBPQ_WITH_PIPELINES = 140000
 STANDBY_FILE = "syncrep.c"  # from this file, PostgreSQL warns that it no longer waits for a synchronous standby
 MYSQL_LOST = (2006, 2013, 2055)  # the client libraries' errors of a connection that is gone
 
@@ -46,6 +48,16 @@ class Rows(NamedTuple):
 
     affected: int
     dicts: list[dict[str, Any]]
+
+
+class Pipeline(tuple[str, ...]):
+    """The statements of a step that must not be joined.  Only an adapter that describes `pipelines` gets one."""
+
+
+class Sends(enum.IntEnum):
+    """How much of a step Adapter.start sends.  The server runs that part while the thread does something else."""
+
+    NOTHING, FIRST, ALL = range(3)
 
 
 # This error is not retryable, because the program would close the connection again, and may have committed before.
@@ -87,8 +99,12 @@ class Driver(Protocol):
         """The connection is the application's again."""
 
 
+# The drivers are optional, so each enlist asks for its driver's modules.
+_imported = functools.cache(importlib.import_module)
+
+
 def is_driver(thing: Any) -> bool:
-    return all(hasattr(thing, name) for name in ("dialect", "begin", "run", "end"))
+    return hasattr(thing, "dialect") and hasattr(thing, "begin") and hasattr(thing, "run") and hasattr(thing, "end")
 
 
 def one_line(said: Any) -> str:
@@ -112,7 +128,7 @@ class Adapter:
     # These methods of the connection would end the branch, so they are refused while it is enlisted.
     ENDS: tuple[str, ...] = ()
     NEEDS_LOOP = False  # an event loop runs the statements
-    SENDS = False  # start sends the statements, so the server works while the thread does something else
+    SENDS = Sends.NOTHING
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
@@ -215,11 +231,6 @@ def session_of(pid: int, *identity: object) -> int:
     return (pid & 0xffffffff) << 32 | hash(identity) & 0xffffffff
 
 
-def after_begin(sql: str) -> str:
-    """Returns what is left to run of the library's BEGIN, when the driver has begun the transaction."""
-    return sql.replace("BEGIN", "SET TRANSACTION", 1)
-
-
 class Psycopg(Adapter):
     """What psycopg 2 and 3 have in common."""
 
@@ -228,8 +239,8 @@ class Psycopg(Adapter):
     _is_discarded = False
 
     def begin(self) -> None:
-        refuse_closed(self.is_lost(), self.is_closed())
-        if self.connection.info.transaction_status != LIBPQ_IDLE:
+        if not self.is_idle():
+            refuse_closed(self.is_lost(), self.is_closed())
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
 
     def _describe(self, isolation: int, read_only: Optional[bool]) -> ConnectionInfo:
@@ -250,9 +261,6 @@ class Psycopg(Adapter):
         """A closed connection no longer tells whether it had left the branch."""
         self.watcher.before(None, self.is_idle(), Exception)
         return close()
-
-    def is_idle(self) -> bool:
-        return not self.connection.closed and self.connection.info.transaction_status == LIBPQ_IDLE
 
     def last_error(self) -> str:
         return "" if self.is_closed() or self._is_discarded else str(self.connection.info.error_message or "")
@@ -276,9 +284,9 @@ class _Psycopg2(Psycopg):
 
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
-        self._extensions = importlib.import_module("psycopg2.extensions")
+        self._extensions = _imported("psycopg2.extensions")
         self._methods = self._extensions.connection  # the connection's own attributes refuse some calls
-        self._cursors = importlib.import_module("txcoord.psycopg2_cursors")
+        self._cursors = _imported("txcoord.psycopg2_cursors")
         self._cursor_factory = connection.cursor_factory
         self._autocommit = self._has_begun = False
         self._restore = ""  # the statement that restores the session's defaults
@@ -291,6 +299,9 @@ class _Psycopg2(Psycopg):
         if self.connection.status != self._extensions.STATUS_READY:
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
         self._autocommit = self.connection.autocommit
+
+    def is_idle(self) -> bool:
+        return not self.connection.closed and self.connection.get_transaction_status() == LIBPQ_IDLE
 
     def hooks(self) -> dict[str, Callable[..., Any]]:
         self._cursors.watchers[id(self.connection)] = self.watcher
@@ -326,7 +337,7 @@ class _Psycopg2(Psycopg):
                 self._has_begun = True
                 if self._restore:  # inside of the branch, so that the program's own SET can replace the values
                     sql = sql.replace("; ", f"; {self._restore}; ", 1)
-                return self._execute(after_begin(sql))
+                return self._execute(sql.replace("BEGIN", "SET TRANSACTION", 1))
             if not self._has_begun:
                 return self._execute_outside(sql)
             if sql in ("COMMIT", "ROLLBACK") or sql.startswith("PREPARE"):
@@ -433,16 +444,16 @@ class Psycopg3(Psycopg):
     """This driver follows the server's state, whoever has begun the transaction.  The library's statements go to
     libpq (psycopg.pq), because a cursor could send a BEGIN before them."""
 
-    SENDS = True
+    SENDS = Sends.ALL
 
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
-        self._pq = importlib.import_module("psycopg.pq")
+        self._pq = _imported("psycopg.pq")
         self._was_warned = False
         # Only its own rollback makes the driver forget its prepared statements.  After a change of a table, one could
         # fail for ever.
         self._needs_rollback = False
-        self._errors = importlib.import_module("psycopg.errors")
+        self._errors = _imported("psycopg.errors")
         self._is_waiting = False  # the program waits for the server
         self._had_autocommit = False
 
@@ -453,9 +464,16 @@ class Psycopg3(Psycopg):
         if self._had_autocommit:
             self.connection.autocommit = False
 
+    def is_idle(self) -> bool:
+        return bool(self.connection.pgconn.transaction_status == LIBPQ_IDLE)
+
     def hooks(self) -> dict[str, Callable[..., Any]]:
+        self.connection.add_notice_handler(self._note)
         return super().hooks() | {"wait": functools.partial(self._wait_for_request, self.connection.wait),
                                   "_exec_command": functools.partial(self._command, self.connection._exec_command)}
+
+    def unhook(self) -> None:
+        self.connection.remove_notice_handler(self._note)
 
     def _command(self, run: Callable[..., Any], command: Any, /, *arguments: Any, **more: Any) -> Any:
         """The savepoints of the connection's `transaction` pass no cursor."""
@@ -494,7 +512,7 @@ class Psycopg3(Psycopg):
 
     def _is_unread(self) -> bool:
         """True inside of a COPY or a stream.  These can hold the connection's lock until the program goes on."""
-        is_active = not self.connection.closed and self.connection.pgconn.transaction_status == LIBPQ_ACTIVE
+        is_active = self.connection.pgconn.transaction_status == LIBPQ_ACTIVE
         return is_active and not self._is_waiting and not self._has_pipeline()
 
     def renew_pool(self) -> None:
@@ -503,33 +521,42 @@ class Psycopg3(Psycopg):
 
     def describe(self) -> ConnectionInfo:
         level = self.connection.isolation_level  # 1 is READ UNCOMMITTED, which PostgreSQL treats as the next level
-        return self._describe(max(level - 1, 1) if level else 0, self.connection.read_only)
+        info = self._describe(max(level - 1, 1) if level else 0, self.connection.read_only)
+        info.pipelines = self._pq.version() >= LIBPQ_WITH_PIPELINES
+        return info
 
     def _new_cursor(self) -> Any:
-        return self.connection.cursor(row_factory=importlib.import_module("psycopg.rows").tuple_row)
+        return self.connection.cursor(row_factory=_imported("psycopg.rows").tuple_row)
 
     def _has_pipeline(self) -> bool:
-        return not self.connection.closed and self.connection.pgconn.pipeline_status != self._pq.PipelineStatus.OFF
+        return bool(self.connection.pgconn.pipeline_status) and not self.connection.closed
 
     def _note(self, notice: Any) -> None:
         self._was_warned |= notice.severity_nonlocalized == "WARNING" and notice.source_file == STANDBY_FILE
 
-    def _send(self, sqls: Sequence[str], undo: contextlib.ExitStack) -> None:
-        """The caller holds the connection's lock.
+    def _send(self, sqls: Sequence[str], in_pipeline: bool) -> None:
+        """The caller holds the connection's lock, and calls _resume before it releases that.
 
-        The transaction may end inside of a block of the connection's pipeline ().
+        in_pipeline: the transaction ends inside of a block of the connection's pipeline ().
         """
         pgconn = self.connection.pgconn
-        if self._has_pipeline():
-            pgconn.exit_pipeline_mode()
-            undo.callback(pgconn.enter_pipeline_mode)
         self._was_warned = False
-        self.connection.add_notice_handler(self._note)
-        undo.callback(self.connection.remove_notice_handler, self._note)
+        if in_pipeline:
+            pgconn.exit_pipeline_mode()
         # The driver would override the session's default.
         if self.connection.read_only is False and sqls[0].startswith("BEGIN"):
             sqls = [sqls[0].replace("BEGIN", "BEGIN READ WRITE", 1), *sqls[1:]]
-        pgconn.send_query("; ".join(sqls).encode())
+        if not isinstance(sqls, Pipeline):
+            pgconn.send_query("; ".join(sqls).encode())
+            return
+        pgconn.enter_pipeline_mode()
+        for sql in sqls:
+            pgconn.send_query_params(sql.encode(), None)
+        pgconn.pipeline_sync()
+
+    def _resume(self, in_pipeline: bool) -> None:
+        if in_pipeline:
+            self.connection.pgconn.enter_pipeline_mode()
 
     def _receive(self, replies: list[Reply]) -> Iterator[int]:
         """Adds the replies to the list.  Yields the event of poll for which the caller must wait at the socket."""
@@ -541,20 +568,26 @@ class Psycopg3(Psycopg):
                 yield select.POLLIN
                 pgconn.consume_input()
             result = pgconn.get_result()
-            if result is None:
+            if result is None:  # In a pipeline this only separates two statements, unless libpq itself has failed.
+                if not pgconn.pipeline_status or not replies or replies[-1].lost:
+                    return
+            elif (status := result.status) == self._pq.ExecStatus.PIPELINE_SYNC:
+                pgconn.exit_pipeline_mode()
                 return
-            replies.append(self._reply(result))
+            elif status != self._pq.ExecStatus.PIPELINE_ABORTED:
+                replies.append(self._reply(result, status))
 
-    def _reply(self, result: Any) -> Reply:
+    def _reply(self, result: Any, status: int) -> Reply:
         pq = self._pq
-        if result.status not in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK):
+        if status not in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK):
             state = (result.error_field(pq.DiagnosticField.SQLSTATE) or b"").decode()
             said = result.error_field(pq.DiagnosticField.MESSAGE_PRIMARY) or result.error_message
             return Reply(lost=not state, sqlstate=state, text=one_line(said.decode(errors="replace")))
         tag = (result.command_status or b"").decode()
         self._needs_rollback |= tag == "ROLLBACK"
-        row = [result.get_value(0, i) for i in range(result.nfields)] if result.ntuples else []
-        return Reply(tag=tag, values=tuple(row), warned=self._was_warned)
+        has_row = status == pq.ExecStatus.TUPLES_OK and result.ntuples
+        row = [result.get_value(0, i) for i in range(result.nfields)] if has_row else []
+        return Reply(tag, tuple(row), self._was_warned)
 
     def _failure(self, error: Exception) -> Reply:
         return CLOSED if self.is_closed() else Reply(lost=True, text=one_line(error))
@@ -562,29 +595,31 @@ class Psycopg3(Psycopg):
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
         if self._is_unread():
             return lambda: UNREAD
-        try:
-            while self._has_pipeline():  # an inner block waits for the pipeline's answers, but ends early at an error
-                with contextlib.suppress(self.connection.Error), self.connection.pipeline():
-                    break
-            with contextlib.ExitStack() as undo:
-                undo.enter_context(self.connection.lock)  # other threads may use the connection
-                self._send(sqls, undo)
-                finish = functools.partial(self._finish, undo.pop_all())
-        except self.connection.Error as error:
-            return functools.partial(self._failure, error)
-        return finish
+        exchange = self._exchange(sqls)
+        failure = next(exchange)
+        return lambda: failure or next(exchange) or Reply(lost=True)
 
-    def _finish(self, undo: contextlib.ExitStack) -> Reply:
+    def _exchange(self, sqls: Sequence[str]) -> Iterator[Optional[Reply]]:
+        """Yields None when the statements are sent, and then the reply.  A failure can come first."""
         replies: list[Reply] = []
         try:
-            with undo:
-                for event in self._receive(replies):
-                    poll = select.poll()
-                    poll.register(self.connection.fileno(), event)
-                    poll.poll()
+            # An inner block waits for the pipeline's answers, but ends early at an error.
+            while in_pipeline := self._has_pipeline():
+                with contextlib.suppress(self.connection.Error), self.connection.pipeline():
+                    break
+            with self.connection.lock:  # other threads may use the connection
+                try:
+                    self._send(sqls, in_pipeline)
+                    yield None
+                    for event in self._receive(replies):
+                        poll = select.poll()
+                        poll.register(self.connection.pgconn.socket, event)
+                        poll.poll()
+                finally:
+                    self._resume(in_pipeline)
         except self.connection.Error as error:
-            return self._failure(error)
-        return last_reply(replies)
+            replies = [self._failure(error)]
+        yield last_reply(replies)
 
     def end(self) -> None:
         if self._needs_rollback and not self.run("BEGIN").has_failed:
@@ -601,7 +636,10 @@ class Psycopg3(Psycopg):
 
 
 class MySql(Adapter):
-    """PyMySQL and mysqlclient.  The connection keeps its autocommit mode, which XA START overrides."""
+    """What the drivers of both servers have in common.
+
+    The connection keeps its autocommit mode, which XA START overrides.
+    """
 
     dialect = MARIADB
     # After the last four the server has rolled the branch back, and would commit each statement by itself.
@@ -612,7 +650,7 @@ class MySql(Adapter):
 
     def __init__(self, connection: Any, module: str) -> None:
         super().__init__(connection)
-        self._module = importlib.import_module(module)
+        self._module = _imported(module)
         self._begun_in: Optional[int] = None  # the session that has the branch; None after its loss
 
     def _session(self) -> Optional[int]:
@@ -673,18 +711,76 @@ class MySql(Adapter):
         said = str(error.args[1]) if len(error.args) > 1 else str(error)
         return CLOSED if self._is_closed() else Reply(lost=not number, native=number, text=said)
 
-    def run(self, sql: str) -> Reply:
-        try:
-            with contextlib.closing(self._new_cursor()) as cursor:
-                cursor.execute(sql)
-                return Reply(values=tuple(cursor.fetchone() or ()) if cursor.description else ())
-        except self._module.Error as error:
-            return self._failure(error)
-
     def discard(self) -> None:
         """The connection is not closed, because the application's own close would then fail."""
         self.run("KILL CONNECTION CONNECTION_ID()")
         self.run("DO 0")  # only this statement shows the driver that the session has ended
+
+
+class _WithoutCursor(MySql):
+    """A driver that can send a statement, and read its result later.
+
+    Its two methods call those of the connection's class, because the hooks are for the program's statements.
+    """
+
+    SENDS = Sends.FIRST
+
+    def _send(self, sql: str) -> None:
+        """Discards the results that the program has not fetched, and sends the statement."""
+        raise NotImplementedError
+
+    def _receive(self) -> tuple[Any, ...]:
+        """Reads all results of the statement, and returns the first row of the first one."""
+        raise NotImplementedError
+
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        try:
+            self._in_session(self._send, sqls[0])
+        except self._module.Error as error:
+            return functools.partial(self._failure, error)
+        return functools.partial(self._finish, sqls[1:])
+
+    def _finish(self, later: Sequence[str]) -> Reply:
+        try:
+            first = Reply(values=self._in_session(self._receive))
+        except self._module.Error as error:
+            return self._failure(error)
+        return last_reply(itertools.chain([first], map(self.run, later)))
+
+
+class _PyMySql(_WithoutCursor):
+    """PyMySQL.  Its `query` consists of the same two calls."""
+
+    def _send(self, sql: str) -> None:
+        self.connection._execute_command(self._module.constants.COMMAND.COM_QUERY, sql)
+
+    def _receive(self) -> tuple[Any, ...]:
+        connection = self.connection
+        type(connection).next_result(connection)
+        rows = connection._result.rows
+        while connection._result.has_next:
+            type(connection).next_result(connection)
+        return tuple(rows[0]) if rows else ()
+
+
+class _MySqlClient(_WithoutCursor):
+    """mysqlclient."""
+
+    def _discard_results(self) -> None:
+        methods = type(self.connection)
+        while methods.next_result(self.connection) == 0:
+            methods.store_result(self.connection)
+
+    def _send(self, sql: str) -> None:
+        self._discard_results()
+        self.connection.send_query(sql.encode(self.connection.encoding))
+
+    def _receive(self) -> tuple[Any, ...]:
+        self.connection.read_query_result()
+        result = type(self.connection).store_result(self.connection)
+        rows = result.fetch_row() if result else ()
+        self._discard_results()
+        return tuple(rows[0]) if rows else ()
 
 
 class _Connector(MySql):
@@ -722,6 +818,14 @@ class _Connector(MySql):
     def _new_cursor(self) -> Any:
         return self.connection.cursor(buffered=True, raw=False)
 
+    def run(self, sql: str) -> Reply:
+        try:
+            with contextlib.closing(self._new_cursor()) as cursor:
+                cursor.execute(sql)
+                return Reply(values=tuple(cursor.fetchone() or ()) if cursor.description else ())
+        except self._module.Error as error:
+            return self._failure(error)
+
     def _is_closed(self) -> bool:
         return self._session() is None
 
@@ -736,19 +840,26 @@ def below_proxies(thing: Any) -> Any:
     return thing
 
 
+def packages_of(connection: Any) -> set[str]:
+    """Returns the names of the packages that define the connection's class and its bases."""
+    return {parent.__module__.partition(".")[0] for parent in type(connection).__mro__}
+
+
 def adapter_for(connection: Any) -> Adapter:
     if is_driver(connection):
         return connection if isinstance(connection, Adapter) else _Foreign(connection)
 
     connection = below_proxies(connection)
     is_connection = hasattr(connection, "commit") and not hasattr(connection, "__aenter__")  # and no cursor
-    names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__ if is_connection}
+    names = packages_of(connection) if is_connection else set()
     if "psycopg2" in names:
         return _Psycopg2(connection)
     if "psycopg" in names and hasattr(connection, "pgconn"):
         return Psycopg3(connection)
-    if "pymysql" in names or "MySQLdb" in names:
-        return MySql(connection, "pymysql" if "pymysql" in names else "MySQLdb")
+    if "pymysql" in names:
+        return _PyMySql(connection, "pymysql")
+    if "MySQLdb" in names:
+        return _MySqlClient(connection, "MySQLdb")
     if "mysql" in names and hasattr(connection, "cmd_query"):
         return _Connector(connection, "mysql.connector")
     raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: psycopg2, "

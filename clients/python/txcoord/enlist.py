@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A connection of the application, for as long as a transaction borrows it."""
-import contextlib
 import functools
 import importlib
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, Optional
 
 from .codes import Code
-from .drivers import POSTGRESQL, Reply, adapter_for, below_proxies, is_driver, refuse_closed
+from .drivers import POSTGRESQL, Pipeline, Reply, adapter_for, below_proxies, is_driver, refuse_closed
 from .errors import Error
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
@@ -187,15 +186,33 @@ def _cut(value: bytes, size: int) -> bytes:
 
 
 def _fill(reply: SqlReply, said: Reply) -> None:
-    reply.native = said.native
-    reply.sqlstate = _cut(said.sqlstate.encode(), 8)
+    """The library has cleared the reply."""
+    if said.has_failed:
+        reply.native = said.native
+        reply.sqlstate = _cut(said.sqlstate.encode(), 8)
+        reply.text = _cut(said.text.encode(errors="replace"), 256)
     reply.tag = _cut(said.tag.encode(), 64)
-    reply.text = _cut(said.text.encode(errors="replace"), 256)
-    reply.warned = int(said.warned)
-    reply.n_values = min(len(said.values), SQL_VALUES)
-    for i in range(reply.n_values):
-        reply.values[i].value = _cut(_text(said.values[i]), SQL_VALUE_SIZE)
-    reply.lost = int(said.lost)  # last: until then the library takes the connection for lost
+    reply.warned = said.warned
+    values = said.values[:SQL_VALUES]
+    reply.n_values = len(values)
+    for i, value in enumerate(values):
+        reply.values[i].value = _cut(_text(value), SQL_VALUE_SIZE)
+    reply.lost = said.lost  # last: until then the library takes the connection for lost
+
+
+class _KeepsFailure:
+    """A block whose exception is kept.  It must not stop the other connections from ending their branches, so the
+    transaction raises it later."""
+
+    failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, failure: Optional[BaseException], _traceback: object) -> bool:
+        if failure is not None:
+            self.failure = failure
+        return True
 
 
 # The keys are the ids of the enlisted connections.  Each change is a single step, and so needs no lock.
@@ -235,7 +252,7 @@ class Enlisted:
         if isinstance(self._guard, _EndsQuietly):
             self._renew_pool = functools.partial(renew, connection.engine.pool)
         self._process = 0  # that of which the connection is, once it is enlisted
-        self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
+        self.kept = _KeepsFailure()
         self.refusal = ""  # why the transaction must not commit: the application has tried to end the branch
         self.is_discarded = False
         self.is_misled = False  # its server is gone, or takes no branches, as a former primary
@@ -318,15 +335,6 @@ class Enlisted:
         if self.is_held:
             raise self.refused(method)
 
-    @contextlib.contextmanager
-    def _kept(self) -> Iterator[None]:
-        """An exception must not keep the other connections from ending their branches, so the transaction raises it
-        later."""
-        try:
-            yield
-        except BaseException as failure:
-            self.failure = failure
-
     @in_callers_hub
     def release(self, discard: bool = False) -> None:
         """Gives the connection back.  May be called again."""
@@ -336,13 +344,13 @@ class Enlisted:
         self.driver.watcher.refused = None
         is_own = process == os.getpid()  # in a forked child the session is the parent's, and nothing is sent on it
         if is_own:
-            with self._kept():
+            with self.kept:
                 self.is_misled = self.is_misled or self._is_on_read_only_server()
             self.is_discarded = discard or self.is_misled
-            with self._kept():
+            with self.kept:
                 if self.is_misled:  # Each try would take another connection of the pool to the same server.
                     self._renew_pool()
-            with self._kept():
+            with self.kept:
                 if self.is_discarded:
                     self.driver.discard()
                 self.driver.end()
@@ -351,7 +359,7 @@ class Enlisted:
             self._replacements.pop().remove()
         del _in_use[id(self._connection)]
         if is_own and self._guard:  # last: a pool may lend the connection from now on
-            with self._kept():
+            with self.kept:
                 self._guard.end()
 
 
@@ -360,10 +368,11 @@ def run_steps(steps: Sequence[tuple[Enlisted, Step]]) -> None:
     """Runs the steps, and fills in their replies.  The drivers that block work while the servers of the others do."""
     started = []
     for enlisted, step in sorted(steps, key=lambda pair: pair[0].driver.SENDS):
-        with enlisted._kept():
-            started.append((enlisted, step, enlisted.start([sql.decode() for sql in step.sqls[:step.n_sqls]])))
+        with enlisted.kept:
+            sqls = [sql.decode() for sql in step.sqls[:step.n_sqls]]
+            started.append((enlisted, step, enlisted.start(Pipeline(sqls) if step.is_pipeline else sqls)))
     for enlisted, step, finish in started:
-        with enlisted._kept():
+        with enlisted.kept:
             reply = finish()
             enlisted.driver.watcher.note_reply(reply.native, reply.sqlstate)
             _fill(step.reply, reply)

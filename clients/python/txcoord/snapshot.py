@@ -128,7 +128,7 @@ class Reader(Enlisted):
         """Gives the connection back as it was.  May be called again."""
         self.driver.watcher.refused = None
         if self._process == os.getpid():
-            with self._kept():
+            with self.kept:
                 if self._has_begun:
                     self.driver.run("ROLLBACK")
                 if self._undo_setting:

@@ -38,7 +38,8 @@ from .retryable import MARK
 from .savepoints import OF_SESSION
 from .served import ENDED, ServedCall
 from .snapshot import Snapshot
-from .transaction import Transaction, guard_blocks, is_aborted, may_be_committed, note_failure, roll_back_quietly
+from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, may_be_committed,
+                          note_failure, roll_back_quietly)
 
 __all__ = ["GlobalSession"]
 
@@ -52,6 +53,8 @@ Returned = TypeVar("Returned")
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
 _HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer",
                      "stream_results", "yield_per"}
+# These replace methods of the object that a pool makes for one loan of a connection.
+_SEND_NOTHING = dict.fromkeys(("commit", "rollback"), lambda: None)
 
 
 class GlobalSession(Session):
@@ -295,6 +298,7 @@ class SessionBlock(Block):
         tx.refuse_call = self._refuse_write
         self._wait_for = session._wait_for
         self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
+        self._idle: list[Any] = []  # those of them that have no transaction until they return to their pools
         self._waiting: list[_Named] = []  # the engines that are not enlisted yet
         self._undo = contextlib.ExitStack()  # removes the listeners when the session's transaction has ended
         self.failure: Optional[BaseException] = None  # of the commit
@@ -509,6 +513,8 @@ class SessionBlock(Block):
         if name == "_commit_impl" and self.has_ended:  # a commit after a failure must not seem to succeed
             self.raise_unless_committed()
         self._end(name)
+        if connection in self._idle and not connection.invalidated:  # Its commit and the pool's rollback can go.
+            self._undo.callback(Replacement(connection.connection, _SEND_NOTHING).remove)
         try:
             method(**options)
         except DBAPIError:
@@ -528,7 +534,8 @@ class SessionBlock(Block):
                 self.set_rollback_only("the program committed one connection of the session: commit the session")
             self._commit()
         finally:
-            self._wait_for(self.tx.close)  # before the connection returns to its pool
+            if not is_closed(self.tx):
+                self._wait_for(self.tx.close)  # before the connection returns to its pool
             for branch in self.branches:
                 _renew_if_misled(branch.link.pool, self.tx, branch.rm)
 
@@ -540,11 +547,19 @@ class SessionBlock(Block):
 
     def _commit(self) -> None:
         self._handled = sys.exc_info()[1]
+        was_open = self.tx.outcome is None  # Otherwise the session may have worked outside of the branches.
         try:
-            self._wait_for(self.tx.commit)
+            self._wait_for(commit_and_close, self.tx)
         except Exception as error:
             self.failure = error
             raise
+        if was_open and not any(one.is_discarded for one in self.tx.enlisted) and not self._has_late_listeners():
+            self._idle = list(self._connections.values())
+
+    def _has_late_listeners(self) -> bool:
+        """True if the program could use a connection between the global commit and the return to its pool."""
+        return bool(self._session.dispatch.after_commit) or \
+            any(connection.dispatch.commit or pool.dispatch.reset for pool, connection in self._connections.items())
 
 
 class _SnapshotBlock(SessionBlock):

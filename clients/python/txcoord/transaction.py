@@ -137,8 +137,9 @@ class Transaction:
         self.trace.enter()
         return self
 
-    def _leave_context(self) -> None:
+    def _leave_context(self) -> bool:
         self.trace.leave()
+        return self._over and is_closed(self)  # as after the block of a framework
 
     @leaves_block
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
@@ -160,7 +161,8 @@ class Transaction:
             if self.mixed_error is not None and self.mixed_error is not value and isinstance(value, Exception):
                 raise self.mixed_error from value
         finally:
-            self.close()
+            if not is_closed(self):
+                self.close()
 
     @uninterrupted
     def _roll_back(self, error: Optional[BaseException]) -> None:
@@ -329,9 +331,9 @@ class Transaction:
 
     def _take_failure(self) -> Optional[BaseException]:
         """What a driver of an enlisted connection has raised during a step."""
-        failures = [one.failure for one in self.enlisted if one.failure]
+        failures = [one.kept.failure for one in self.enlisted if one.kept.failure]
         for one in self.enlisted:
-            one.failure = None
+            one.kept.failure = None
         return failures[0] if failures else None
 
     # --- statements
@@ -817,6 +819,13 @@ def note_failure(tx: Transaction, error: BaseException) -> None:
     """Leaves only a rollback, because a call has raised this error before it reached the library."""
     with contextlib.suppress(Error):  # the transaction has already ended
         tx.set_rollback_only(f"an earlier call has raised {type(error).__name__}: {error}")
+
+
+@uninterrupted
+def commit_and_close(tx: Transaction) -> None:
+    """Does both in one call of a worker, because each change of threads costs more than the close."""
+    with contextlib.closing(tx):
+        tx.commit()
 
 
 def roll_back_quietly(tx: Transaction, error: Optional[BaseException]) -> None:

@@ -39,8 +39,8 @@ else:
     from _queue import Empty, SimpleQueue
     from _thread import RLock
 
-__all__ = ["Call", "PerProcess", "RLock", "brief", "finalize", "finalize_in_background", "in_background",
-           "in_callers_hub", "interruptible", "sleep", "uninterrupted"]
+__all__ = ["Call", "Empty", "PerProcess", "RLock", "SimpleQueue", "brief", "finalize", "finalize_in_background",
+           "in_background", "in_callers_hub", "interruptible", "sleep", "uninterrupted"]
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Value = TypeVar("Value")
@@ -321,8 +321,8 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leav
         # one.
         for is_last_try in (False, True):
             try:
-                if leaves:
-                    self._leave_context()
+                if leaves and self._leave_context() and call is None:
+                    break
                 if call is None:
                     call = _new_call(functools.partial(method, self, *arguments, **more), self.cancel if cancels
                                      else None, is_brief)
@@ -350,7 +350,8 @@ def uninterrupted(method: Method) -> Method:
 
 
 def leaves_block(method: Method) -> Method:
-    """The same, for an __exit__.  The object's method `_leave_context` runs first, in the caller's own context."""
+    """The same, for an __exit__.  The object's method `_leave_context` runs first, in the caller's own context.  If it
+    returns True, the block has nothing left to end, and needs no worker."""
     return _wrap(method, leaves=True)
 
 

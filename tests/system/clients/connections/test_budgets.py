@@ -37,16 +37,18 @@ LEAST = {"both": (5, 4, 7), "only_pg": (3, 0, 3), "only_my": (0, 3, 3)}
 BY_AGENT = LEAST | {"both": (3, 4, 6)}  # Behind a pooler, the agent commits in PostgreSQL.
 PIPELINED = LEAST | {"both": (4, 4, 6)}  # The role is restored in the round trip of the commit.
 TRIPS = {
-    "libpq_libmariadb": PIPELINED, "jdbc": PIPELINED, "psycopg_mysqlclient": LEAST, "psycopg_aiomysql": LEAST,
+    "libpq_libmariadb": PIPELINED, "jdbc": PIPELINED, "psycopg_mysqlclient": PIPELINED, "psycopg_aiomysql": PIPELINED,
     "go_pq": LEAST, "go_pgx": PIPELINED,
-    "sqlalchemy": {"both": (8, 6, 14), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
-    "django": {"both": (5, 4, 9), "only_pg": (3, 0, 3), "only_my": (3, 3, 6)},
+    "asyncpg_aiomysql": {"both": (6, 4, 8), "only_pg": (4, 0, 4), "only_my": (0, 3, 3)},
+    "sqlalchemy": {"both": (8, 4, 10), "only_pg": (5, 0, 5), "only_my": (0, 3, 3)},  # with psycopg2
+    "django": PIPELINED | {"only_my": (3, 3, 6)},
 }
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
 STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
-              "go_pq": (16, 7), "go_pgx": (16, 7), "sqlalchemy": (16, 9), "django": (13, 7)}
+              "go_pq": (16, 7), "go_pgx": (16, 7), "sqlalchemy": (16, 7), "django": (13, 7),
+              "asyncpg_aiomysql": (13, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 

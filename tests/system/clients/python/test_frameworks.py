@@ -1723,3 +1723,23 @@ def test_a_saga_of_a_test_case_is_rolled_back_with_it(client, monkeypatch):
             assert saga.start(None, "tested", {}) and not saga.start(None, "tested", {})
         transaction.set_rollback(True)
     assert saga.get(client, "tested") is None
+
+
+@pytest.mark.parametrize("when", ["commit", "after_commit", "after the global commit"])
+def test_work_after_the_global_commit_does_not_stay_open_in_the_pool(cluster, client, when):
+    """The usual commit skips SQLAlchemy's own commit and the pool's rollback."""
+    def write(*_):
+        with contextlib.closing(driver.cursor()) as cursor:
+            cursor.execute("UPDATE acct SET bal = bal WHERE id = 9")
+
+    with new_session(cluster, client) as session, session.begin():
+        connection = session.connection(bind_arguments={"bind": engines(cluster)[1]})
+        driver = connection.connection.dbapi_connection
+        if when == "after the global commit":
+            session.global_transaction().commit()
+            write()
+        else:
+            sqlalchemy.event.listen(connection if when == "commit" else session, when, write)
+    with contextlib.closing(driver.cursor()) as cursor:
+        cursor.execute("SET TRANSACTION READ WRITE")  # The server refuses this inside of a transaction.
+    assert cluster.mariadb.sql("SELECT id FROM acct WHERE id = 9 FOR UPDATE NOWAIT").strip() == "9", "no lock is left"

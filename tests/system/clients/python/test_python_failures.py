@@ -21,7 +21,7 @@ import txcoord.psycopg2
 from cluster import Cluster, balances, poll
 from enlisted import accounts
 from python_steps import before_step, commit_unseen, run_unseen
-from txcoord import Code, drivers, uninterrupted
+from txcoord import Code, uninterrupted
 from txcoord.enlist import Enlisted
 
 pytestmark = pytest.mark.damages
@@ -157,11 +157,12 @@ def test_a_branch_is_deferrable_by_the_default_of_its_session(cluster, client):
 
 @pytest.mark.parametrize("commits", [False, True])
 def test_a_reader_ends_like_the_writer_whose_answer_is_lost(cluster, client, commits):
-    def lose_the_commit(sql):
+    def lose_the_commit(command, sql):
         if "ONE PHASE" not in str(sql):
-            return query(sql)
+            return send(command, sql)
         if commits:
-            query(sql)
+            send(command, sql)
+            my._read_query_result()
         my.close()
         raise pymysql.OperationalError(2013, "lost")
 
@@ -169,7 +170,7 @@ def test_a_reader_ends_like_the_writer_whose_answer_is_lost(cluster, client, com
     with psycopg_connection(cluster, autocommit=True) as pg:
         with client.begin() as tx:  # the library learns that this connection only reads
             write_and_run(tx, pg, my)
-        before, query, my.query = balances(cluster, 0), my.query, lose_the_commit
+        before, send, my._execute_command = balances(cluster, 0), my._execute_command, lose_the_commit
         pg.add_notify_handler(heard.append)
         pg.execute("LISTEN news")
         with contextlib.suppress(txcoord.RolledBack), client.begin() as tx:
@@ -298,12 +299,12 @@ def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
             change(pg, -1, 3)
             change(my, 1, 3)
 
-    start = drivers.Adapter.start
+    start = Enlisted.start
     for verb, kind in (("XA START", txcoord.Error), ("XA PREPARE", txcoord.RolledBack),
                        ("PREPARE TRANSACTION", txcoord.RolledBack)):
         with contextlib.closing(psycopg2_connection(cluster)) as pg, \
                 contextlib.closing(pymysql_connection(cluster)) as my, \
-                mock.patch.object(drivers.Adapter, "start", dies):
+                mock.patch.object(Enlisted, "start", dies):
             with pytest.raises(kind) as caught:
                 transfer()
             error = caught.value
