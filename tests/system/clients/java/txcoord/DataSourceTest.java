@@ -133,6 +133,7 @@ class DataSourceTest extends JdbcFixture {
         statement.executeUpdate();
         tm.commit();
         assertTrue(connection.isClosed() && statement.isClosed() && rows.isClosed());
+        assertRefused("25000", () -> rows.getInt(1));
         assertRefused("25000", statement::executeUpdate);
         assertRefused("25000", connection::createStatement);
         connection.close();

@@ -36,6 +36,10 @@ final class ConnectionHandle {
     /** These calls tell whether they have changed rows. */
     private static final Set<String> COUNTING = Set.of("executeUpdate", "executeLargeUpdate", "executeBatch",
             "executeLargeBatch", "insertRow", "updateRow", "deleteRow");
+    /** These calls of a ResultSet only convert a value of the present row, which is in memory. */
+    private static final Set<String> COLUMN_READS = Set.of("getBoolean", "getByte", "getShort", "getInt", "getLong",
+            "getFloat", "getDouble", "getBigDecimal", "getString", "getBytes", "getDate", "getTime", "getTimestamp",
+            "wasNull");
 
     final Connection proxy;
     private final TxcTransactionManager manager;
@@ -112,6 +116,10 @@ final class ConnectionHandle {
         @Override
         public Object invoke(Object self, Method method, Object[] args) throws Throwable {
             String name = method.getName();
+            if (held != null && target instanceof ResultSet && COLUMN_READS.contains(name)) {
+                return readColumn(method, args);
+            }
+
             // These calls must work while another thread runs a statement, so they take no lock.
             switch (name) {
                 case "equals": return self == args[0];
@@ -138,6 +146,17 @@ final class ConnectionHandle {
             if (name.equals("setSavepoint")) checkSavepoint("SAVEPOINT", result);
             if (name.equals("releaseSavepoint")) checkSavepoint("RELEASE", args[0]);
             return result;
+        }
+
+        /** A large result has very many of these calls, so they leave the check of the time-out to the next row. */
+        private Object readColumn(Method method, Object[] args) throws Exception {
+            held.lock.lock();
+            try {
+                if (closed) throw refusalOfUse();
+                return invokeTarget(method, args);
+            } finally {
+                held.lock.unlock();
+            }
         }
 
         /** Returns the SQL that this call runs, or null. */
@@ -185,7 +204,7 @@ final class ConnectionHandle {
                 statements.remove(target);
             } else if (closed || held.tx.isOver()) {
                 if (name.equals("isValid")) return false;
-                throw held.tx.isOver() ? held.tx.over() : Libtxcoord.closedByProgram();
+                throw refusalOfUse();
             }
             if (self == proxy && call != null && manager.current() == null) {
                 if (name.equals("getAutoCommit")) return autoCommit;
@@ -245,13 +264,7 @@ final class ConnectionHandle {
             Class<?> type = method.getReturnType();
             if (type == Connection.class) return proxy;
             if (type == Statement.class && parent instanceof Statement) return parent;
-            Object result;
-            try {
-                result = method.invoke(target, args);
-            } catch (InvocationTargetException e) {
-                if (e.getCause() instanceof Error error) throw error;
-                throw (Exception) e.getCause();
-            }
+            Object result = invokeTarget(method, args);
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
             if (result == null || !type.isInterface() || !WRAPPED.contains(type)) return result;
@@ -259,6 +272,20 @@ final class ConnectionHandle {
             if (held != null && result instanceof Statement statement) statements.add(statement);
             return wrap(type, result, self, method.getName().startsWith("prepare") ? (String) args[0] : null);
         }
+
+        private Object invokeTarget(Method method, Object[] args) throws Exception {
+            try {
+                return method.invoke(target, args);
+            } catch (InvocationTargetException e) {
+                if (e.getCause() instanceof Error error) throw error;
+                throw (Exception) e.getCause();
+            }
+        }
+    }
+
+    /** Returns the error for a handle that is closed, or whose transaction is over. */
+    private SQLException refusalOfUse() {
+        return held.tx.isOver() ? held.tx.over() : Libtxcoord.closedByProgram();
     }
 
     /** pgjdbc's own interface also has execSQLQuery and execSQLUpdate. */
