@@ -281,10 +281,13 @@ static void s_print_csv_cell (const char *text, FILE *out)
 
 static void s_print_tuple_cell (const char *text, FILE *out)
 {
-    if (!text)
-        fputs ("\\N", out);
-    for (; text && *text; text++) {
-        static const char from[] = "\t\n\r\\", to[] = "tnr\\";
+    static const char from[] = "\t\n\r\\", to[] = "tnr\\";
+    if (!text || !strpbrk (text, from)) {
+        fputs (text ? text : "\\N", out);
+        return;
+    }
+
+    for (; *text; text++) {
         const char *found = strchr (from, *text);
         if (found)
             putc ('\\', out);

@@ -28,11 +28,11 @@ static bool s_is_text (tool_format_t format, txc_type_t type, const char *value,
 
 /* Adds a cell with a value.  A value that is no text is shown as PostgreSQL shows bytes: "\\x00ff". */
 static void s_add_value (tool_table_t *table, tool_format_t format, const txc_result_t *result, int row,
-                         int column)
+                         int column, txc_type_t type)
 {
     size_t size;
     const char *value = txc_result_value (result, row, column, &size);
-    if (!value || s_is_text (format, txc_result_kind (result, column), value, size)) {
+    if (!value || s_is_text (format, type, value, size)) {
         tool_table_add (table, value);
         return;
     }
@@ -48,15 +48,18 @@ static void s_print_rows (const sql_shell_t *self, const txc_result_t *result)
 {
     int n_columns = txc_result_columns (result), n_rows = txc_result_rows (result);
     tool_table_t *table = tool_table_new (n_columns);
+    txc_type_t *types = mem_calloc ((size_t) n_columns, sizeof *types);
     for (int column = 0; column < n_columns; column++) {
+        types[column] = txc_result_kind (result, column);
         tool_table_add (table, txc_result_name (result, column));
-        if (txc_result_kind (result, column) == TXC_BOOLEAN)
+        if (types[column] == TXC_BOOLEAN)
             tool_table_set_boolean (table, column);
     }
 
     for (int row = 0; row < n_rows; row++)
         for (int column = 0; column < n_columns; column++)
-            s_add_value (table, self->format, result, row, column);
+            s_add_value (table, self->format, result, row, column, types[column]);
+    free (types);
     tool_table_print (table, self->format, self->null, self->out);
     tool_table_destroy (&table);
     if (self->format == TOOL_ALIGNED)
