@@ -75,7 +75,7 @@ class Interface(NamedTuple):
     way: str
     lacks: tuple[str, ...] = ()  # features
     plain_way: str = ""  # if it is not the same way
-    warm_up: int = 0  # the length of a first run for a just-in-time compiler, in rounds
+    warm_up: int = 0  # in rounds, for a just-in-time compiler: at the start, and a tenth of it before each cell
 
 
 ONLY_SQL = ("copy", "snapshot", "lock")  # what an interface lacks that has only statements
@@ -92,7 +92,7 @@ INTERFACES = {
     "sqlalchemy-async": Interface("SQLAlchemy with asyncio", "python", "with_sqlalchemy.AsyncOrm",
                                   ("copy", "snapshot", "call")),
     "django": Interface("Django", "python", "with_django.Django", ("copy",)),
-    "java": Interface("Java, JDBC", "java", "jdbc", ("snapshot", "lock"), warm_up=100),
+    "java": Interface("Java, JDBC", "java", "jdbc", ("snapshot", "lock"), warm_up=80),
     "go": Interface("Go, pools that join", "go", "joining", ONLY_SQL),
     "go-conn": Interface("Go, `tx.Conn`", "go", "sql", ONLY_SQL),
     "pgx": Interface("Go, pgx", "go", "pgx", ("snapshot", "lock")),
@@ -155,7 +155,7 @@ def warm_up(sides: dict[str, Side], seconds: float, kind: str, steps: list[Step]
 
 def measure(sides: dict[str, Side], options: argparse.Namespace, kind: str, steps: list[Step]) -> Row:
     """The plain commits run between the two builds, whose order changes in each round."""
-    sides = warm_up(sides, options.seconds / 2, kind, steps)
+    sides = warm_up(sides, options.seconds * max(0.5, sides["ours"].interface.warm_up / 10), kind, steps)
     rates: dict[str, list[float]] = {name: [] for name in sides}
     for turn in range(options.rounds):
         for name in list(sides)[::-1 if turn % 2 else 1]:
