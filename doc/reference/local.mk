@@ -22,7 +22,8 @@ TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_r
 	doc/man/links/txc_result_columns.3 doc/man/links/txc_result_affected.3 doc/man/links/txc_result_name.3 \
 	doc/man/links/txc_result_type.3 doc/man/links/txc_result_kind.3 doc/man/links/txc_result_value.3 doc/man/links/txc_result_is_null.3 \
 	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3 \
-	doc/man/links/txc_result_int.3 doc/man/links/txc_result_double.3 doc/man/links/txc_result_bool.3
+	doc/man/links/txc_result_int.3 doc/man/links/txc_result_double.3 doc/man/links/txc_result_bool.3 \
+	doc/man/links/txc_result_strings.3
 TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_within.3
 TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 doc/man/links/txc_client_pause_results.3 \
 	doc/man/links/txc_tx_set_data.3 doc/man/links/txc_tx_data.3

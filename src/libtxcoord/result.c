@@ -105,6 +105,20 @@ const char *txc_result_values (const txc_result_t *self, const uint32_t **ends)
     return self ? rows_values (self, ends) : NULL;
 }
 
+int txc_result_strings (const txc_result_t *self, const char **strings)
+{
+    bool are_whole = true;
+    int rows = txc_result_rows (self), columns = txc_result_columns (self);
+    for (int row = 0; row < rows; row++)
+        for (int column = 0; column < columns; column++) {
+            size_t size;
+            const char *value = rows_value (self, row, column, &size);
+            are_whole = are_whole && (!value || strlen (value) == size);
+            *strings++ = value;
+        }
+    return are_whole;
+}
+
 int txc_result_is_null (const txc_result_t *self, int row, int column)
 {
     return txc_result_value (self, row, column, NULL) == NULL;

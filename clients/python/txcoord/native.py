@@ -166,6 +166,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_result_type": (c_char_p, (c_void_p, c_int)),
     "txc_result_kind": (c_int, (c_void_p, c_int)),
     "txc_result_values": (c_void_p, (c_void_p, POINTER(c_void_p))),
+    "txc_result_strings": (c_int, (c_void_p, c_void_p)),
     "txc_result_tag": (c_char_p, (c_void_p,)),
     "txc_entry_get": (c_int, (c_void_p, c_char_p, c_uint, POINTER(POINTER(EntryInfo)))),
     "txc_entry_destroy": (None, (POINTER(POINTER(EntryInfo)),)),

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Results of statements."""
+import array
 import ctypes
+import dataclasses
 import datetime
 import decimal
 import functools
@@ -15,6 +17,7 @@ from .native import Type, lib, text
 
 Value = Union[None, str, bytes, int, float, bool, decimal.Decimal, datetime.date, datetime.datetime, Any]
 Converter = Callable[[bytes], Any]
+_STRINGS = ctypes.POINTER(ctypes.c_char_p)
 
 
 class Column(NamedTuple):
@@ -37,8 +40,14 @@ def _duration(value: str) -> datetime.timedelta:
     return -duration if value.startswith("-") else duration
 
 
-def _decoded(convert: Callable[[str], Any]) -> Converter:
-    return lambda value: convert(value.decode())
+@dataclasses.dataclass(frozen=True)
+class _Decoded:
+    """A Converter whose function takes a str."""
+
+    parse: Callable[[str], Any]
+
+    def __call__(self, value: bytes) -> Any:
+        return self.parse(value.decode())
 
 
 def _or_text(convert: Converter, value: bytes) -> Value:
@@ -80,16 +89,16 @@ def _bytea(value: bytes) -> bytes:
 _CONVERTERS: dict[int, Converter] = {
     Type.TEXT: bytes.decode,
     Type.INTEGER: int,
-    Type.DECIMAL: _decoded(decimal.Decimal),
+    Type.DECIMAL: _Decoded(decimal.Decimal),
     Type.DOUBLE: float,
     Type.BOOLEAN: b"t".__eq__,
     Type.BYTES: bytes,
-    Type.DATE: _decoded(datetime.date.fromisoformat),
-    Type.TIME: _decoded(datetime.time.fromisoformat),
-    Type.DATETIME: _decoded(datetime.datetime.fromisoformat),
-    Type.JSON: _decoded(json.loads),
+    Type.DATE: _Decoded(datetime.date.fromisoformat),
+    Type.TIME: _Decoded(datetime.time.fromisoformat),
+    Type.DATETIME: _Decoded(datetime.datetime.fromisoformat),
+    Type.JSON: _Decoded(json.loads),
 }
-_BY_NAME: dict[str, Converter] = {"TIME": _decoded(_duration), "uuid": _decoded(uuid.UUID)}
+_BY_NAME: dict[str, Converter] = {"TIME": _Decoded(_duration), "uuid": _Decoded(uuid.UUID)}
 
 # PostgreSQL's name for an array is that of its elements, after an underscore.
 _ELEMENTS: dict[str, Converter] = {
@@ -195,12 +204,15 @@ def _read(handle: ctypes.c_void_p) -> Result:
 
 
 def _values(handle: ctypes.c_void_p, count: int) -> Sequence[Optional[bytes]]:
-    """Copies all values, row by row, with one call of the library.
-
-    There, a value ends with a NUL byte, and NULL has no bytes.
-    """
+    """Copies all values, row by row.  ctypes copies C strings without running Python code for each."""
     if count == 0:
         return []
+    strings = array.array("Q", bytes(8 * count))
+    address = strings.buffer_info()[0]
+    if lib.txc_result_strings(handle, address):
+        return ctypes.cast(address, _STRINGS)[:count]
+
+    # A binary value needs its size.  Here each value ends with a NUL byte, and NULL has no bytes.
     pointer = ctypes.c_void_p()
     start = lib.txc_result_values(handle, ctypes.byref(pointer))
     ends = memoryview(ctypes.string_at(pointer, 4 * count)).cast("I")
@@ -210,6 +222,9 @@ def _values(handle: ctypes.c_void_p, count: int) -> Sequence[Optional[bytes]]:
 
 def _convert(convert: Converter, column: Sequence[Optional[bytes]]) -> list[Value]:
     try:
+        if isinstance(convert, _Decoded):  # This saves a call in Python for each value.
+            parse = convert.parse
+            return [None if value is None else parse(value.decode()) for value in column]
         return [None if value is None else convert(value) for value in column]
     except (ValueError, ArithmeticError):  # rare, so that only this column pays for the slower way
         return [None if value is None else _or_text(convert, value) for value in column]

@@ -395,6 +395,9 @@ int txc_result_bool (const txc_result_t *self, int row, int column, int *value);
  * row, each with its NUL byte; SQL's NULL has no bytes at all.  *ends receives rows * columns numbers: the
  * offset behind each value.  Both belong to the result, and are NULL if it has no values. */
 const char *txc_result_values (const txc_result_t *self, const uint32_t **ends);
+/* Fills `strings`, which needs room for rows * columns pointers, with what txc_result_value returns for each
+ * value, row by row.  Returns 1 if these are whole C strings, and 0 if a value contains a NUL byte. */
+int txc_result_strings (const txc_result_t *self, const char **strings);
 int txc_result_is_null (const txc_result_t *self, int row,
                         int column);                   /* 1 if txc_result_value returns NULL */
 const char *txc_result_tag (const txc_result_t *self); /* the database's command tag; "" if it has none */

@@ -101,6 +101,9 @@ static void test_transfer (void **state)
     size_t size;
     assert_string_equal (txc_result_value (result, 0, 0, &size), "debit");
     assert_int_equal (size, 5);
+    const char *strings[1];
+    assert_int_equal (txc_result_strings (result, strings), 1);
+    assert_string_equal (strings[0], "debit");
     assert_true (txc_result_is_null (result, 1, 0));
     assert_int_equal (txc_result_affected (result), 1);
     assert_string_equal (txc_result_tag (result), "FAKE 1");

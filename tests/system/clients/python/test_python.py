@@ -347,6 +347,13 @@ def test_outcomes_that_cannot_be(cluster, client):
 # --- results and parameters
 
 
+@pytest.mark.parametrize("last", [b"a", b"a\0b", b"\0"])
+def test_null_an_empty_value_and_a_nul_byte_stay_apart(client, last):
+    with client.begin() as tx:
+        result = tx.execute("bank_pg", "VALUES (NULL, ''), (''::bytea, NULL), ($1, 'z')", [last])
+    assert result.rows == [(None, ""), (b"", None), (last, "z")]
+
+
 def test_results_have_names_types_and_nulls(client):
     with client.begin() as tx:
         result = tx.execute("bank_pg",
