@@ -63,13 +63,14 @@ static const txc_rm_branch_t s_branch = {
 };
 
 static const txc_rm_recovery_t s_recovery = {
-    .list_prepared = my_xa_recover,
+    .list_prepared = my_list_prepared,
     .finish = my_finish,
     .await_replicas = my_await_replicas,
 };
 
 static const txc_rm_markers_t s_markers = {
     .settle = my_settle,
+    .roll_back_alone = my_roll_back_alone,
     .list_markers = my_list_markers,
     .sweep = my_sweep,
     .read_participants = my_read_participants,

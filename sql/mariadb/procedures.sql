@@ -31,8 +31,8 @@ BEGIN
 END;
 
 -- Fails unless the agent holds its lock for this database on this server.  A branch must not commit in a clone or in a
--- former primary, where the agent would never look.  A call costs more than the test of the lock, so the next two
--- procedures make this test themselves, and call this one only to choose the error.
+-- former primary, where the agent would never look.  A call costs more than the test of the lock, so the procedures
+-- that write a marker make this test themselves, and call this one only to choose the error.
 CREATE PROCEDURE txcoord_check (database_id BIGINT, agent BIGINT)
 READS SQL DATA SQL SECURITY DEFINER
 BEGIN
@@ -87,10 +87,48 @@ BEGIN
         CONNECTION_ID(), this_run);
 END;
 
--- Changes the marker of the caller's open branch, because the branch will commit in one phase.  In MariaDB with a
--- binary log, a crash can undo such a commit.  A library that tries it there nevertheless gets an error.
-CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
-    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT)
+-- Fails if the caller's open branch must not vote yes.  The arguments name its marker, and are NULL if it has none yet.
+-- With only rm_id, the caller has just seen the marker.
+--
+-- InnoDB can undo a branch, and leave it active.  Its marker is then gone.
+--
+-- A rollback to a new savepoint undoes nothing, but warns if the branch has changed a table without transactions.  It
+-- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.  The
+-- library then learns more from a rollback, and only the agent, which gives no marker, gets an error.
+CREATE PROCEDURE txcoord_check_branch (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE has_warned BOOL;
+    DECLARE markers INT;
+    DECLARE CONTINUE HANDLER FOR 1196 SET has_warned = TRUE;
+    DECLARE CONTINUE HANDLER FOR 1178, 1305, 1370 BEGIN END; -- There is no savepoint, or no function.
+    IF token_id IS NOT NULL THEN
+        SELECT COUNT(*) INTO markers FROM {database}.txcoord_branch
+        WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id LIMIT 1;
+        IF markers = 0 THEN
+            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31005, MESSAGE_TEXT = 'txcoord: the server has undone the branch';
+        END IF;
+    END IF;
+    /*M! SET has_warned = txcoord_savepoint_warns(); */
+    IF has_warned IS NULL THEN
+        SAVEPOINT txcoord_check;
+        ROLLBACK TO txcoord_check;
+    END IF;
+    IF has_warned THEN
+        IF NOT {may_have_temporary_tables} THEN
+            SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
+                MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
+        ELSEIF rm_id IS NULL THEN
+            SIGNAL SQLSTATE 'TXC12' SET MYSQL_ERRNO = 31007,
+                MESSAGE_TEXT = 'txcoord: the branch may have written to a table without transactions';
+        END IF;
+    END IF;
+END;
+
+-- Changes the marker of the caller's open branch, because the branch will commit without the leader.  In MariaDB with
+-- a binary log, a crash can undo such a commit, unless the caller prepares the branch first.
+CREATE PROCEDURE txcoord_alone (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT, prepares BOOL)
 MODIFIES SQL DATA SQL SECURITY DEFINER
 BEGIN
     DECLARE digits BINARY(32);
@@ -108,13 +146,22 @@ BEGIN
     WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
       AND holder = CONNECTION_ID();
     IF ROW_COUNT() <> 1 THEN
+        CALL txcoord_check_branch (rm_id, session_id, number, token_id);
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,
             MESSAGE_TEXT = 'txcoord: the open transaction does not have the marker of this branch';
     END IF;
-    IF FALSE /*M! OR @@log_bin */ THEN
+    IF FALSE /*M! OR @@log_bin AND NOT prepares */ THEN
         SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
             'txcoord: with a binary log, a crash can undo a commit in one phase: upgrade the library of this program';
     END IF;
+END;
+
+-- The same for the libraries of 0.6.
+CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    CALL txcoord_alone (database_id, agent, rm_id, session_id, number, token_id, proof, FALSE);
 END;
 
 -- Fails unless the marker shows that a prepared branch has ended as the caller has ordered.  Another account could
@@ -143,43 +190,6 @@ BEGIN
     END IF;
     SET SESSION lock_wait_timeout = former_timeout;
     ROLLBACK AND NO CHAIN NO RELEASE;
-END;
-
--- Fails if the caller's open branch must not vote yes.  The arguments name its marker, and are NULL if it has none yet.
---
--- InnoDB can undo a branch, and leave it active.  Its marker is then gone.
---
--- A rollback to a new savepoint undoes nothing, but warns if the branch has changed a table without transactions.  It
--- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.  The
--- library then learns more from a rollback, and only the agent, which gives no marker, gets an error.
-CREATE PROCEDURE txcoord_check_branch (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
-READS SQL DATA SQL SECURITY DEFINER
-BEGIN
-    DECLARE has_warned BOOL;
-    DECLARE markers INT;
-    DECLARE CONTINUE HANDLER FOR 1196 SET has_warned = TRUE;
-    DECLARE CONTINUE HANDLER FOR 1178, 1305, 1370 BEGIN END; -- There is no savepoint, or no function.
-    IF rm_id IS NOT NULL THEN
-        SELECT COUNT(*) INTO markers FROM {database}.txcoord_branch
-        WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id LIMIT 1;
-        IF markers = 0 THEN
-            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31005, MESSAGE_TEXT = 'txcoord: the server has undone the branch';
-        END IF;
-    END IF;
-    /*M! SET has_warned = txcoord_savepoint_warns(); */
-    IF has_warned IS NULL THEN
-        SAVEPOINT txcoord_check;
-        ROLLBACK TO txcoord_check;
-    END IF;
-    IF has_warned THEN
-        IF NOT {may_have_temporary_tables} THEN
-            SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
-                MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
-        ELSEIF rm_id IS NULL THEN
-            SIGNAL SQLSTATE 'TXC12' SET MYSQL_ERRNO = 31007,
-                MESSAGE_TEXT = 'txcoord: the branch may have written to a table without transactions';
-        END IF;
-    END IF;
 END;
 
 -- Fails if a branch that is rolled back has left a write in a table without transactions, or may have.  The branch

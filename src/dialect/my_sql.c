@@ -92,6 +92,12 @@ void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking)
     s_call (steps, "txcoord_one_phase", marking, "");
 }
 
+void my_sql_mark_alone (my_steps_t *steps, const my_marking_t *marking, bool prepares)
+{
+    s_call (steps, "txcoord_alone", marking, prepares ? ",1" : ",0");
+    s_add (steps, "CALL %s.txcoord_check_branch(0,NULL,NULL,NULL)", marking->schema);
+}
+
 void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_key_t *key)
 {
     if (!key) {
@@ -127,10 +133,13 @@ void my_sql_prepare (my_steps_t *steps, const char *xid)
     s_add (steps, "XA PREPARE %s", xid);
 }
 
-void my_sql_commit_one_phase (my_steps_t *steps, const char *xid)
+void my_sql_commit_one_phase (my_steps_t *steps, const char *xid, bool prepares)
 {
-    s_add (steps, "XA END %s", xid);
-    s_add (steps, "XA COMMIT %s ONE PHASE", xid);
+    if (prepares)
+        my_sql_prepare (steps, xid);
+    else
+        s_add (steps, "XA END %s", xid);
+    s_add (steps, "XA COMMIT %s%s", xid, prepares ? "" : " ONE PHASE");
 }
 
 void my_sql_verify (my_steps_t *steps, const char *schema, const txc_rm_key_t *key, bool commit)

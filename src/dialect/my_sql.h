@@ -105,6 +105,10 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
 /* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
 void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);
 
+/* The same for the schema of 0.7, together with my_sql_check_branch.  prepares: see my_sql_commit_one_phase.
+ */
+void my_sql_mark_alone (my_steps_t *steps, const my_marking_t *marking, bool prepares);
+
 /* Adds the statement that fails with MY_UNDONE or MY_LASTING_WRITE if the open branch must not vote yes.
  * key: of its marker; NULL: it has none yet.  This procedure and the next one need the schema of 0.7. */
 void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_key_t *key);
@@ -117,9 +121,12 @@ void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warn
 /* True for the errors with which InnoDB can roll a whole transaction back. */
 bool my_sql_may_roll_back (int error);
 
-/* Add XA END, and then XA PREPARE or XA COMMIT ... ONE PHASE. */
+/* Adds XA END and XA PREPARE. */
 void my_sql_prepare (my_steps_t *steps, const char *xid);
-void my_sql_commit_one_phase (my_steps_t *steps, const char *xid);
+
+/* Adds XA END and XA COMMIT ... ONE PHASE.  prepares: adds XA PREPARE and a plain XA COMMIT instead, as a
+ * branch with a marker needs in MariaDB with a binary log. */
+void my_sql_commit_one_phase (my_steps_t *steps, const char *xid, bool prepares);
 
 /* Adds the statement that follows XA COMMIT or XA ROLLBACK of a prepared branch in MySQL.  There no session
  * holds a prepared branch, so any account can end it, and prepare another transaction under its name.  The

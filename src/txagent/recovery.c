@@ -144,7 +144,14 @@ static txc_rm_status_t s_validate (job_t *job)
 static txc_rm_status_t s_settle_prepared (job_t *job)
 {
     item_t *item = job->item;
-    txc_rm_status_t status = s_ask_marker (job, false);
+    const txc_rm_markers_t *markers = job->target->plugin->markers;
+    txc_rm_status_t status = item->work.refuse && markers->roll_back_alone
+                                 ? markers->roll_back_alone (job->conn, job->xid, &job->error)
+                                 : TXC_RM_UNKNOWN;
+    if (status != TXC_RM_UNKNOWN)
+        return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
+
+    status = s_ask_marker (job, false);
     bool is_held = status == TXC_RM_HELD || status == TXC_RM_BLOCKED;
     bool needs_no_marker = status == TXC_RM_UNKNOWN || (status == TXC_RM_ABSENT && item->work.by_name);
     if (!is_held && !needs_no_marker)
@@ -458,6 +465,7 @@ txc_rm_status_t recovery_scan (job_t *job)
     scan->n_elsewhere = ARRAY_COUNT (rm_name_t, item->elsewhere);
     scan->logs_prepares = identity.logs_prepares;
     scan->needs_prepare = identity.needs_prepare;
+    scan->commits_alone = identity.commits_alone;
     scan->is_replicated = identity.is_replicated;
     scan->schema_version = identity.schema_version;
     scan->secret = (proof_key_t){identity.secret[0], identity.secret[1]};

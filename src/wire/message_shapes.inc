@@ -66,7 +66,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
        {SHAPE_U32 (schema_version, schema_version)},
        {SHAPE_BOOL (has_cursor, has_cursor)},
-       {SHAPE_U32 (statement_size, statement_size)})
+       {SHAPE_U32 (statement_size, statement_size)},
+       {SHAPE_BOOL (commits_alone, commits_alone)})
 #undef WIRE
 #undef CORE
 

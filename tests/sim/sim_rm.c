@@ -31,6 +31,7 @@ void sim_rm_new (sim_t *sim, uint32_t index)
     snprintf (self->proc.name, sizeof self->proc.name, "%s%u", self->service ? "svc" : kind, index);
     self->database = sim_random (sim) | 1;
     self->binary_log = self->kind == SIM_RM_MYSQL && (self->database & 2) != 0;
+    self->commits_alone = self->binary_log && self->markers && (self->database & 4) != 0;
     self->takeover_us = sim_between (sim, 3, 8) * SIM_S;
     for (uint32_t i = 0; i < SIM_SERVERS; i++)
         self->servers[i] = (sim_server_t){.rm = self, .index = i};
@@ -156,11 +157,12 @@ static void s_commit_unforced (sim_server_t *server, sim_branch_t *branch, sim_r
 void sim_rm_commit (sim_t *sim, sim_server_t *server, sim_branch_t *branch)
 {
     s_trace (sim, server, branch, "commits");
+    branch->one_phase |= branch->is_alone;
     sim_check_committed (sim, branch);
     sim_row_t row = {SIM_BRANCH_COMMITTED, branch->rows[server->index].marker};
     if (branch->marked)
         row.marker = branch->one_phase ? SIM_MARKER_ONE_PHASE : SIM_MARKER_COMMITTED;
-    if (branch->wrote && branch->one_phase && server->rm->binary_log)
+    if (branch->wrote && branch->one_phase && server->rm->binary_log && !server->rm->commits_alone)
         s_commit_unforced (server, branch, row);
     else if (branch->wrote)
         s_set_state (server, branch, row);

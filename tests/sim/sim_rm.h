@@ -62,6 +62,7 @@ struct sim_rm {
     sim_rm_kind_t kind;
     bool markers;
     bool binary_log;      /* only MariaDB has one */
+    bool commits_alone;   /* with a binary log: see txc_rm_identity_t */
     bool last;            /* a last resource: a PostgreSQL that cannot prepare */
     bool service;         /* its branches are calls (sim_service.c) */
     bool went_back;       /* a copy has lacked something, or there were two primaries */

@@ -163,6 +163,7 @@ static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
         scan->secret = s_secret (request->rm);
         scan->ends_sessions = true;
         scan->needs_prepare = request->rm->binary_log;
+        scan->commits_alone = request->rm->commits_alone;
         sim_standby_list (sim, request);
         if (reads_table)
             scan->cursor = server->cursor;
@@ -278,6 +279,10 @@ uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request)
             return WORK_RETRY;
         if (!branch || branch->rows[server->index].state != SIM_BRANCH_PREPARED)
             return s_takes_forged_name (request, branch) ? WORK_PREPARED : SIM_GOES_ON;
+        if (request->work.refuse && branch->is_alone) {
+            sim_rm_roll_back (sim, request->link.server, sim_rm_branch (sim, request), true);
+            return SIM_GOES_ON;
+        }
         request->result.marked = branch->marked;
         return WORK_PREPARED;
     case 1:

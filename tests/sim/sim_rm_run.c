@@ -168,6 +168,14 @@ static uint8_t s_commit_one_phase (sim_t *sim, sim_request_t *request)
     const char *why = s_finish_work (sim, request, branch);
     if (why)
         return s_refuse (sim, request, branch, why);
+    if (branch->wrote && branch->rm->commits_alone) {
+        branch->is_alone = true;
+        sim_rm_prepare (sim, branch->server, branch);
+        if (!sim->calm && !sim->healed && mix64 (branch->token) % 8 == 0) { /* The session is killed here. */
+            sim_rm_close_session (sim, branch);
+            return WORK_LOST;
+        }
+    }
     branch->one_phase = true;
     sim_rm_commit (sim, branch->server, branch);
     return WORK_OK;

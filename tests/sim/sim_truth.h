@@ -138,6 +138,7 @@ struct sim_branch {
     uint64_t objected_at; /* us; when health last objected while it was prepared */
     bool committed;
     bool one_phase;      /* the branch was committed in one phase */
+    bool is_alone;       /* it was prepared as a step of such a commit */
     bool ended_by_op;    /* a request ended it, not a crash or a lost session */
     bool by_hand;        /* a person has ended the branch, in the database or through the agent */
     bool by_library;     /* the application has committed the branch by its own SQL */

@@ -518,13 +518,15 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     /* With a binary log, MariaDB answers XA COMMIT ... ONE PHASE when InnoDB has only flushed the branch as
      * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
     identity->needs_prepare = conn->mariadb && identity->logs_prepares;
+    if (rc == 0)
+        conn->rm->needs_prepare = identity->needs_prepare;
 
     if (rc == 0 && identity->logs_prepares)
         rc = my_needs_barrier (conn, &identity->is_replicated, error);
     if (rc == 0)
         rc = my_tell_schema_version (conn, &conn->schema_version, error);
     identity->schema_version = conn->schema_version;
-    return rc;
+    return rc == 0 ? my_can_commit_alone (conn, identity, error) : rc;
 }
 
 static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_identity_t *identity,

@@ -304,6 +304,7 @@ static void s_grant_everything (administrator_t *self, const account_t *work)
         self, work,
         &(my_right_t){FOR_WORK, "SELECT, INSERT, UPDATE, DELETE, EXECUTE", MY_ON_DATABASE, .object = "*"});
     s_grant (self, work, &(my_right_t){FOR_WORK, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"});
+    s_grant (self, work, &(my_right_t){FOR_WORK, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_alone"});
 }
 
 static void s_tell_grants (const administrator_t *self)

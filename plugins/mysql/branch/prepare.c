@@ -377,7 +377,7 @@ static bool s_says_rolled_back (txc_rm_conn_t *conn)
     return my_query (conn, "SHOW WARNINGS", "*TI", s_see_reason, &rolled_back, &ignored) == 0 && rolled_back;
 }
 
-/* Runs XA COMMIT ... ONE PHASE.  After an error, the branch counts as rolled back only if the server says so,
+/* Commits without the leader.  After an error, the branch counts as rolled back only if the server says so,
  * or if the branch still exists and can be rolled back.  Otherwise the outcome is unknown. */
 static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
 {
@@ -392,7 +392,7 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     ending.steps.n = 0;
     if (wrote)
         s_add_mark (conn, &ending.steps, true);
-    my_sql_commit_one_phase (&ending.steps, conn->xid);
+    my_sql_commit_one_phase (&ending.steps, conn->xid, wrote && conn->rm->needs_prepare);
 
     int rc = s_arrange (conn, &ending, error);
     if (rc != 0) { /* the commit was not sent */

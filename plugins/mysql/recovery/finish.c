@@ -123,24 +123,29 @@ static void s_search_row (void *arg, char **values, const unsigned long *sizes)
         search->is_found = true;
 }
 
+int my_holder_lives (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool *lives, txc_rm_error_t *error)
+{
+    s_search_t search = {0};
+    *lives = false;
+    int rc = my_find_holder (conn, key, &search.session, error);
+    if (rc != 0 || search.session == 0)
+        return rc;
+
+    rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_search_row, &search, error);
+    *lives = search.is_found;
+    if (rc != 0 || *lives || s_is_attached (conn, search.session, lives) == 0)
+        return rc;
+    my_fail_lost (error);
+    return MY_LOST;
+}
+
 /* Returns OK if the session that prepared the branch, which the marker names, is gone.  Otherwise returns
  * HELD, ABSENT, RETRY, BLOCKED or LOST. */
 static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    unsigned long holder;
-    int rc = my_find_holder (conn, &xid->key, &holder, error);
-    if (rc != 0 || holder == 0)
-        return my_status_of_table (conn, rc, error);
-
-    s_search_t search = {.session = holder};
-    rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_search_row, &search, error);
-    if (rc != 0)
-        return my_status (conn, rc, error);
-
-    bool lives = search.is_found;
-    if (!lives && s_is_attached (conn, holder, &lives) != 0)
-        return my_fail_lost (error);
-    return lives ? s_held_or_absent (conn, xid, error) : TXC_RM_OK;
+    bool lives;
+    int rc = my_holder_lives (conn, &xid->key, &lives, error);
+    return rc == 0 && lives ? s_held_or_absent (conn, xid, error) : my_status_of_table (conn, rc, error);
 }
 
 /* If the marker cannot be read, any session that is ending may be the branch's.  The wait has a limit,

@@ -4,6 +4,7 @@
  *
  *     finish.c        commits or rolls back a prepared branch
  *     recover.c       lists prepared branches, and ends the sessions of agents
+ *     alone.c         branches that are prepared as a step of their commit in one phase
  *     markers.c       settles branches by their markers, lists and sweeps markers
  *     live.c          finds the markers that exist, without reading the deleted ones
  *     participants.c  the rows of three-phase commits
@@ -22,12 +23,30 @@
 
 txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
 
+/* Tells whether the session that has inserted this marker still exists, or has not yet released its
+ * transaction.  Returns 0, an error number, or MY_LOST. */
+int my_holder_lives (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool *lives, txc_rm_error_t *error);
+
+/* --- alone.c --------------------------------------------------------------- */
+
+/* Sets identity->commits_alone from its other fields.  Returns 0, or MY_LOST. */
+int my_can_commit_alone (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+
+/* As my_xa_recover, without the branches whose sessions are committing them in one phase. */
+txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+
+txc_rm_status_t my_roll_back_alone (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
 /* --- recover.c ------------------------------------------------------------- */
 
 /* Calls found for each branch that XA RECOVER lists, also on a read-only server: OK, RETRY, LOST. */
 txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error);
 
-/* Tells whether the branch is prepared: OK, ABSENT, RETRY, LOST. */
+/* Tells whether my_list_prepared has the branch: OK, ABSENT, RETRY, LOST. */
+txc_rm_status_t my_is_prepared (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
+/* The same for my_xa_recover. */
 txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);

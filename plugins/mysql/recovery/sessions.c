@@ -195,7 +195,7 @@ static void s_connected_row (void *arg, char **values, const unsigned long *size
  * still there. */
 static txc_rm_status_t s_classify (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
 {
-    txc_rm_status_t status = my_xa_recover (conn, s_prepared_found, list, error);
+    txc_rm_status_t status = my_list_prepared (conn, s_prepared_found, list, error);
     if (status != TXC_RM_OK)
         return status;
 
@@ -266,7 +266,7 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
         return status;
 
     /* A called service may just have prepared the branch, and returned the connection to its pool. */
-    status = prepared ? TXC_RM_ABSENT : my_is_listed (conn, xid, error);
+    status = prepared ? TXC_RM_ABSENT : my_is_prepared (conn, xid, error);
     if (status != TXC_RM_ABSENT)
         return status == TXC_RM_OK ? s_none_ended (error) : status;
 
@@ -286,7 +286,7 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
                                 txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    txc_rm_status_t status = my_is_listed (conn, xid, error);
+    txc_rm_status_t status = my_is_prepared (conn, xid, error);
     if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
         return status;
 

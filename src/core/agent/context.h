@@ -76,6 +76,7 @@ typedef struct rm_facts {
     bool is_refused;      /* the last answer of a leader has said that the name stands for another database */
     uint64_t database;    /* the identity that the last scan has read; see rm_entry_t */
     bool needs_prepare;   /* see txc_rm_identity_t */
+    bool commits_alone;   /* see txc_rm_identity_t */
     bool logs_prepares;   /* see txc_rm_identity_t */
     uint64_t lock;        /* the lock that the agent has taken last; 0: none yet */
     uint64_t swept_slot;  /* the slot of the cursor, for INQUIRY; 0: the cursor proves nothing */

@@ -738,6 +738,8 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     servers_resize (context, &self->work, scan);
     self->facts->logs_prepares = scan->logs_prepares;
     self->facts->needs_prepare = scan->needs_prepare;
+    /* Only a commit through the leader waits for the proof that a replica has it. */
+    self->facts->commits_alone = scan->commits_alone && (scan->may_split || !scan->is_replicated);
     self->secret = scan->secret;
     self->ends_sessions = scan->ends_sessions;
     memcpy (self->schema, scan->schema, sizeof self->schema);
@@ -913,6 +915,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->schema_version = self->schema_version;
     entry->unmasks_tokens = true;
     entry->needs_prepare = facts->needs_prepare;
+    entry->commits_alone = facts->commits_alone;
     entry->foreign = self->n_foreign;
     memcpy (entry->rm, self->config->name, sizeof entry->rm);
     entry->statement_size = self->config->statement_size;

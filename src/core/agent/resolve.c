@@ -890,8 +890,16 @@ static void s_take_request (resolve_t *self, branch_t *branch, const msg_t *requ
     msg_destroy (&branch->request);
     branch->request = msg_copy (request);
 
-    if (!is_repeated)
-        s_wake (self, branch);
+    if (is_repeated)
+        return;
+
+    /* A commit in one phase may have left the branch prepared.  Only the database can tell. */
+    bool is_doubtful = request->type == MSG_BRANCH_COMMIT && s_is_in_doubt (branch);
+    if (is_doubtful && branch->state == QUARANTINED)
+        s_move (self, branch, PREPARED);
+    if (is_doubtful)
+        s_move (self, branch, UNKNOWN);
+    s_wake (self, branch);
 }
 
 void resolve_prepare (resolve_t *self, const branch_id_t *id, const msg_t *prepare)

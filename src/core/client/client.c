@@ -607,6 +607,7 @@ client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, co
     const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
     if (entry) {
         memcpy (facts.schema, entry->schema, sizeof facts.schema);
+        facts.commits_alone = entry->commits_alone;
         facts.is_mariadb = entry->is_mariadb;
         facts.schema_version = entry->schema_version;
     }

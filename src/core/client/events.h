@@ -146,11 +146,11 @@ typedef enum op {
     /* Makes the DETACH of tx fail with `error` if there is work to commit.  Completes at once. */
     OP_FORBID_WRITES,
 
-    /* Adds a branch at rm to tx, for the caller's own connection, with needs_validation.  Completes when the
-     * directory says that the resource manager is up.  The caller then reads client_enlistment, and begins
-     * the branch.  If the agent's lock is not held in the database, the caller repeats ENLIST with this
-     * `lock`, which then completes when the directory has another one.  Any other failure to begin is
-     * reported by WORK_DONE. */
+    /* Adds a branch at rm to tx, for the caller's own connection, with needs_validation and read_only.
+     * Completes when the directory says that the resource manager is up.  The caller then reads
+     * client_enlistment, and begins the branch.  If the agent's lock is not held in the database, the caller
+     * repeats ENLIST with this `lock`, which then completes when the directory has another one.  Any other
+     * failure to begin is reported by WORK_DONE. */
     OP_ENLIST,
 
     /* Does the same if the branch can begin now, and otherwise fails without any effect.  The caller may then
@@ -346,6 +346,7 @@ typedef struct client_enlistment {
     bool markers;
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
+    bool commits_alone;          /* see rm_entry_t */
     uint32_t schema_version;     /* see rm_entry_t */
     uint64_t left_ms;            /* of the transaction's time; at least 1 */
 } client_enlistment_t;

@@ -195,6 +195,8 @@ typedef struct rm_entry {
     bool has_cursor;
     /* the most bytes of Statements that the agent takes; 0: not known, as with daemons of 0.6 */
     uint32_t statement_size;
+    /* with needs_prepare: a sole branch may be prepared and committed without the leader */
+    bool commits_alone;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */

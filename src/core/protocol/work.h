@@ -164,6 +164,7 @@ typedef struct scan {
     uint32_t
         connections; /* with work_t.n_sharing: the agent's budget for branches in this server; 0: no limit */
     bool needs_prepare;      /* see txc_rm_identity_t */
+    bool commits_alone;      /* see txc_rm_identity_t */
     bool logs_prepares;      /* see txc_rm_identity_t */
     bool is_replicated;      /* see txc_rm_identity_t */
     uint32_t schema_version; /* see txc_rm_identity_t */

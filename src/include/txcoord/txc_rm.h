@@ -123,6 +123,9 @@ typedef struct txc_rm_identity {
     /* Only with `await_replicas`: a failover could lose a prepared branch before that function has returned.
      */
     bool is_replicated;
+    /* Only with needs_prepare: a commit in one phase is safe nevertheless, because the plugin and the library
+     * prepare the branch and commit it at once.  This needs `roll_back_alone`. */
+    bool commits_alone;
     uint32_t schema_version; /* of txcoord's tables and routines; 0: the database has none */
 
     uint64_t
@@ -546,6 +549,11 @@ typedef struct txc_rm_markers {
      * branch fail.  RETRY, LOST. */
     txc_rm_status_t (*settle) (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse,
                                txc_rm_error_t *error);
+
+    /* Optional; see commits_alone.  Rolls a prepared branch back if a commit in one phase has left it.  OK:
+     * it is no longer prepared.  UNKNOWN: it was prepared for a vote, and stays.  HELD, RETRY, LOST.
+     * `list_prepared` must not list such a branch while its session can still commit it. */
+    txc_rm_status_t (*roll_back_alone) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 
     /* Reads the cursor for rm (txc_rm_key_t).  Then, if found is not NULL, calls it for at most `max` markers
      * of ended transactions, without the refused ones.  Markers of commits come before the lost ones, so that

@@ -146,6 +146,8 @@ client_event_t enlist_event (const script_t *script, op_t op)
     return (client_event_t){.op = (uint8_t) op,
                             .rm = script->rm,
                             .lock = script->lock,
+                            .read_only = script->is_read_only_root ||
+                                         (script->connection.read_only && !script->keeps_order),
                             .needs_validation = is_postgresql && script->keeps_order,
                             .needs_schema_0_6 = calls_routine && script->keeps_order};
 }
@@ -173,6 +175,7 @@ void enlist_start_begin (txc_tx_t *tx)
     quote_write (QUOTE_MY_NAME, facts.schema, script->my.schema, sizeof script->my.schema);
     my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
     script->my.is_mariadb = facts.is_mariadb;
+    script->my.commits_alone = facts.commits_alone;
     script->my.has_checks = facts.schema_version >= SCHEMA_0_7;
 
     script_start (script, SCRIPT_BEGIN, false);

@@ -64,11 +64,12 @@ typedef enum my_lasting {
 typedef struct my_branch {
     char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
     char xid[MY_XID_SIZE];
-    bool is_mariadb;  /* false: the server is MySQL */
-    bool has_checks;  /* the schema has txcoord_check_branch and txcoord_check_rollback */
-    bool marked;      /* the branch has inserted its marker */
-    uint8_t lasting;  /* my_lasting_t */
-    uint64_t changes; /* the rows that its session had changed at the begin; 0: not known, or not needed */
+    bool is_mariadb;    /* false: the server is MySQL */
+    bool has_checks;    /* the schema has txcoord_check_branch and txcoord_check_rollback */
+    bool commits_alone; /* see txc_rm_identity_t */
+    bool marked;        /* the branch has inserted its marker */
+    uint8_t lasting;    /* my_lasting_t */
+    uint64_t changes;   /* the rows that its session had changed at the begin; 0: not known, or not needed */
     uint64_t tested_lock; /* the agent's lock that was held when the branch began */
     int warnings;         /* the running script has read so many */
 } my_branch_t;

@@ -547,13 +547,17 @@ static void s_send_end (script_t *self)
 {
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
-    if ((self->my.marked || self->my.changes > 0) && self->my.has_checks)
+    bool changes_marker = self->op == WORK_COMMIT_ONE_PHASE && self->my.marked;
+    if (changes_marker && self->my.has_checks)
+        my_sql_mark_alone (&steps, &marking, self->my.commits_alone);
+    else if (changes_marker)
+        my_sql_mark_one_phase (&steps, &marking);
+    else if ((self->my.marked || self->my.changes > 0) && self->my.has_checks)
         my_sql_check_branch (&steps, self->my.schema, &self->key);
-    if (self->op == WORK_COMMIT_ONE_PHASE) {
-        if (self->my.marked)
-            my_sql_mark_one_phase (&steps, &marking);
-        my_sql_commit_one_phase (&steps, self->my.xid);
-    } else {
+
+    if (self->op == WORK_COMMIT_ONE_PHASE)
+        my_sql_commit_one_phase (&steps, self->my.xid, changes_marker && self->my.commits_alone);
+    else {
         my_sql_prepare (&steps, self->my.xid);
         if (s_is_read_only (self))
             /* A READ ONLY branch is never prepared, so XA PREPARE is dropped.  XA END alone shows that the

@@ -131,6 +131,7 @@ static void s_entry (rm_entry_t *entry)
     entry->unmasks_tokens = s_bool();
     entry->statement_size = (uint32_t) s_u64();
     entry->needs_prepare = s_bool();
+    entry->commits_alone = s_bool();
     entry->age_ms = s_u64();
     wire_sample_cursor (&entry->cursor);
     entry->lock = s_u64();
@@ -954,6 +955,7 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_true (x->no_snapshots == y->no_snapshots && x->is_mariadb == y->is_mariadb);
         assert_true (x->unmasks_tokens == y->unmasks_tokens && x->statement_size == y->statement_size);
         assert_true (x->needs_prepare == y->needs_prepare && x->age_ms == y->age_ms);
+        assert_true (x->commits_alone == y->commits_alone);
         assert_string_equal (x->schema, y->schema);
     }
 }

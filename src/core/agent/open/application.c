@@ -55,7 +55,7 @@ static void s_commit_one_phase (open_t *self, branch_t *branch, const msg_t *req
     else if (!context_serves (self->context, branch->id.rm))
         branch_give_up_because (self, branch, TXC_ERMFAIL,
                                 "the agent no longer serves the database of this branch");
-    else if (self->context->rms[branch->id.rm].needs_prepare)
+    else if (branch_needs_prepare (self->context, branch))
         branch_give_up_because (
             self, branch, TXC_EMODE,
             "a crash of this database could undo a commit in one phase: upgrade the program's "

@@ -46,6 +46,7 @@ typedef struct branch {
     uint8_t state;    /* state_t */
     uint8_t vote;     /* vote_t: READ_ONLY, or YES for a last resource that has committed; otherwise NONE */
     bool pinned;      /* a connection is reserved for the branch; false before that, and after its loss */
+    bool is_reader;   /* the database has begun it as read-only */
     uint8_t snapshot; /* snapshot_step_t: the last step that was admitted; NONE: an ordinary branch */
     branch_id_t id;
     uint64_t number; /* work_t.branch */
@@ -71,6 +72,13 @@ typedef struct branch {
     errinfo_t *error;                       /* why the branch must not commit; NULL: it may */
     msg_t *leader_request, *client_request; /* the requests that wait for the database */
 } branch_t;
+
+/* True if a crash of the database could undo the branch's commit in one phase. */
+static inline bool branch_needs_prepare (const context_t *context, const branch_t *branch)
+{
+    const rm_facts_t *facts = &context->rms[branch->id.rm];
+    return facts->needs_prepare && !facts->commits_alone && !branch->is_reader;
+}
 
 /* A session of an application, as far as its branches at this agent are concerned. */
 typedef struct session {

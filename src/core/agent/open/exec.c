@@ -106,6 +106,8 @@ void branch_run_next_statement (open_t *self, branch_t *branch)
     work->timeout_ms = branch_left_ms (self, branch);
     work->body = blob_ref (statement->body);
     label_traceparent (branch->label, work->traceparent);
+    if (work->first)
+        branch->is_reader = work->read_only;
     branch->pinned = true;
 }
 

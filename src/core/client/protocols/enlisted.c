@@ -258,7 +258,8 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
     branch->enlisted.lock = entry->lock;
     branch->enlisted.database = entry->database;
     branch->enlisted.markers = entry->markers;
-    branch->needs_prepare = entry->needs_prepare || branch->enlisted.needs_validation;
+    bool could_be_undone = entry->needs_prepare && !entry->commits_alone && !branch->enlisted.is_reader;
+    branch->needs_prepare = could_be_undone || branch->enlisted.needs_validation;
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
 
@@ -280,6 +281,7 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
 
     s_move (branch, ENLISTED_WAITING);
     branch->enlisted.needs_validation = event->needs_validation;
+    branch->enlisted.is_reader = event->read_only;
     branch->needs_schema_0_6 = event->needs_schema_0_6;
     branch->enlisted.operation = event->operation;
     branch->enlisted.since_ms = self->context->now_ms;

@@ -50,6 +50,7 @@ typedef struct enlistment {
     bool votes_last;
     bool may_vote_early; /* The branch is offered, so the caller may have prepared it without being asked. */
     bool needs_validation; /* the library checks the branch after its prepare, so it needs one */
+    bool is_reader;        /* the branch begins as read-only, and is never prepared */
     bool has_only_read;    /* PREPARED, DETACHED: see work_done_t */
 } enlistment_t;
 

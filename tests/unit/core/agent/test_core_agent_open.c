@@ -380,6 +380,19 @@ static void a_database_that_needs_prepare_commits_nothing_in_one_phase (void **s
     assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->error->code, TXC_EMODE);
 }
 
+static void a_sole_branch_commits_alone_unless_replicas_are_awaited (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    for (int may_split = 0; may_split < 2; may_split++) {
+        rig_scan (rig, (scan_t){.needs_prepare = true, .commits_alone = true, .is_replicated = true, .may_split = may_split});
+        branch_id_t id = rig_active (rig, MODE_2PC);
+        rig_deliver (rig, rig_about (rig, MSG_BRANCH_COMMIT, &id));
+        rig_answer (rig, may_split ? WORK_COMMIT_ONE_PHASE : WORK_END, WORK_OK);
+        assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->branch_ended.code, may_split ? TXC_OK : TXC_ROLLED_BACK);
+    }
+}
+
 static void the_victim_of_a_deadlock_is_told_after_a_pause (void **state)
 {
     rig_t *rig = *state;
@@ -556,6 +569,7 @@ int main (void)
         TEST (a_first_commit_request_proves_that_a_lost_branch_is_rolled_back),
         TEST (an_agent_that_was_replaced_commits_nothing_in_one_phase),
         TEST (a_database_that_needs_prepare_commits_nothing_in_one_phase),
+        TEST (a_sole_branch_commits_alone_unless_replicas_are_awaited),
         TEST (the_victim_of_a_deadlock_is_told_after_a_pause),
         TEST (a_statement_below_the_low_water_mark_begins_no_branch),
         TEST (a_branch_that_is_being_rolled_back_takes_no_statement),

@@ -704,6 +704,20 @@ static void a_one_phase_commit_is_known_to_the_next_agent (void **state)
     assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->branch_ended.code, TXC_OK);
 }
 
+/* The plugin rolls a branch back that a commit in one phase has left prepared. */
+static void a_one_phase_commit_of_a_listed_branch_asks_the_database (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    rig_scan (rig, (scan_t){.prepared = &(found_t){.gtrid = id.gtrid, .token = id.token}, .n_prepared = 1});
+    assert_string_equal (rig_view (rig, &id).state, "prepared");
+    rig_deliver (rig, rig_about (rig, MSG_BRANCH_COMMIT, &id));
+    assert_true (rig_work (rig, WORK_SETTLE)->refuse);
+    rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
+    assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->branch_ended.code, TXC_ROLLED_BACK);
+}
+
 /* The application claims a one-phase commit, but its own SQL has prepared the branch. */
 static void a_one_phase_commit_of_a_prepared_branch_is_refused (void **state)
 {
@@ -867,6 +881,7 @@ int main (void)
         TEST (a_commit_that_was_only_tried_is_not_acknowledged),
         TEST (a_first_order_commits_at_once_and_asks_only_after_a_failure),
         TEST (a_one_phase_commit_is_known_to_the_next_agent),
+        TEST (a_one_phase_commit_of_a_listed_branch_asks_the_database),
         TEST (a_one_phase_commit_of_a_prepared_branch_is_refused),
         TEST (a_branch_that_an_operator_has_ended_votes_as_it_has_ended),
         TEST (an_operators_end_that_a_failover_has_undone_does_not_count),
