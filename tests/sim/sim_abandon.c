@@ -46,7 +46,7 @@ static void s_free (sim_event_t *event)
 static bool s_is_two_phase (const sim_tx_t *tx)
 {
     SIM_EACH_BRANCH (branch, tx)
-        if (branch->owned && branch->prepared_at)
+        if (branch->owned && branch->prepared_at && !branch->is_alone)
             return true;
     return false;
 }
