@@ -13,6 +13,7 @@
 
 enum {
     SILENCE_MS = 1000, /* a waiting reader that has not repeated its request for this long is dropped */
+    BRIEF_MS = 16,     /* for a pause and its rest together */
     REST_FACTOR = 3    /* so commits pause for at most a quarter of the time */
 };
 
@@ -32,8 +33,9 @@ typedef struct s_reader {
     uint32_t attempt, limit_ms;
     uint64_t route, heard_ms;
     uint64_t era;
-    uint64_t number; /* of the last commit that had passed when the reader began to wait, or was answered */
-    bool missed;     /* a pause has reached the reader's limit before the commits had ended */
+    uint64_t number;  /* of the last commit that had passed when the reader began to wait, or was answered */
+    bool wants_pause; /* it has tried before, or has named its own limit, as a dump does */
+    bool missed;      /* a pause has reached the reader's limit before the commits had ended */
     uint32_t n_rms;
     uint32_t rms[SNAPSHOT_RMS_MAX];
     uint64_t locks[SNAPSHOT_RMS_MAX];
@@ -52,8 +54,9 @@ struct snapshots {
     uint32_t n_readers;
     uint32_t n_pausing; /* the draining and taking readers */
     bool paused;
-    bool released;     /* a resource manager has lost its last holder in this step */
-    uint64_t pause_ms; /* when the pause began */
+    bool released;         /* a resource manager has lost its last holder in this step */
+    uint64_t pause_ms;     /* when the pause began */
+    uint64_t pause_number; /* of the last commit that had passed by then */
     uint64_t rest_until_ms, hurry_until_ms, next_ms;
     snapshots_view_t counters;
 };
@@ -336,6 +339,7 @@ static s_reader_t *s_add (snapshots_t *self, const msg_t *request, const uint32_
                            .client = s_client (request),
                            .attempt = request->snapshot.attempt,
                            .limit_ms = limit_ms,
+                           .wants_pause = request->snapshot.pause_ms != 0 || request->snapshot.attempt > 1,
                            .era = request->snapshot.era,
                            .number = self->number,
                            .n_rms = request->snapshot.n_branches};
@@ -462,6 +466,8 @@ static void s_begin_pause_if_due (snapshots_t *self, uint64_t now_ms)
     }
     self->paused = self->n_pausing > 0;
     self->pause_ms = now_ms;
+    if (self->paused)
+        self->pause_number = self->number;
 }
 
 static void s_end_pause (snapshots_t *self, uint64_t now_ms)
@@ -478,9 +484,20 @@ static void s_end_pause (snapshots_t *self, uint64_t now_ms)
         self->counters.longest_ms = length_ms;
 }
 
-static void s_ready_if_drained (snapshots_t *self, s_reader_t *reader, update_t *update)
+/* True if the leader rests after a brief pause, and no commit has passed in the reader's databases since.
+ * The reader then tries without a pause.  If a commit voids its snapshot, it waits for the next one. */
+static bool s_is_quiet (snapshots_t *self, const s_reader_t *reader, uint64_t now_ms)
 {
-    if (reader->state != READER_DRAINING && reader->limit_ms > 0)
+    for (uint32_t i = 0; i < reader->n_rms; i++)
+        if (s_rm (self, reader->rms[i])->last_passed > self->pause_number)
+            return false;
+    return !reader->wants_pause && now_ms < self->rest_until_ms &&
+           self->rest_until_ms <= self->pause_ms + BRIEF_MS;
+}
+
+static void s_ready_if_drained (snapshots_t *self, s_reader_t *reader, uint64_t now_ms, update_t *update)
+{
+    if (reader->state != READER_DRAINING && reader->limit_ms > 0 && !s_is_quiet (self, reader, now_ms))
         return;
     if (!s_have_ended (self, reader, self->number) || s_drop_if_stale (self, reader, update))
         return;
@@ -513,7 +530,7 @@ bool snapshots_advance (snapshots_t *self, uint64_t now_ms, update_t *update)
         s_begin_pause_if_due (self, now_ms);
 
     LIST_EACH (&self->readers, link)
-        s_ready_if_drained (self, CONTAINER (link, s_reader_t, link), update);
+        s_ready_if_drained (self, CONTAINER (link, s_reader_t, link), now_ms, update);
     if (self->paused && self->n_pausing == 0)
         s_end_pause (self, now_ms);
 

@@ -557,6 +557,7 @@ static void readers_that_wait_share_the_next_pause (void **state)
 {
     (void) state;
     reader_t first = s_taking (1, BOTH), second = s_reader (2, BOTH), third = s_reader (3, ONLY_A);
+    second.pause_ms = third.pause_ms = PAUSE_MS;
     assert_int_equal (s_cut_open (&second), SILENT);
     assert_int_equal (s_cut_close (&first), TXC_OK);
     assert_int_equal (s_cut_open (&third), SILENT); /* even a pause of less than 1 ms earns a rest */
@@ -569,11 +570,29 @@ static void readers_that_wait_share_the_next_pause (void **state)
     assert_true (!s_cuts().paused && s_cuts().pauses == 2);
 }
 
+static void without_commits_a_reader_does_not_wait_for_the_rest (void **state)
+{
+    (void) state;
+    reader_t first = s_taking (1, BOTH), second = s_reader (2, BOTH), third = s_reader (3, BOTH);
+    assert_int_equal (s_cut_close (&first), TXC_OK);
+    assert_int_equal (s_cut_open (&second), TXC_OK);
+    assert_false (s_cuts().paused);
+
+    gtrid_t commit = s_decide (1);
+    s_ends (A, commit);
+    s_ends (B, commit);
+    assert_int_equal (s_cut_close (&second), TXC_ESTALE);
+    assert_int_equal (s_cut_open (&third), SILENT);
+    s_pass (3);
+    assert_true (s_heard (&third) == TXC_OK && s_cuts().paused);
+}
+
 static void each_reader_of_a_pause_has_its_own_limit (void **state)
 {
     (void) state;
     reader_t first = s_taking (1, BOTH), dump = s_reader (2, ONLY_A), client = s_reader (3, BOTH);
     dump.pause_ms = SNAPSHOT_PAUSE_MAX_MS;
+    client.pause_ms = PAUSE_MS;
     s_cut_open (&dump);
     s_cut_open (&client);
     s_cut_close (&first);
@@ -767,6 +786,7 @@ int main (void)
         TEST (a_pause_lets_the_running_commits_end),
         TEST (a_commit_that_outlasts_the_pause_causes_no_second_one),
         TEST (readers_that_wait_share_the_next_pause),
+        TEST (without_commits_a_reader_does_not_wait_for_the_rest),
         TEST (each_reader_of_a_pause_has_its_own_limit),
         TEST (a_hostile_reader_leaves_three_quarters_of_the_time),
         TEST (without_a_pause_a_reader_waits_for_a_gap),
