@@ -135,7 +135,8 @@ void script_xa (script_t *self, const txc_sql_reply_t *reply);
 /* Makes an empty step, and enters the state that reads its reply. */
 void script_step (script_t *self, int state);
 
-/* Adds a statement to the step. */
+/* These add a statement to the step. */
+void script_add_text (script_t *self, const char *sql);
 void script_add (script_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
 bool script_ok (const txc_sql_reply_t *reply);

@@ -157,13 +157,13 @@ static void s_send (script_t *self, int state, const my_steps_t *steps)
     script_step (self, state);
     if (!self->my.is_mariadb || steps->n == 1) {
         for (int i = 0; i < steps->n; i++)
-            script_add (self, "%s", steps->sqls[i]);
+            script_add_text (self, steps->sqls[i]);
         return;
     }
 
     char sql[MY_JOINED_SIZE];
     my_sql_join (steps, sql);
-    script_add (self, "%s", sql);
+    script_add_text (self, sql);
 }
 
 static void s_send_xa (script_t *self, int state, const char *verb, const char *option)
@@ -712,7 +712,7 @@ static void s_send_finish (script_t *self, bool commit)
         return;
     my_steps_t steps = {0};
     my_sql_verify (&steps, self->my.schema, &self->key, commit);
-    script_add (self, "%s", steps.sqls[0]);
+    script_add_text (self, steps.sqls[0]);
 }
 
 static bool s_is_absent (const txc_sql_reply_t *reply)

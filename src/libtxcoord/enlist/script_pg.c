@@ -207,7 +207,7 @@ static void s_send (script_t *self, state_t state)
     self->step.needs_autocommit = kinds[state].needs_autocommit;
     self->step.is_last = self->step.is_pipeline || (kinds[state].is_last && !self->must_restore_role);
     for (int i = 0; i < sql.n; i++)
-        script_add (self, "%s", sql.statements[i]);
+        script_add_text (self, sql.statements[i]);
 }
 
 static bool s_is_true (const txc_sql_reply_t *reply, int value)

@@ -42,17 +42,34 @@ void script_step (script_t *self, int state)
                               .rm = self->rm};
 }
 
-void script_add (script_t *self, const char *format, ...)
+/* Adds a statement to the step, and returns where its text must be written. */
+static char *s_next_text (script_t *self, size_t *room)
 {
     int n = self->step.n_sqls++;
     ASSERT (n < SCRIPT_SQLS);
     size_t used = n == 0 ? 0 : (size_t) (self->sqls[n - 1] - self->text) + strlen (self->sqls[n - 1]) + 1;
+    *room = sizeof self->text - used;
+    self->sqls[n] = self->text + used;
+    return self->text + used;
+}
+
+void script_add_text (script_t *self, const char *sql)
+{
+    size_t room, size = strlen (sql) + 1;
+    char *text = s_next_text (self, &room);
+    ASSERT (size > 1 && size <= room);
+    memcpy (text, sql, size);
+}
+
+void script_add (script_t *self, const char *format, ...)
+{
+    size_t room;
+    char *text = s_next_text (self, &room);
     va_list args;
     va_start (args, format);
-    int size = vsnprintf (self->text + used, sizeof self->text - used, format, args);
+    int size = vsnprintf (text, room, format, args);
     va_end (args);
-    ASSERT (size > 0 && used + (size_t) size < sizeof self->text);
-    self->sqls[n] = self->text + used;
+    ASSERT (size > 0 && (size_t) size < room);
 }
 
 bool script_ok (const txc_sql_reply_t *reply)
