@@ -65,7 +65,7 @@ class Stage:
     def __init__(self, cluster: Any, own_build: str) -> None:
         self.cluster, self.own_build = cluster, os.path.abspath(own_build)
         makefile = Path(cluster.build, "Makefile").read_text("utf-8")
-        self.sources = Path(re.findall(r"(?m)^abs_top_srcdir = (.*)", makefile)[0])
+        self.sources = Path(re.findall(r"(?m)^abs_top_srcdir = (.*)", makefile)[0]).resolve()
         self.port = os.environ["PGPORT"]
         self.create_tables()
         cluster.start_daemons()
