@@ -2,7 +2,6 @@
 """Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/propagation.md)."""
 import functools
 import importlib
-import os
 import sys
 from collections.abc import Sequence
 from http import HTTPStatus
@@ -10,7 +9,7 @@ from typing import Any, Optional, Union
 
 from . import aio
 from .block import DIALECTS
-from .client import Client, refuse_join_in_lock, shared_client
+from .client import Client, default_coordinator, refuse_join_in_lock, shared_client
 from .codes import Code
 from .context import begin_request, end_request, joining, served_call, serving
 from .errors import Error
@@ -96,10 +95,11 @@ class JoinMiddleware:
         return any(one.startswith(self._prefixes) for one in (path, path.removeprefix(scope.get("root_path", ""))))
 
     def _join(self, ticket: Optional[bytes]) -> Part:
-        client = self._client or os.environ.get("TXCOORD")
-        if not client:
-            raise RuntimeError("the middleware does not know txcoord's endpoint: pass client, or set $TXCOORD")
-        connected = shared_client(client) if isinstance(client, str) else client
+        client = self._client
+        if not client and not default_coordinator():
+            raise RuntimeError("the middleware does not know txcoord's endpoint: pass client, or set $TXCOORD or "
+                               "$TXCOORD_CONFIG")
+        connected = shared_client(client) if client is None or isinstance(client, str) else client
         return connected.join(None if ticket is None else ticket.decode("latin-1"), **self._options)
 
     async def _serve(self, call: ServedCall, scope: Any, receive: Any, send: Any) -> None:

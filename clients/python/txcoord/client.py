@@ -44,19 +44,20 @@ class Client:
     def __init__(self, endpoints: Optional[str] = None, *, connect_timeout: Optional[float] = None,
                  max_transactions: int = 0, key: Optional[str] = None, keyring: Optional[str] = None,
                  request_timeout: Optional[float] = None) -> None:
-        """endpoints: of the coordinator, separated by commas [$TXCOORD].
+        """endpoints: of the coordinator, separated by commas [those in the file $TXCOORD_CONFIG, or $TXCOORD].
         connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
         default.
         key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
-        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about an entry or a lock
-        waits for a leader [30]."""
+        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  The file $TXCOORD_CONFIG can name both in place of these
+        variables.  request_timeout: seconds that a call about an entry or a lock waits for a leader [30]."""
         options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"),
                                 count(max_transactions, "max_transactions"),
                                 encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
                                 milliseconds(request_timeout, "request_timeout"))
-        if endpoints is None and not (endpoints := os.environ.get("TXCOORD")):
-            raise plain_error(Code.EINVAL, "no coordinator is named: pass its endpoints, or set the variable TXCOORD")
-        self.shared_handle = SharedHandle(encode(endpoints, "endpoints"), options)
+        if endpoints is None and not default_coordinator():
+            raise plain_error(Code.EINVAL,
+                              "no coordinator is named: pass its endpoints, or set TXCOORD or TXCOORD_CONFIG")
+        self.shared_handle = SharedHandle(None if endpoints is None else encode(endpoints, "endpoints"), options)
 
     def __enter__(self) -> "Client":
         return self
@@ -273,20 +274,26 @@ class Client:
         return lock
 
 
-_shared: dict[str, Client] = {}  # by their endpoints
+_shared: dict[str, Client] = {}  # by their endpoints, or by the path of the file that has them
 
 
-def shared_client(endpoints: str) -> Client:
-    """Returns the process's client for these endpoints.  The first call connects."""
-    if endpoints not in _shared:
-        new = Client(endpoints)
-        if _shared.setdefault(endpoints, new) is not new:  # Another thread was faster.
+def default_coordinator() -> str:
+    """Returns the value by which the environment names a coordinator, or "".  The C library interprets it."""
+    return os.environ.get("TXCOORD_CONFIG") or os.environ.get("TXCOORD", "")
+
+
+def shared_client(endpoints: str | None) -> Client:
+    """Returns the process's client for these endpoints, or for those of the environment.  The first call connects."""
+    name = endpoints or default_coordinator()
+    if name not in _shared:
+        new = Client(endpoints or None)
+        if _shared.setdefault(name, new) is not new:  # Another thread was faster.
             new.close()
-    return _shared[endpoints]
+    return _shared[name]
 
 
-def close_shared_client(endpoints: str) -> None:
-    if client := _shared.pop(endpoints, None):
+def close_shared_client(endpoints: str | None) -> None:
+    if client := _shared.pop(default_coordinator() if endpoints is None else endpoints, None):
         client.close()
 
 

@@ -4,7 +4,6 @@ import contextlib
 import functools
 import inspect
 import logging
-import os
 import sys
 import threading
 import weakref
@@ -23,7 +22,8 @@ from django.utils.module_loading import import_string  # type: ignore
 
 from . import errors
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
-from .client import Client, call_now, close_shared_client, new_snapshot, refuse_deferred, shared_client
+from .client import (Client, call_now, close_shared_client, default_coordinator, new_snapshot, refuse_deferred,
+                     shared_client)
 from .client import run as run_transaction
 from .context import begin_request, end_request, joining, scope, serving, unrestricted, write_refusal
 from .enlist import add_psycopg2_factory
@@ -44,8 +44,11 @@ Returned = TypeVar("Returned")
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 
-def _endpoint() -> str:
-    return getattr(settings, "TXCOORD_ENDPOINT", os.environ.get("TXCOORD", ""))
+def _endpoint() -> str | None:
+    """Returns None if the environment names the coordinator, and "" if there is none."""
+    if hasattr(settings, "TXCOORD_ENDPOINT"):
+        return settings.TXCOORD_ENDPOINT or ""
+    return None if default_coordinator() else ""
 
 
 class _ConfiguredClient:
@@ -56,9 +59,9 @@ class _ConfiguredClient:
         if not hasattr(Client, name):  # Tools that search modules for tests must not make it connect.
             raise AttributeError(name)
         endpoint = _endpoint()
-        if not endpoint:
+        if endpoint == "":
             raise ImproperlyConfigured(
-                "set TXCOORD_ENDPOINT in Django's settings, or $TXCOORD; "
+                "set TXCOORD_ENDPOINT in Django's settings, or $TXCOORD or $TXCOORD_CONFIG; "
                 "in a test, list the aliases in the test class's `databases`")
         return getattr(shared_client(endpoint), name)
 

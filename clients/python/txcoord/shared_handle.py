@@ -27,7 +27,7 @@ class SharedHandle:
     `leave` at any moment.
     """
 
-    def __init__(self, endpoints: bytes, options: ClientOptions) -> None:
+    def __init__(self, endpoints: bytes | None, options: ClientOptions) -> None:
         self.transactions: dict[int, weakref.ref[Any]] = {}  # those that are not closed, by their id()
         self.is_closed = False
         self._cluster = ""
@@ -35,7 +35,7 @@ class SharedHandle:
         self._open_session(endpoints, options)
 
     @uninterrupted
-    def _open_session(self, endpoints: bytes, options: ClientOptions) -> None:
+    def _open_session(self, endpoints: bytes | None, options: ClientOptions) -> None:
         self.handle = c_void_p(client_new(endpoints, byref(options)))
         if not self.handle.value:
             raise make_error(lib.txc_last_error())

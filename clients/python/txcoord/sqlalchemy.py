@@ -4,7 +4,6 @@
 import contextlib
 import functools
 import itertools
-import os
 import re
 import sys
 import weakref
@@ -24,7 +23,7 @@ from . import aio
 from .aio_enlist import driver_below
 from .block import (DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Origin, Place, open_blocks, outside_of_blocks,
                     strength)
-from .client import Client, call_now, guarding_locks, new_snapshot, shared_client
+from .client import Client, call_now, default_coordinator, guarding_locks, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
 from .context import Refusal, present_worker, served_call, session_in_use, write_refusal
@@ -194,10 +193,11 @@ class GlobalSession(Session):
     def connected_client(self) -> Client:
         if isinstance(self._client, aio.Client):
             return aio.opened_client(self._client)
-        client = self._client or os.environ.get("TXCOORD")
-        if not client:
-            raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD")
-        return shared_client(client) if isinstance(client, str) else client
+        client = self._client
+        if not client and not default_coordinator():
+            raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD or "
+                                      "$TXCOORD_CONFIG")
+        return shared_client(client) if client is None or isinstance(client, str) else client
 
     def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
         """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""

@@ -25,7 +25,9 @@ def cluster(databases: Mapping[str, str]) -> Iterator[str]:
     with contextlib.ExitStack() as stack:
         variables = stack.enter_context(_daemons(databases)) if databases else {"TXCOORD": ""}
         endpoint = variables["TXCOORD"]
-        stack.enter_context(unittest.mock.patch.dict(os.environ, variables, TXCOORD_ENDPOINT=endpoint))
+        # A file would count before TXCOORD, and lead the tests to a real cluster.
+        stack.enter_context(unittest.mock.patch.dict(os.environ, variables, TXCOORD_ENDPOINT=endpoint,
+                                                     TXCOORD_CONFIG=""))
         if uses_django():
             from django.db import connections  # type: ignore
             from django.test import override_settings  # type: ignore

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Programs find a cluster with keys through the file that TXCOORD_CONFIG names, as the tools do."""
 import os
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +13,13 @@ from examples import check_commit, runner
 from keys import Keyed
 
 NOWHERE = "ipc:///nowhere/at/all"
+PYTHON = {
+    "client": "txcoord.Client().close()",
+    "sqlalchemy": "import sqlalchemy, txcoord.sqlalchemy; engine = sqlalchemy.create_engine('mysql+pymysql://'); "
+                  "txcoord.sqlalchemy.GlobalSession(engines={engine: 'bank_my'}).connected_client()",
+    "django": "from django.conf import settings; settings.configure(); import txcoord.django; "
+              "txcoord.django.client.begin().close(); txcoord.django.client.close()",
+}
 JAVA = """public class Begin {
     public static void main(String[] arguments) throws Exception {
         try (var manager = new txcoord.TxcTransactionManager()) {
@@ -70,6 +78,20 @@ def test_a_wrong_file_is_an_error_that_names_it(cluster: Cluster, name: str) -> 
     for path, expected in errors.items():
         status, said = runner(cluster, cluster.program(f"doc/examples/{name}"), TXCOORD_CONFIG=path, TXCOORD=NOWHERE)()
         assert status != 0 and expected in said
+
+
+@pytest.mark.parametrize("name", PYTHON)
+def test_python_takes_the_file(cluster: Cluster, name: str) -> None:
+    command = sys.executable, "-c", f"import txcoord; {PYTHON[name]}"
+    assert runner(cluster, *command, TXCOORD_CONFIG=client_file(cluster), TXCOORD=NOWHERE)()[0] == 0
+    status, said = runner(cluster, *command, TXCOORD="")()
+    assert status != 0 and "TXCOORD_CONFIG" in said
+
+
+def test_the_tests_of_a_user_do_not_follow_the_file(cluster: Cluster) -> None:
+    script = "import txcoord.testing\nwith txcoord.testing.cluster({}): txcoord.Client()"
+    assert "no coordinator is named" in runner(cluster, sys.executable, "-c", script,
+                                               TXCOORD_CONFIG=client_file(cluster))()[1]
 
 
 @pytest.mark.slow
