@@ -7,28 +7,19 @@ include doc/man/tx.mk
 
 # Installed as in the source tree, so that links between the pages work.
 dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
-nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
-	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
-	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
-	doc/guide/tracing.md doc/guide/guarantees.md doc/guide/retrying.md \
-	doc/internals/two-phase-commit.md doc/internals/three-phase-commit.md doc/internals/recovery.md \
-	doc/internals/replication-barrier.md doc/internals/abandoned.md \
-	doc/internals/replicated-log.md doc/internals/serializable.md doc/internals/snapshot-protocol.md \
-	doc/internals/key-value-store.md doc/internals/revocation.md doc/internals/waits-and-deadlocks.md \
-	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \
-	doc/guide/lists.md doc/guide/sql.md doc/guide/txsql.md doc/guide/propagation.md doc/guide/python-reference.md \
-	doc/guide/python-services.md \
-	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
-	doc/guide/tcc.md doc/guide/example-projects.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
-	doc/internals/architecture.md doc/internals/crash-tests.md doc/internals/clients.md doc/internals/found-bugs.md \
-	doc/internals/durability.md \
-	doc/internals/flow-control.md \
-	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/internals/terms.md \
-	doc/operations/backups.md \
-	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \
-	doc/operations/failures.md doc/operations/install.md doc/operations/kubernetes.md doc/operations/releases.md \
-	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md \
-	doc/operations/changes.md doc/operations/production.md
+nobase_dist_doc_DATA = doc/README.md
+nobase_dist_doc_DATA += doc/guide/c.md doc/guide/connections.md doc/guide/errors-and-retries.md \
+	doc/guide/glossary.md doc/guide/go.md doc/guide/guarantees.md doc/guide/http.md doc/guide/isolation.md \
+	doc/guide/java.md doc/guide/limits.md doc/guide/locks.md doc/guide/migrating.md doc/guide/node.md \
+	doc/guide/python.md doc/guide/sagas-and-messages.md doc/guide/services.md doc/guide/tutorial.md \
+	doc/guide/txsql.md
+nobase_dist_doc_DATA += doc/operations/backup-and-restore.md doc/operations/cluster.md \
+	doc/operations/databases.md doc/operations/install.md doc/operations/kubernetes.md \
+	doc/operations/monitoring.md doc/operations/performance.md doc/operations/replication.md \
+	doc/operations/security.md doc/operations/troubleshooting.md doc/operations/upgrading.md
+nobase_dist_doc_DATA += doc/internals/architecture.md doc/internals/clients.md doc/internals/commit.md \
+	doc/internals/isolation.md doc/internals/locks.md doc/internals/recovery.md doc/internals/replicated-log.md \
+	doc/internals/testing.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
@@ -37,7 +28,7 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/transfer_pqxx.cpp doc/examples/tutorial.c
 dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
 java_shop = doc/examples/shop-java/src/main/java/shop
-nobase_dist_doc_DATA += doc/guide/node.md doc/examples/node/package.json doc/examples/node/server.ts \
+nobase_dist_doc_DATA += doc/examples/node/package.json doc/examples/node/server.ts \
 	doc/examples/node/shop.test.ts doc/examples/node/shop.ts
 nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
 	doc/examples/shop-python/requirements.txt doc/examples/shop-python/shop.py doc/examples/shop-python/test_shop.py \

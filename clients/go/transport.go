@@ -33,7 +33,7 @@ const (
 // its context has no open transaction, and does not come from Alone.
 //
 // After a request has failed, the transaction commits only if the same request is repeated, or if it has
-// OptionalHeader. doc/guide/propagation.md of txcoord says which responses are failures.
+// OptionalHeader. doc/guide/services.md of txcoord says which responses are failures.
 type Transport struct {
 	Services []string          // the URLs that get tickets, without a path, such as "https://billing:8443"
 	Base     http.RoundTripper // nil means http.DefaultTransport

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Sends the rows of the table "outbox" in bank_pg to Redis streams, each at least once.  See doc/guide/outbox.md.
+"""Sends the rows of the table "outbox" in bank_pg to Redis streams, each at least once.
+See doc/guide/sagas-and-messages.md.
 
 usage: outbox_relay.py REDIS_URL [ENDPOINTS]      start it twice: one relay works, and the other waits for the lock
 """

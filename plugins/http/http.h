@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http.h - the internal interface of the plugin for HTTP services.
  *
- * doc/guide/tcc.md describes the requests and the duties of a service. */
+ * doc/guide/services.md describes the requests and the duties of a service. */
 #ifndef PLUGINS_HTTP_H
 #define PLUGINS_HTTP_H
 

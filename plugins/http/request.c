@@ -114,8 +114,8 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
 
         /* The caller reports this error if it does not accept the answer. */
         http_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
-                   "the service answered %s %.170s with status %ld, not as doc/guide/tcc.md requires", method,
-                   path, answer.status);
+                   "the service answered %s %.170s with status %ld, not as doc/guide/services.md requires",
+                   method, path, answer.status);
     }
 
     curl_easy_reset (conn->curl); /* the handle points to the memory that is freed below */

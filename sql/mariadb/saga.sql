@@ -1,4 +1,5 @@
--- saga.sql - the table of the Python package's sagas (doc/guide/sagas.md). For MariaDB 10.6 or later, and MySQL.
+-- saga.sql - the table of the Python package's sagas (doc/guide/sagas-and-messages.md).
+-- For MariaDB 10.6 or later, and MySQL.
 --
 --     mariadb bank < saga.sql
 --

@@ -1,4 +1,4 @@
--- service.sql - the table in which a service keeps its branches (doc/guide/tcc.md). For MariaDB and MySQL.
+-- service.sql - the table in which a service keeps its branches (doc/guide/services.md). For MariaDB and MySQL.
 --
 --     mariadb payments < service.sql
 --

@@ -1,4 +1,4 @@
--- saga.sql - the table of the Python package's sagas (doc/guide/sagas.md).
+-- saga.sql - the table of the Python package's sagas (doc/guide/sagas-and-messages.md).
 --
 --     psql -v agent=txagent -d bank -f saga.sql
 --

@@ -1,4 +1,4 @@
--- service.sql - the table in which a service keeps its branches (doc/guide/tcc.md).
+-- service.sql - the table in which a service keeps its branches (doc/guide/services.md).
 --
 --     psql -d payments -f service.sql
 --

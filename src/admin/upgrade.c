@@ -136,7 +136,7 @@ static void s_foresee_statement (forecast_t *self, const status_finding_t *repli
                    .text = region_printf (self->region, "the binary log is on, and %s",
                                           (gap ? gap : replication)->text),
                    .remedy =
-                       "make failover synchronous (see the runbook) and set accept = " ACCEPT_SYNCHRONOUS
+                       "make failover synchronous (replication.md) and set accept = " ACCEPT_SYNCHRONOUS
                        "; without a replica, or to accept that risk, set accept = " ACCEPT_ASYNCHRONOUS});
 }
 

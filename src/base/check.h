@@ -3,7 +3,7 @@
  * check.h - assertions that stay on in release builds.
  *
  * ASSERT     a condition that the code relies on; a failure is a bug here.
- * INVARIANT  a protocol invariant (doc/internals/protocols.md); a failure means that
+ * INVARIANT  a protocol invariant (doc/internals/architecture.md); a failure means that
  *            going on could break a transaction's atomicity, so the process stops.
  * NEVER      a place that cannot be reached.
  *

@@ -2,7 +2,7 @@
 /*
  * snapshot.c - the public functions for a transaction that reads several databases at one moment.
  *
- * The client's core runs the protocol (doc/internals/snapshot-protocol.md).  This file keeps its results
+ * The client's core runs the protocol (doc/internals/isolation.md).  This file keeps its results
  * for the application, and has the SQL with which a program's own connection takes part.
  */
 #include "config.h"

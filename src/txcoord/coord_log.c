@@ -195,7 +195,7 @@ const char *coord_log_advice (const coord_t *self)
 
     return "keep the damaged log. If other replicas have joined this one, never start it from a copy, but "
            "run txctl replace. If it is the only replica, restore the whole directory from a backup "
-           "(doc/operations/runbook.md, \"The coordinator's log is old\")";
+           "(doc/operations/backup-and-restore.md, \"The coordinator's log is old\")";
 }
 
 /* An empty log can mean a lost disk or a wrong path.  A single coordinator would then answer "rolled back"

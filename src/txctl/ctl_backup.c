@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_backup.c - restore-point and dump: backups of all databases at one snapshot
- * (doc/operations/backups.md).
+ * (doc/operations/backup-and-restore.md).
  *
  * Both commands describe the snapshot as a "point", in JSON, which src/txagent/restored.c reads.
  *

@@ -146,7 +146,8 @@ static void s_print_damage (status_damage_list_t list)
             highest = list.items[i].number;
     }
 
-    puts ("txctl show GTRID tells how each branch has ended; doc/operations/runbook.md describes the repair");
+    puts ("txctl show GTRID tells how each branch has ended; doc/operations/troubleshooting.md describes the "
+          "repair");
     puts ("txctl lost can list the same transactions, so repair each of them only once");
     puts ("when the databases are compared and repaired:");
     ctl_print_command (stdout, "txctl acknowledge %" PRIu64, highest);

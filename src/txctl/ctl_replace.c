@@ -73,7 +73,7 @@ static ctl_status_t s_check_who_runs (const replacement_t *self)
     else if (2 * n_running <= n_others)
         fprintf (stderr,
                  "txctl: %zu of the %zu other replicas answer, which is no majority: start them. If they are "
-                 "lost, too, see doc/operations/runbook.md\n",
+                 "lost, too, see doc/operations/backup-and-restore.md\n",
                  n_running, n_others);
     else
         return CTL_OK;
@@ -126,7 +126,7 @@ static const layout_principal_t *s_find_lost (const layout_t *layout, const char
     if (!lost)
         ctl_refuse ("%s: there is no replica on this host or pod", host);
     else if (n_replicas == 1)
-        ctl_refuse ("no other replica has the log: see doc/operations/runbook.md");
+        ctl_refuse ("no other replica has the log: see doc/operations/backup-and-restore.md");
     return n_replicas > 1 ? lost : NULL;
 }
 

@@ -33,7 +33,7 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
 void ctl_setup_note_jobs (void)
 {
     fputs ("Note: migrations (Alembic, Flyway), cleaners, online schema changes and restores need care with "
-           "txcoord: see doc/operations/dba.md\n",
+           "txcoord: see doc/operations/databases.md\n",
            stderr);
 }
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/operations/cluster.md and changes.md on three machines with the packages and systemd, which systemd-nspawn runs.
+"""doc/operations/cluster.md on three machines with the packages and systemd, which systemd-nspawn runs.
 
 The tests of this module share one cluster, and depend on their order.
 """
@@ -77,7 +77,7 @@ def test_no_call_fails_during_an_unattended_upgrade(site, systems):
         shutil.copytree(systems.next_packages(), site.folder / f"machine{number}/packages")
     before = site.pids()
     with site.under_load():
-        said = site.must(*blocks("changes.md", "Upgrade the packages"))
+        said = site.must(*blocks("upgrading.md", "Upgrade the packages"))
     assert said.count("\nverified:") == 3, said
     assert len(site.pids() - before) == 8
 
@@ -88,7 +88,7 @@ def test_no_call_fails_while_each_machine_restarts(site):
             site.switch_off(number)
             site.load.await_calls()
             site.switch_on(number)
-            site.must(*blocks("changes.md", "Restart a machine"))
+            site.must(*blocks("cluster.md", "Restart a machine"))
 
 
 def test_the_daemons_wait_for_a_late_address(site):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster whose administrator follows doc/operations/backups.md.  Needs root."""
+"""A cluster whose administrator follows doc/operations/backup-and-restore.md.  Needs root."""
 import contextlib
 import json
 import os
@@ -10,7 +10,7 @@ from bank import ACCOUNTS, BALANCE, Bank
 from cluster import Cluster, poll
 from manual import Machine, read_procedures
 
-PROCEDURES = read_procedures("operations/backups.md")
+PROCEDURES = read_procedures("operations/backup-and-restore.md")
 RMS = ("bank_pg", "bank_my")
 RESTORE = ("stop", "postgresql-restore", "mariadb-restore")
 

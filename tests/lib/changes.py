@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The procedures of doc/operations/changes.md, for each kind of installation.py.  Each runs under load."""
+"""The procedures of doc/operations/cluster.md, for each kind of installation.py.  Each runs under load."""
 import zmq
 
 from installation import blocks
@@ -7,7 +7,7 @@ from network import HUB
 
 
 def differences(heading):
-    return blocks("changes.md", heading, "diff")
+    return blocks("cluster.md", heading, "diff")
 
 
 def secret_keys(site):

@@ -14,9 +14,16 @@ from paths import PYTHONPATH, TOP
 from processes import is_stopped
 
 
-def blocks(page, language=r"\w+"):
-    """Returns the texts of a page's code blocks."""
-    return re.findall(rf"^```{language}\n(.*?)^```$", Path(TOP, page).read_text(encoding="utf-8"), re.M | re.S)
+def section(page: str | Path, heading: str) -> str:
+    """Returns the text below a heading such as "## Snapshots", with its subsections."""
+    _, text = Path(TOP, page).read_text(encoding="utf-8").split(f"\n{heading}\n")
+    return re.split(rf"\n#{{2,{heading.index(' ')}}} ", text)[0]
+
+
+def blocks(page, language=r"\w+", heading=None):
+    """Returns the texts of the code blocks of a page, or of one section."""
+    text = section(page, heading) if heading else Path(TOP, page).read_text(encoding="utf-8")
+    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
 
 def runner(cluster, *command, **variables):

@@ -170,7 +170,7 @@ class Installation(contextlib.ExitStack):
     def change(self, difference):
         """Returns the commands that the change has taken, after the edit."""
         self.edit(difference)
-        (command,) = blocks("changes.md", "How a change works")
+        (command,) = blocks("cluster.md", "How a change works")
         taken = [command, *self.take_steps(self.must(command))]
         print(f"\none edit and {len(taken)} commands")
         return taken

@@ -12,7 +12,7 @@ from databases import MYSQLD, MariaDb, Postgres, free_port, setup_command
 from manual import read_procedures
 from paths import TOP
 
-PROCEDURES = read_procedures("operations/dba.md")
+PROCEDURES = read_procedures("operations/databases.md")
 KINDS = ("pg", "my")
 BINARY_LOG = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW", "--sync-binlog=1")
 MY_SHELL, MY_DUMP = ("mysql", "mysqldump") if MYSQLD else ("mariadb", "mariadb-dump")

@@ -3,7 +3,7 @@
  * log.pml - the replicated log: Multi-Paxos, with the words of "Paxos Made Simple".
  *
  * Three replicas, each of them an acceptor and a learner; replica n-1 leads under ballot n, n = 1..BALLOTS.  SLOTS slots.
- * doc/internals/model.md says what is left out, and which functions these actions stand for.
+ * doc/internals/testing.md says what is left out.
  *
  * Messages are sets that only grow: what was sent may be taken at any time, never, or again, so loss, overtaking and
  * repetition need no actions of their own.  For the same reason a replica that stops needs none: it takes no step.

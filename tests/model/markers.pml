@@ -4,7 +4,7 @@
  *
  * Each transaction has a branch in each of the databases A and B.  Agents have no memory: they ask their database.
  * The log is atomic, and the leader and an agent exchange a request and its answer in one step.  But an order to commit
- * or to roll back can still be carried out at any later time.  doc/internals/model.md says what is left out.
+ * or to roll back can still be carried out at any later time.  doc/internals/testing.md says what is left out.
  *
  * Properties
  *   - A committed transaction is not rolled back.  The exception is a commit that a restored log lacks, and that

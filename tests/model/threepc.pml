@@ -6,7 +6,8 @@
  * rows of their databases.  Two leaders of the group; the first may be deposed and not know it.  The leader for which both
  * branches voted is terminator 1; the group draws number 2, a branch number 3, in any order and at any time; the highest
  * number is drawn by any member that lives, once faults have stopped.  One member is lost for good at most.
- * The loss of an agent changes no state, because its standby reads the same row.  doc/internals/model.md says what is left out.
+ * The loss of an agent changes no state, because its standby reads the same row.
+ * doc/internals/testing.md says what is left out.
  *
  * Messages are sets that only grow: what was sent may be taken at any time, never, or again.  What rests on a write to a
  * log or a row is one step with it; that it is sent before it is durable is a step that sends and does not write.

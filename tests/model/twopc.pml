@@ -3,7 +3,7 @@
  * twopc.pml - two-phase commit with presumed abort over an agreed log, through a change of leader.
  *
  * One transaction has two branches, each with an agent.  There are two leaders, of the epochs 1 and 2.  The first one
- * may die, or continue without knowing that it was replaced.  doc/internals/model.md says what is left out.
+ * may die, or continue without knowing that it was replaced.  doc/internals/testing.md says what is left out.
  *
  * The log is atomic here, which log.pml justifies.  The records that a leader has proposed are chosen in any order and
  * at any time, also when the leader is dead or replaced.  Messages are sets that only grow: a message may arrive at any

@@ -4,7 +4,7 @@
  *
  * Everything that happens is an event of one queue, ordered by virtual time
  * and then by age; every choice comes from one random stream.  So a seed
- * replays exactly.  doc/internals/simulator.md explains the whole.
+ * replays exactly.  doc/internals/testing.md explains the whole.
  */
 #ifndef SIM_SIM_H
 #define SIM_SIM_H

@@ -2,7 +2,7 @@
 /*
  * sim_kv_model.h - entries and locks, by the harness's own reading of the chosen log.
  *
- * It follows doc/internals/key-value-store.md, with plain arrays and none of the code
+ * It follows doc/internals/locks.md, with plain arrays and none of the code
  * of src/core/kv.  It keeps every state that the entries ever had.
  */
 #ifndef SIM_SIM_KV_MODEL_H

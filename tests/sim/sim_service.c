@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A service, and the plugin that calls it (doc/guide/tcc.md).
+ * A service, and the plugin that calls it (doc/guide/services.md).
  *
  * It has one row for each branch: tried, confirmed or cancelled.  It has no
  * sessions, so every call may be lost, come twice, or come late, whatever has

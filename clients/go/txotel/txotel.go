@@ -4,7 +4,7 @@
 //
 //	import _ "txcoord/txotel"
 //
-// It uses the global TracerProvider. The guide is doc/guide/tracing.md of txcoord.
+// It uses the global TracerProvider. The guide is doc/operations/monitoring.md of txcoord.
 package txotel
 
 import (

@@ -105,7 +105,7 @@ async function fetchHops(
  * Other addresses get no ticket.  Outside of a transaction, it is the same as `base`.
  *
  * After a request has failed, the transaction commits only if the same request is repeated, or if it has the header
- * `Txcoord-Optional: true`.  doc/guide/propagation.md of txcoord says which responses are failures.
+ * `Txcoord-Optional: true`.  doc/guide/services.md of txcoord says which responses are failures.
  */
 export function fetchFor(services: readonly string[], base: typeof fetch = fetch): typeof fetch {
   const origins = new Set(services.map(originOf));

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/propagation.md)."""
+"""Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/services.md)."""
 import functools
 import importlib
 import sys

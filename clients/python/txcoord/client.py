@@ -139,7 +139,7 @@ class Client:
         traceparent: of the caller's trace (W3C Trace Context), which operators see, too [that of OpenTelemetry].
         read_only: the databases refuse writes.
         independent_calls: called services may work in the same database, where no call sees the changes of another
-        one (doc/guide/propagation.md).
+        one (doc/guide/services.md).
         parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.
         unguarded: inside of the block of a lock, the transaction commits even if that lock is no longer held.
         """
@@ -168,7 +168,7 @@ class Client:
                  timeout: Optional[float] = None, wait: Optional[float] = None, pause: Optional[float] = None,
                  name: Optional[str] = None, traceparent: Optional[str] = None, parallel: bool = False) -> Snapshot:
         """Begins a transaction that only reads.  It sees each global transaction in all of its databases or in none,
-        and all commits that were answered before this call (doc/guide/snapshots.md).
+        and all commits that were answered before this call (doc/guide/isolation.md).
 
         rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager;
         they read the snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to
@@ -186,7 +186,7 @@ class Client:
 
     def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
                 **options: Any) -> Results:
-        """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/guide/oneshot.md).
+        """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/guide/c.md).
 
         parallel: the databases work at the same time, which is faster, but deadlocks on busy rows.  batch: the call may
         share one transaction with the calls that other threads make on this client at the same time.  options: of
@@ -203,7 +203,7 @@ class Client:
     def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
              isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False,
              unguarded: bool = False) -> Part:
-        """Joins the transaction of a caller (doc/guide/propagation.md).  timeout, isolation: as for begin.  Raises
+        """Joins the transaction of a caller (doc/guide/services.md).  timeout, isolation: as for begin.  Raises
         Error with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open.
         No lock can guard a part, so inside of the block of a lock this call needs `unguarded`."""
         refuse_join_in_lock(unguarded)

@@ -150,7 +150,7 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
 
 def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> _Reusable:
     """A block in which the databases only read, and show each global transaction in all of them or in none
-    (doc/guide/snapshots.md).  It also works as a decorator.
+    (doc/guide/isolation.md).  It also works as a decorator.
 
     databases: as for atomic; options: of Client.snapshot.  Gives the gtrid.  The block must not begin inside of an
     atomic block.  Inside of another snapshot of these databases, it reads that snapshot.
@@ -441,7 +441,7 @@ class AtomicRequestsMiddleware:
 def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Function]:
     """Decorates a view that works in its caller's transaction, with settings.TXCOORD_DATABASES.
 
-    doc/guide/propagation.md explains the ticket and the receipt.
+    doc/guide/services.md explains the ticket and the receipt.
 
     The call fails with an exception, with set_rollback, and with a status from 400 on.  It also fails if an exception
     ends an outermost atomic block, even if the view catches it.  on_commit is refused.  required: a

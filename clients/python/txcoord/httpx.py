@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A transport for httpx that takes the present transaction along to other services (doc/guide/propagation.md)."""
+"""A transport for httpx that takes the present transaction along to other services (doc/guide/services.md)."""
 import asyncio
 import contextlib
 import contextvars

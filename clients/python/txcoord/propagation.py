@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls of services, for any client of HTTP (doc/guide/propagation.md)."""
+"""Calls of services, for any client of HTTP (doc/guide/services.md)."""
 from collections.abc import Mapping
 from typing import Any
 

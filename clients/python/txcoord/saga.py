@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Sagas: long work as a series of global transactions, which are undone one by one if a later one fails.
 
-See doc/guide/sagas.md, and Garcia-Molina and Salem, "Sagas" (1987).
+See doc/guide/sagas-and-messages.md, and Garcia-Molina and Salem, "Sagas" (1987).
 
 A saga is a row in the table txcoord_saga.  The row lists the saga's steps by name, as they were when it started.  Only
 this list decides what runs and what is undone; a worker's own list only supplies the functions.  The states are:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A request that has joined its caller's transaction, for any framework (doc/guide/propagation.md)."""
+"""A request that has joined its caller's transaction, for any framework (doc/guide/services.md)."""
 import contextlib
 import threading
 from collections.abc import Iterator, Mapping

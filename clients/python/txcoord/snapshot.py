@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A transaction that only reads, and sees each global transaction in all of its databases or in none
-(doc/guide/snapshots.md)."""
+(doc/guide/isolation.md)."""
 import contextlib
 import itertools
 import os

@@ -125,7 +125,7 @@ class GlobalSession(Session):
     @contextlib.contextmanager
     def snapshot(self, **options: Any) -> Iterator[str]:
         """A block in which the session only reads, and sees each global transaction in all of the databases or in none
-        (doc/guide/snapshots.md).
+        (doc/guide/isolation.md).
 
         options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start, because they are
         older than the snapshot.  Inside of the block, the session's commit, rollback and close are refused.

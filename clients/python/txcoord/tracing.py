@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Makes the spans of transactions, if the program has set up OpenTelemetry (doc/guide/tracing.md).
+"""Makes the spans of transactions, if the program has set up OpenTelemetry (doc/operations/monitoring.md).
 
 This package does not depend on OpenTelemetry, and never imports it first.  Many calls run in a worker thread, which
 lacks the caller's context.  So a Trace keeps the context of its begin, and gives it to each span.

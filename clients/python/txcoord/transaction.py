@@ -467,7 +467,7 @@ class Transaction:
         return read_result(result).affected
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
-        """Calls a service (doc/guide/tcc.md), and returns its result.  body: what json.dumps takes; send money as
+        """Calls a service (doc/guide/services.md), and returns its result.  body: what json.dumps takes; send money as
         a str.
 
         A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled
@@ -675,7 +675,7 @@ class Transaction:
         if failure is not None and not isinstance(failure, Exception):
             raise failure
 
-    # --- calls between services (doc/guide/propagation.md)
+    # --- calls between services (doc/guide/services.md)
 
     @interruptible
     def export(self) -> str:

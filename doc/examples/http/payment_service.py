@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A service that takes part in global transactions (doc/guide/tcc.md): it charges cards and refunds.
+"""A service that takes part in global transactions (doc/guide/services.md): it charges cards and refunds.
 
 usage: payment_service.py PORT postgresql CONNINFO
        payment_service.py PORT mariadb OPTION_FILE

@@ -60,7 +60,7 @@ static const s_rule_t s_rules[] = {
     /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
     {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
      "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
-     "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/topologies.md"},
+     "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/replication.md"},
     /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
     {S_MYSQL, TXC_ECONFIG, "SELECT " MY_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
      "Group Replication runs with several primaries: run SELECT "

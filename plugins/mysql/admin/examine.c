@@ -281,7 +281,7 @@ static void s_ask_for_statement (const s_replication_t *self, const findings_t *
                       .text = text,
                       .consequence = "if the server has a replica and that is promoted, " FINDINGS_MIXED,
                       .remedy =
-                          "make failover synchronous (see the runbook) and set accept = " ACCEPT_SYNCHRONOUS
+                          "make failover synchronous (replication.md) and set accept = " ACCEPT_SYNCHRONOUS
                           "; without a replica, or to accept that risk, set accept = " ACCEPT_ASYNCHRONOUS});
 }
 
@@ -343,7 +343,7 @@ static void s_examine_readers (const s_replication_t *self, const findings_t *fi
 
 /* --- the binary log after a crash -------------------------------------------------------------- */
 
-#define S_RUNBOOK "doc/operations/runbook.md, \"MariaDB: a replica has stopped after a crash\""
+#define S_RUNBOOK "doc/operations/replication.md, \"MariaDB: a replica has stopped after a crash\""
 
 static void s_report_failed_repair (const txc_rm_conn_t *conn, const char *text, const findings_t *findings)
 {

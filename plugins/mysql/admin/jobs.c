@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * jobs.c - reports the administrator's jobs that two-phase commit affects (doc/operations/dba.md).  txctl
- * setup says the same beforehand.
+ * jobs.c - reports the administrator's jobs that two-phase commit affects (doc/operations/databases.md).
+ * txctl setup says the same beforehand.
  *
  * The tables come from InnoDB's own catalog.  It also shows those on which the account has no privilege, and
  * reading it waits for no lock.
@@ -83,7 +83,7 @@ static const txc_rm_finding_t s_schema_change = {
     .text = "pt-online-schema-change is at work, or has left these tables",
     .consequence = "the new table can lack committed rows",
     .remedy = "stop the tool before it swaps the tables, unless it runs with txcoord's --plugin "
-              "(doc/operations/dba.md)"};
+              "(doc/operations/databases.md)"};
 
 static const txc_rm_finding_t s_gh_ost = {
     .check = "gh_ost",
@@ -98,7 +98,7 @@ static const txc_rm_finding_t s_seeding = {
     .text = "a dump lacks the branches that are prepared at its position in the binary log",
     .consequence = "a replica that is seeded from a dump can stop with error 1397",
     .remedy = "seed it from a physical backup (mariadb-backup; in MySQL: CLONE), or stop the applications "
-              "until the dump has begun (doc/operations/dba.md)"};
+              "until the dump has begun (doc/operations/databases.md)"};
 
 int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {

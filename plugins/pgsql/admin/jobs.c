@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * jobs.c - reports the administrator's jobs that txcoord's tables affect (doc/operations/dba.md).  txctl
+ * jobs.c - reports the administrator's jobs that txcoord's tables affect (doc/operations/databases.md). txctl
  * setup says the same beforehand.
  *
  * These jobs are logical replication of all tables, and dumps by a role that cannot read txcoord's tables.

@@ -2,7 +2,7 @@
 /*
  * replica.h - a replica of the coordinator: sessions, decisions, phase 2.
  *
- * A deterministic state machine (doc/internals/protocols.md): it gets an event and
+ * A deterministic state machine (doc/internals/architecture.md): it gets an event and
  * returns an update.  It never reads a clock, a file or a socket.  It takes
  * part in the replicated log (paxos/paxos.h).  Chosen values are applied in the
  * order of slots.  Only then is anybody told about them.

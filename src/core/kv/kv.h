@@ -3,7 +3,7 @@
  * kv.h - entries and locks, as the applied state of the coordinator's log.
  *
  * The state depends only on the applied records and their order.  The rules are
- * in doc/internals/key-value-store.md, after Burrows, "The Chubby lock service", 2006.
+ * in doc/internals/locks.md, after Burrows, "The Chubby lock service", 2006.
  * The state that only the leader has is in kv/server.h.
  */
 #ifndef CORE_KV_KV_H

@@ -2,7 +2,7 @@
 /*
  * agent_lease.h - the time for which a client may rely on its list of the agents' keys.
  *
- * doc/internals/revocation.md has the rules.
+ * doc/internals/replicated-log.md has the rules.
  */
 #ifndef CORE_PROTOCOL_AGENT_LEASE_H
 #define CORE_PROTOCOL_AGENT_LEASE_H

@@ -78,7 +78,7 @@ int txc_tx_drop (txc_tx_t *tx, const char *ticket);
  * savepoint has written, or is still running. */
 int txc_tx_check_savepoints (txc_tx_t *tx, const char *scope, const char *sql);
 
-/* --- calls over HTTP: these functions add the rules of doc/guide/propagation.md to those above --- */
+/* --- calls over HTTP: these functions add the rules of doc/guide/services.md to those above --- */
 
 /* With the value "true", the transaction commits without this call if the call fails. */
 #define TXC_OPTIONAL_HEADER "Txcoord-Optional"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// txcoord.hpp - transactions for C++11 and later, on top of the C API.  doc/guide/cpp.md explains them.
+// txcoord.hpp - transactions for C++11 and later, on top of the C API.  doc/guide/c.md explains them.
 #ifndef TXCOORD_HPP
 #define TXCOORD_HPP
 

@@ -138,7 +138,7 @@ static void s_print_secrets_and_databases (const layout_t *layout, const layout_
                 "branches that it may have.\n"
                 "  Keep the database until then, and afterwards clean it with txctl setup --remove. If it is "
                 "gone already,\n"
-                "  see \"Remove a database\" in doc/operations/changes.md.\n",
+                "  see \"Remove a database\" in doc/operations/cluster.md.\n",
                 database->name);
     }
 }

@@ -36,7 +36,7 @@ int branch_check_mode (const open_t *self, const branch_id_t *id, const msg_t *e
     if (rm->service && !exec->exec.last)
         return error_set (error, TXC_EMODE,
                           "a service takes one call, as the only statement of its branch: mark it as the "
-                          "last one (doc/guide/tcc.md)");
+                          "last one (doc/guide/services.md)");
     if (id->gtrid.mode == MODE_3PC && !rm->markers)
         return error_set (
             error, TXC_EMODE,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * snapshot.h - a transaction that reads a snapshot (doc/internals/snapshot-protocol.md).
+ * snapshot.h - a transaction that reads a snapshot (doc/internals/isolation.md).
  *
  * The transaction stays CLIENT_TX_ACTIVE.  Its snapshot has these states:
  *

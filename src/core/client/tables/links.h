@@ -10,7 +10,7 @@
  *
  * So the shell's queue is bounded, and a slow link delays requests but loses none.  A link that stays down
  * while the leader hears its agent is "cut", and the requests that wait for it fail.
- * doc/internals/flow-control.md gives the reasons.
+ * doc/internals/architecture.md gives the reasons.
  */
 #ifndef CORE_CLIENT_TABLES_LINKS_H
 #define CORE_CLIENT_TABLES_LINKS_H

@@ -2,7 +2,7 @@
 /*
  * settle.h - ends the transactions whose owner is gone, and finds out how they have ended.
  *
- * doc/internals/abandoned.md has the rules.
+ * doc/internals/recovery.md has the rules.
  */
 #ifndef CORE_COORDINATOR_HANDLERS_SETTLE_H
 #define CORE_COORDINATOR_HANDLERS_SETTLE_H

@@ -2,7 +2,7 @@
 /*
  * key_holder.h - what the leader knows about the list of agents' keys that one session uses.
  *
- * doc/internals/revocation.md has the rules.  sessions.c keeps one of these for each session.
+ * doc/internals/replicated-log.md has the rules.  sessions.c keeps one of these for each session.
  */
 #ifndef CORE_COORDINATOR_TABLES_KEY_HOLDER_H
 #define CORE_COORDINATOR_TABLES_KEY_HOLDER_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * snapshots.h - finds moments at which no commit runs in some resource managers, and
- * confirms that none has begun since (doc/internals/snapshot-protocol.md).
+ * confirms that none has begun since (doc/internals/isolation.md).
  *
  * A commit passes, and gets the next number, before any of its branches can
  * commit.  It runs in a resource manager until its branch there has ended.

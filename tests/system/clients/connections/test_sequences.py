@@ -3,7 +3,7 @@
 
 Each sequence runs in a local transaction, as the only branch, and beside a branch that writes to the other database.
 The test compares all answers, those of a second writer, the outcome, the data, and the session's settings afterwards.
-Only the differences of doc/guide/differences.md may appear, and the test prints how often they did.
+Only the differences of doc/guide/connections.md may appear, and the test prints how often they did.
 
 --rounds is the number of sequences for all clients together (default: 360).
 """
@@ -297,5 +297,5 @@ def test_the_comparison_notices_a_library_that_meddles(puppet, database, step):
 
 
 def test_the_page_lists_each_difference():
-    page = Path(TOP, "doc/guide/differences.md").read_text(encoding="utf-8")
+    page = Path(TOP, "doc/guide/connections.md").read_text(encoding="utf-8")
     assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY] if f"**{name}.**" not in page] == []

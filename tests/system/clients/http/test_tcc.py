@@ -83,9 +83,9 @@ def test_calls_in_any_order_have_their_effect_once(shop):
 
 
 def test_the_page_shows_these_statements():
-    service, page = example("payment_service"), " ".join(read(TOP, "doc", "guide/tcc.md").split())
+    service, page = example("payment_service"), " ".join(read(TOP, "doc", "guide/services.md").split())
     for sql in (*service.CREATE.values(), *service.LOCK.values(), service.CHANGE, service.LIST):
-        assert sql.replace("%s", "?") in page, f"doc/guide/tcc.md has it: {sql}"
+        assert sql.replace("%s", "?") in page, f"doc/guide/services.md has it: {sql}"
 
 
 def test_a_service_can_share_its_database_with_a_resource_manager(shop):

@@ -17,20 +17,11 @@ def running_cluster():
 
 
 def test_the_plain_jta_of_the_guide(cluster, tmp_path):
-    block, = [block for block in examples.blocks("doc/guide/java.md", "java") if "UPDATE acct" in block]
-    block = block.replace('System.getenv("TXCOORD")', f'"{cluster.endpoint}"')
-    (tmp_path / "Guide.java").write_text(f"""
-        import java.sql.*; import javax.sql.DataSource; import txcoord.*;
-        public class Guide {{
-            public static void main(String[] arguments) throws Exception {{
-                var postgresPool = new org.postgresql.ds.PGSimpleDataSource();
-                postgresPool.setUrl(System.getProperty("test.postgres"));
-                var mariadbPool = new org.mariadb.jdbc.MariaDbDataSource(System.getProperty("test.mariadb"));
-                {block}
-            }}
-        }}""")
-    path = jvm.javac(tmp_path, [tmp_path / "Guide.java"], *jvm.JDBC)
-    run = examples.runner(cluster, *jvm.java(path, "Guide", properties=cluster.properties))
+    program, = [block for block in examples.blocks("doc/guide/java.md", "java") if "class Transfer" in block]
+    (tmp_path / "Transfer.java").write_text(program)
+    path = jvm.javac(tmp_path, [tmp_path / "Transfer.java"], *jvm.JDBC)
+    run = examples.runner(cluster, *jvm.java(path, "Transfer"), TXCOORD=cluster.endpoint,
+                          PG_URL=cluster.properties["test.postgres"], MY_URL=cluster.properties["test.mariadb"])
     examples.check_commit(cluster, run)
     examples.check_refusals(cluster, run)
     examples.check_unknown_outcome(cluster, run)

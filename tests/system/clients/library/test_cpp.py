@@ -48,7 +48,7 @@ def test_the_example_with_pqxx(cluster):
     transfer = examples.runner(cluster, *with_pqxx(cluster, EXAMPLE.read_text()))
     examples.check_commit(cluster, transfer, 5)
     examples.check_refusals(cluster, transfer)
-    assert examples.blocks("doc/guide/cpp.md", "cpp")[0] in EXAMPLE.read_text()
+    assert examples.blocks("doc/guide/c.md", "cpp")[0] in EXAMPLE.read_text()
 
 
 @pytest.mark.slow

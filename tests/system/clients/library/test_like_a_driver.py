@@ -11,7 +11,6 @@ import resource
 import subprocess
 import sys
 import time
-from pathlib import Path
 
 import psycopg2
 import pymysql
@@ -20,7 +19,8 @@ import pytest
 import txcoord
 import txcoord.aio
 from cluster import Cluster, poll
-from paths import PYTHONPATH, TOP
+from examples import blocks
+from paths import PYTHONPATH
 from txcoord import Code, Statement
 
 PG, MY = "bank_pg", "bank_my"
@@ -193,7 +193,7 @@ def test_a_task_reads_and_loads_rows(cluster, client):
 
 
 def test_the_guide_prints_what_it_says(cluster):
-    code = "".join(re.findall(r"```python\n(.*?)```", Path(TOP, "doc/guide/sql.md").read_text(), re.DOTALL))
+    code = "".join(blocks("doc/guide/python.md", "python", "### Large results and savepoints"))
     variables = cluster.environment() | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH}
     printed = subprocess.check_output([sys.executable, "-c", code], text=True, env=variables)
     assert printed.splitlines() == re.findall(r"# prints: (.*)", code) != []
@@ -409,7 +409,7 @@ def run_at_agent(tx, rm, sql, params):
 
 
 def play_transaction(rng, client, driver):
-    """After an error, the program rolls back to a savepoint, or gives up: doc/guide/sql.md lists that difference."""
+    """After an error, the program rolls back to a savepoint, or gives up: doc/guide/c.md lists that difference."""
     rm = driver.rm
 
     def succeeds(sql, params):

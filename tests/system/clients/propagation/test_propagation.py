@@ -663,7 +663,7 @@ def test_in_django_only_requests_and_their_jobs_commit_by_themselves(call, ask, 
     assert (call.changes(), call.changes(call.account + 150)) == ([0, 1], [0, 2])
 
 
-# --- the limits that doc/guide/propagation.md names
+# --- the limits that doc/guide/services.md names
 
 
 def test_a_connection_that_is_not_enlisted_commits_alone(call):

@@ -18,11 +18,12 @@ import pytest
 import txcoord
 import txcoord.aio
 from cluster import Cluster, balances, poll
-from paths import PYTHONPATH, TOP
+from examples import blocks, section
+from paths import PYTHONPATH
 from shop import EXAMPLES, Gateway, read
 from txcoord import Code, Statement
 
-GUIDE = read(TOP, "doc/guide/oneshot.md")
+GUIDE = "doc/guide/python.md"
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"
 NO_ACCOUNT = 1000
 
@@ -181,12 +182,8 @@ def test_a_cancelled_task_finds_the_outcome_in_its_transaction(cluster, batch, o
         asyncio.run(cancel(holder))
 
 
-def blocks(language):
-    return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
-
-
 def test_the_guide_s_program_prints_what_its_comments_say(cluster):
-    program, total = "".join(blocks("python")), "SELECT sum(bal) FROM acct"
+    program, total = "".join(blocks(GUIDE, "python", "### One-shot transactions")), "SELECT sum(bal) FROM acct"
     before = int(cluster.postgres.psql("-c", total)), int(cluster.mariadb.sql(total))
     done = subprocess.run([sys.executable, "-c", program],
                           env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH},
@@ -203,8 +200,9 @@ def gate(cluster):
 
 
 def test_the_guide_s_request_books_once(cluster, gate):
-    script, = blocks("sh")
-    shown = re.findall(r"^    \d{3}  (\{.*)$", GUIDE, re.MULTILINE)
+    page, heading = "doc/guide/http.md", "## One-shot transactions"
+    script, = blocks(page, "sh", heading)
+    shown = re.findall(r"^    \d{3}  (\{.*)$", section(page, heading), re.MULTILINE)
     assert len(shown) == 2
     before = balances(cluster)
     for line in shown:
@@ -291,7 +289,7 @@ def test_executemany_names_the_row_that_has_failed(client):
 
 
 def test_the_guide_to_lists_prints_what_it_says(cluster):
-    code = "".join(re.findall(r"```python\n(.*?)```", read(TOP, "doc/guide/lists.md"), re.DOTALL))
+    code = "".join(blocks(GUIDE, "python", "### Lists of statements"))
     printed = subprocess.check_output([sys.executable, "-c", code], text=True,
                                       env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH})
     assert printed.splitlines() == re.findall(r"# prints: (.*)", code) != []

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Snapshots in Python, also with asyncio, and the examples of doc/guide/snapshots.md.
+"""Snapshots in Python, also with asyncio, and the examples of doc/guide/isolation.md.
 
 test_frameworks.py has those of the frameworks.
 """
@@ -24,11 +24,11 @@ import txcoord
 import txcoord.aio
 import txcoord.psycopg2
 from cluster import Cluster, poll
-from paths import PYTHONPATH, TOP
-from shop import read
+from examples import blocks
+from paths import PYTHONPATH
 from txcoord import Code
 
-GUIDE = read(TOP, "doc/guide/snapshots.md")
+GUIDE = "doc/guide/isolation.md"
 RMS, SUM, TOTAL = ("bank_pg", "bank_my"), "SELECT sum(bal) FROM acct", 2000000
 TRANSFER = [("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),
             ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")]
@@ -277,12 +277,8 @@ def test_asyncio(cluster, client, driver):
     asyncio.run(main())
 
 
-def blocks(language):
-    return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
-
-
 def test_the_guide_s_program_prints_what_its_comments_say(cluster):
-    program = "".join(blocks("python"))
+    program = "".join(blocks(GUIDE, "python", "## Snapshots"))
     shell = {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH, "PGHOST": cluster.postgres.folder,
              "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={cluster.mariadb.socket}"}
     done = subprocess.run([sys.executable, "-c", program], env=os.environ | shell, capture_output=True, text=True,
@@ -291,7 +287,7 @@ def test_the_guide_s_program_prints_what_its_comments_say(cluster):
 
 
 def test_the_guide_s_script_prints_both_sums(cluster):
-    script, = blocks("sh")
+    script, = blocks(GUIDE, "sh", "## Snapshots")
     shell = {"TXCOORD": cluster.endpoint, "PATH": os.path.dirname(cluster.program("txsql")) + ":" + os.environ["PATH"]}
     said = subprocess.check_output(["sh", "-c", script], env=cluster.environment() | shell, text=True, timeout=300)
     assert [int(one) for one in re.findall(r"^ *(\d+) *$", said, re.MULTILINE)] == now(cluster)

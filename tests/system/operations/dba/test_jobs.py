@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The routine jobs of doc/operations/dba.md with their real tools: before txctl setup, and afterwards under load and
-kills."""
+"""The routine jobs of doc/operations/databases.md with their real tools: before txctl setup, and afterwards under load
+and kills."""
 import contextlib
 import os
 import subprocess

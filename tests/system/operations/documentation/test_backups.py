@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One dump and one point-in-time restore by the commands of doc/operations/backups.md, and the mistakes that the
-commands refuse."""
+"""One dump and one point-in-time restore by the commands of doc/operations/backup-and-restore.md, and the mistakes that
+the commands refuse."""
 import os
 import shutil
 import stat

@@ -38,7 +38,7 @@ PROGRAMS = {
 def transfers_of(language):
     """Returns the code blocks of all pages that move money between accounts, by page and number."""
     pages = [Path(TOP, "clients/python/README.md"), *sorted(Path(TOP, "doc").glob("*/*.md"))]
-    pages.remove(Path(TOP, "doc/guide/retrying.md"))  # test_retrying.py runs its examples.
+    pages.remove(Path(TOP, "doc/guide/errors-and-retries.md"))  # test_retrying.py runs its examples.
     return {f"{page.name}-{number}": block for page in pages for number, block in enumerate(blocks(page, language))
             if re.search(r"UPDATE acct(?! SET bal = \$)|update\(bal", block) and re.search(r"bal\W* \+ ", block)}
 

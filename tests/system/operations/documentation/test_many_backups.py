@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many backups under load by the commands of doc/operations/backups.md, and the restores that show why the page has its
-steps.
+"""Many backups under load by the commands of doc/operations/backup-and-restore.md, and the restores that show why the
+page has its steps.
 
 The tests need root.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The table, the transaction and the relay of doc/guide/outbox.md, with PostgreSQL, MariaDB and Redis."""
+"""The outbox and its relay in doc/guide/sagas-and-messages.md, with PostgreSQL, MariaDB and Redis."""
 import contextlib
 import os
 import random
@@ -16,6 +16,7 @@ import pytest
 
 import txcoord
 from cluster import Cluster, Process, poll
+from examples import blocks
 from paths import PYTHONPATH, TOP
 from processes import as_user
 from transfer import prepared
@@ -28,7 +29,7 @@ INSERT = "INSERT INTO outbox (topic, body) VALUES ('transfers', '{}')"
 
 
 def printed(language):
-    return re.search(f"```{language}\n(.*?)```", Path(TOP, "doc/guide/outbox.md").read_text(encoding="utf-8"), re.S)[1]
+    return blocks("doc/guide/sagas-and-messages.md", language, "## Send messages with an outbox")[0]
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The procedures of doc/operations/runbook.md for failover, backup and restore: an administrator who follows them to
-the letter loses nothing that they do not name.  The commands are taken from the document.
+"""The procedures of replication.md and backup-and-restore.md for failover, backup and restore: an administrator who
+follows them to the letter loses nothing that they do not name.  The commands are taken from the pages.
 
 Needs root.
 """
@@ -20,7 +20,7 @@ from transfer import balances, transferred
 
 pytestmark = pytest.mark.slow
 
-PROCEDURES = read_procedures("operations/runbook.md")
+PROCEDURES = read_procedures("operations/replication.md") | read_procedures("operations/backup-and-restore.md")
 FOUND = 3  # exit status of "txctl lost": there is something
 
 
@@ -138,12 +138,12 @@ class MariadbSemiSynchronousFailover(MariadbFailover):
 
 
 class PostgresqlRestore(Procedure):
-    backup, restore = "postgresql-backup", "postgresql-restore"
+    backup, restore = "postgresql-backup", "postgresql-restore-copy"
     loses = ("later",)
 
 
 class MariadbRestore(Procedure):
-    backup, restore = "mariadb-backup", "mariadb-restore"
+    backup, restore = "mariadb-backup", "mariadb-restore-copy"
     agent = "my"
     loses = ("later",)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipe of doc/guide/retrying.md books a payment once, also after an unknown outcome."""
+"""The recipe of doc/guide/errors-and-retries.md books a payment once, also after an unknown outcome."""
 import sys
 
 import pytest
@@ -7,7 +7,7 @@ import pytest
 from cluster import Cluster, balances
 from examples import blocks, check_unknown_outcome, runner
 
-PAGE = "doc/guide/retrying.md"
+PAGE = "doc/guide/errors-and-retries.md"
 
 
 @pytest.fixture(scope="module")

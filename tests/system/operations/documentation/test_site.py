@@ -55,7 +55,7 @@ def test_the_search_covers_every_page_and_manual_page(site):
 @pytest.mark.slow
 def test_commands_in_a_numbered_list_stay_commands(site):
     assert re.search(r"<pre>(<span></span>)?<code>GTRID=txc-",
-                     (site / "doc/operations/runbook.html").read_text(encoding="utf-8"))
+                     (site / "doc/operations/troubleshooting.html").read_text(encoding="utf-8"))
 
 
 @pytest.mark.slow

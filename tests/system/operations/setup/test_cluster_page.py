@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/operations/cluster.md and changes.md: their commands run as they are printed, on three machines.
+"""doc/operations/cluster.md: its commands run as they are printed, on three machines.
 
 The tests of this module share one cluster.
 """

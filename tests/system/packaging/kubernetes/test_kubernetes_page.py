@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/operations/kubernetes.md and changes.md: their commands run as they are printed, on a real node.
+"""doc/operations/kubernetes.md and cluster.md: their commands run as they are printed, on a real node.
 
 The tests of this module share one installation, and depend on their order.
 """

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The real programs of version 0.6 run a cluster.  Under load, its daemons are then replaced one at a time.
 
-The steps are those of "Upgrading" in doc/operations/runbook.md, and the promises those of releases.md.  The load uses
-each interface with each isolation level, through the libraries of 0.6 and those of today.  None of its calls may fail.
-The test needs the history of git.
+The steps and the promises are those of doc/operations/upgrading.md.  The load uses each interface with each isolation
+level, through the libraries of 0.6 and those of today.  None of its calls may fail.  The test needs the history of git.
 """
 import contextlib
 import itertools

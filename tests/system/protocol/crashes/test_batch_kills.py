@@ -136,7 +136,7 @@ class Bank(Cluster):
         return answer["state"], answer.get("id", "")
 
     def repeat(self, call):
-        """Does what doc/guide/oneshot.md advises after a lost answer.  True if the earlier request had committed."""
+        """Does what doc/guide/c.md advises after a lost answer.  True if the earlier request had committed."""
         def conclusive():
             answer = self.post(call) or {}
             is_duplicate = (answer.get("statement"), answer.get("number")) == (0, 1062)

@@ -278,7 +278,7 @@ def test_the_saved_position_follows_the_log(site):
 
 def run_the_runbook(site):
     """Returns True if the script has skipped an event."""
-    page = Path(TOP, "doc/operations/runbook.md").read_text(encoding="utf-8")
+    page = Path(TOP, "doc/operations/replication.md").read_text(encoding="utf-8")
     script = textwrap.dedent(re.search(r"^    ERROR=.*?\n\n", page, re.M | re.S)[0])
     options = f"--no-defaults --socket={site.replica.socket} --user=root bank"
     return subprocess.run(["bash", "-c", script], env=os.environ | {"REPLICA": options}, check=False).returncode == 0

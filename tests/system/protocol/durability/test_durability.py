@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests doc/internals/durability.md on real servers: a fault strikes right after an answer, which must stay true.
+"""Tests doc/internals/commit.md on real servers: a fault strikes right after an answer, which must stay true.
 
 The tests need root.  Each test records the cells of the table that conftest.py prints.
 """

@@ -4,7 +4,7 @@ different points when the copy was taken.  A matrix on real processes: {what wen
 far the transaction was}.  In every cell, txctl lost must list exactly the commits that a database lacks.  No superuser
 has set PostgreSQL up.
 
-The table in doc/operations/runbook.md must say what the tests see.
+The table in doc/operations/backup-and-restore.md must say what the tests see.
 """
 import glob
 import os
@@ -303,7 +303,7 @@ def rows_of(runs):
 
 
 def documented_rows():
-    manual = Path(TOP, "doc/operations/runbook.md").read_text(encoding="utf-8")
+    manual = Path(TOP, "doc/operations/backup-and-restore.md").read_text(encoding="utf-8")
     table = re.search(r"<!-- checked by tests/system/protocol/failover/test_copies.py -->\n\n((?:\|.*\n)+)", manual)[1]
     return [tuple(cell.strip() for cell in line.split("|")[1:-1]) for line in table.splitlines()[2:]]
 

@@ -132,7 +132,7 @@ class MariaDbPair:
             return cursor.fetchone()
 
     def promote(self):
-        """Replaces the dead primary, as doc/operations/runbook.md says.
+        """Replaces the dead primary, as doc/operations/replication.md says.
 
         The new one commits alone until add_standby.
         """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the soak, and leaves its report in the build directory.  doc/internals/crash-tests.md describes it."""
+"""Runs the soak, and leaves its report in the build directory.  doc/internals/testing.md describes it."""
 import os
 import shutil
 

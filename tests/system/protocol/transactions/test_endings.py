@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every way in which a transaction can end, on real processes, by each interface.  doc/guide/outcomes.md must agree."""
+"""Every way in which a transaction can end, on real processes, by each interface.
+
+doc/guide/errors-and-retries.md must agree.
+"""
 import contextlib
 import ctypes
 import os
@@ -296,6 +299,6 @@ def apis(cluster):
 
 @pytest.mark.parametrize("way", WAYS)
 def test_the_manual_says_what_happens(cluster, apis, way):
-    lines = Path(TOP, "doc/guide/outcomes.md").read_text(encoding="utf-8").splitlines()
+    lines = Path(TOP, "doc/guide/errors-and-retries.md").read_text(encoding="utf-8").splitlines()
     seen = row(way, *(play(cluster, way, api) for api in apis))
     assert [seen] == [line for line in lines if line.startswith(f"| {way.__doc__} |")]

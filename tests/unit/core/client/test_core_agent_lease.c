@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client with a key sends statements only under an agent lease (doc/internals/revocation.md). */
+/* A client with a key sends statements only under an agent lease (doc/internals/replicated-log.md). */
 #include "../../test.h"
 
 #include "app_rig.h"

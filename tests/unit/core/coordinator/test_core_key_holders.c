@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When the leader knows that no session uses a revoked agent's key (doc/internals/revocation.md). */
+/* When the leader knows that no session uses a revoked agent's key (doc/internals/replicated-log.md). */
 #include "played.h"
 
 #include "core/protocol/agent_lease.h"

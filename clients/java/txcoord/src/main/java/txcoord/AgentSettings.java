@@ -25,7 +25,7 @@ import javax.sql.XADataSource;
 import javax.transaction.xa.XAResource;
 
 /**
- * The file that tells txagent how to reach a Java XA resource; see doc/guide/java-xa.md. JMS is called by reflection, so
+ * The file that tells txagent how to reach a Java XA resource; see doc/guide/java.md. JMS is called by reflection, so
  * that the same code serves javax.jms and jakarta.jms.
  */
 final class AgentSettings {

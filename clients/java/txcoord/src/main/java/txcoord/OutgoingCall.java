@@ -4,7 +4,7 @@ package txcoord;
 import java.sql.SQLException;
 
 /**
- * A request to another service, with any client of HTTP (doc/guide/propagation.md). Any thread can use this object.
+ * A request to another service, with any client of HTTP (doc/guide/services.md). Any thread can use this object.
  *
  * <pre>{@code
  * try (OutgoingCall call = manager.context().beginCall("POST", url, body, name -> null)) {

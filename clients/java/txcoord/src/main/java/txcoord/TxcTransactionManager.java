@@ -266,7 +266,7 @@ public final class TxcTransactionManager
     }
 
     /**
-     * Lets the thread work in the transaction of a caller, until the end of the call (doc/guide/propagation.md). The
+     * Lets the thread work in the transaction of a caller, until the end of the call (doc/guide/services.md). The
      * thread can still begin and end transactions as usual, but none of them commits without the caller.
      *
      * @param ticket the text of the caller's {@link OutgoingCall#ticket}; null is refused

@@ -14,7 +14,7 @@ import org.springframework.web.bind.annotation.RequestBody;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.client.HttpClientErrorException;
 
-/** The service that begins the transaction. doc/guide/example-projects.md explains its answers. */
+/** The service that begins the transaction. doc/guide/tutorial.md explains its answers. */
 @SpringBootApplication
 @RestController
 public class Application {
