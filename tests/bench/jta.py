@@ -21,7 +21,8 @@ from paths import TOP
 MANAGERS = ("txcoord", "Narayana", "Atomikos")
 # For the tenths of the orders that cross databases: who runs them.  "none" commits each database by itself.
 LOADS = {10: MANAGERS, 1: ("none", *MANAGERS), 0: ("none", "txcoord")}
-WARM_UP_ORDERS = 20000  # The optimizing compiler of a JVM needs so many.
+SECONDS = 2.0
+WARM_UP_ORDERS = 20000  # The optimizing compiler of a JVM needs so many.  A trial with shorter rounds gets fewer.
 WATCHED_SECONDS = 15
 ROUND_TRIP_MS = 0.5  # in the profile "production"
 BALANCE = 1_000_000
@@ -99,7 +100,7 @@ def compare(cluster, shops, threads, tenths, options):
 def warm_up(shops, counts, options):
     for shop in shops.values():
         orders = 0
-        while orders < WARM_UP_ORDERS:
+        while orders < WARM_UP_ORDERS * min(1, options.seconds / SECONDS):
             orders += measure(shop, max(counts), options.seconds, 5)["commits"]
 
 

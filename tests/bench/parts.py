@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The measurements of `run report`.  Each part starts clusters of its own, and returns rows with all their rounds."""
+import argparse
 import collections
 import contextlib
 import datetime
@@ -14,6 +15,8 @@ import subprocess
 import time
 
 import hosts
+import interfaces as each_interface
+import jta
 import orders
 from bench import (BALANCE, ROWS, SWEEP_MS, Bench, bench_tables, filesystem, memory, own_accounts, processor_seconds,
                    totals)
@@ -30,7 +33,6 @@ DELAYS_MS = (1, 20)
 IN_FLIGHT = 1024  # decisions
 READERS = ("0", "1", "10", "100", "hostile")  # snapshots a second
 OVERLOADS = (0.5, 1, 3, 10)  # times the capacity
-PAUSE_LIMIT_MS = 500  # the default of snapshot/pause
 
 SETTINGS = {"database": "bench", "scan": "10s", "agent": f"    sweep = {SWEEP_MS}ms"}
 
@@ -192,7 +194,7 @@ def machine(cluster):
                                                  database=None).split()
     ours = subprocess.check_output([cluster.program("txcoord"), "--version"], text=True,
                                    env=cluster.environment()).splitlines()[0]
-    return {"name": "machine", "virtual": " hypervisor" in cpuinfo, "cores": len(os.sched_getaffinity(0)),
+    return {"name": "machine", "virtual": " hypervisor" in cpuinfo,
             "processor": model.group(1) if model else platform.machine(), "file_system": filesystem(cluster.folder),
             "fsync_ms": fsync_ms(cluster.path("fsync")), "txcoord": ours, "postgresql": pg,
             "mariadb": {"version": version.split("-")[0], "innodb_flush_log_at_trx_commit": flush, "log_bin": binlog}}
@@ -414,15 +416,34 @@ def snapshots(options):
                                    for readers in READERS])
 
 
+def changed(options, **values):
+    return argparse.Namespace(**vars(options) | values)
+
+
+def interfaces(options):
+    return each_interface.interfaces(changed(options, clients=(1,)))
+
+
+def peers(options):
+    return jta.jta(changed(options, clients=options.clients[:2], profile="production"))
+
+
+def local_peers(options):
+    return jta.jta(changed(options, clients=options.clients[:2], profile="local"))
+
+
 PARTS = {part.__name__: part for part in (transfers, hot, distance, databases, clients, overload, leader,
-                                          snapshots, orders.application, orders.kills)}
+                                          snapshots, orders.application, orders.kills, interfaces, peers, local_peers)}
+# The rounds of these parts have a length of their own, which --seconds scales.
+OWN_SECONDS = {"interfaces": each_interface.SECONDS, "peers": jta.SECONDS, "local_peers": jta.SECONDS}
 
 
 def measure(part, options):
     """Returns the rows of a part.  The first one says when and how it was measured."""
     print(f"--- {part}", flush=True)
     began = time.monotonic()
+    options = changed(options, seconds=round(options.seconds / SECONDS * OWN_SECONDS.get(part, SECONDS), 3))
     run = {"name": f"run/{part}", "date": datetime.date.today().isoformat(), "load_average": os.getloadavg()[0],
-           "n_rounds": options.rounds, "seconds": options.seconds}
+           "n_rounds": options.rounds, "seconds": options.seconds, "cores": len(os.sched_getaffinity(0))}
     rows = PARTS[part](options)
     return [{"part": part, **row} for row in (run | {"took_s": round(time.monotonic() - began)}, *rows)]

@@ -1,44 +1,36 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The benchmark behind the documentation: one run writes two pages, their plots, and the README's figures.
+"""Writes measured figures into the page on performance, its plots, and README.md.
 
-parts.py measures.  This file has the text, and needs nothing but the rows of the JSON file.
+parts.py measures.  The text of the page is edited in the page itself.  A function of BLOCKS writes only the lines
+between two comments there, and only if its part was measured, so all other figures keep their values and their date.
 """
 import html
 import json
 import math
 import os
 import re
+import statistics
 import textwrap
+from pathlib import Path
 
+import interfaces
+import jta
 import parts
-from bench import ROWS
 from cluster import Failure
+from paths import TOP
 
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BANNER = "<!-- tests/bench/report.py writes this page. Change the text there. -->"
-README_BLOCK = re.compile(r"(<!-- by tests/bench/run report -->\n).*?(<!-- end -->\n)", re.DOTALL)
+PAGE = "doc/operations/performance.md"
+BLOCK = re.compile(r"(<!-- by tests/bench/run report(?:: (\w+))? -->\n).*?(<!-- end -->\n)", re.DOTALL)
 
-# Each load has a label, and an explanation for the page.  "naive" stands for the faster mode of naive_2pc.
-LOADS = {
-    "plain": ("Two plain commits (not atomic)",
-              "`COMMIT` in one database, then in the other. A crash between them leaves half a transfer."),
-    "naive": ("Two-phase commit by hand (no recovery)",
-              "the program `naive_2pc` sends `PREPARE TRANSACTION` and `XA` itself, to both databases at once or in "
-              "turn, whichever is faster. No decision is logged, so nobody can finish a transfer after a crash."),
-    "enlisted": ("txcoord, own connections", "the program runs the SQL on its own connections, "
-                 "as an ORM does ([connections.md](../guide/connections.md))."),
-    "enlisted/3": ("txcoord, own connections, 3 replicas",
-                   "the same with three replicas of the coordinator, on the same cores and disk."),
-    "transfers/threads": ("txcoord, statement by statement",
-                          "the agent runs one statement after the other, and then the program commits."),
-    "transfers/oneshot": ("txcoord, one shot",
-                          "one call has both statements and the commit ([oneshot.md](../guide/oneshot.md)). "
-                          "It has the option `parallel`, and so have the batches."),
-    "transfers/oneshot/3": ("txcoord, one shot, 3 replicas", "the same with three replicas of the coordinator."),
-    "transfers/batch": ("txcoord, batches", "one-shot transfers that wait at the same time share one global "
-                        "transaction. **The plain commits and `naive_2pc` do not batch.** A program that merges its "
-                        "transfers by hand gains in the same way."),
-}
+# "naive" stands for the faster mode of naive_2pc.
+LOADS = {"plain": "Two plain commits (not atomic)",
+         "naive": "Two-phase commit by hand (no recovery)",
+         "enlisted": "txcoord, own connections",
+         "enlisted/3": "txcoord, own connections, 3 replicas",
+         "transfers/threads": "txcoord, statement by statement",
+         "transfers/oneshot": "txcoord, one shot",
+         "transfers/oneshot/3": "txcoord, one shot, 3 replicas",
+         "transfers/batch": "txcoord, batches"}
 
 # Each way is compared with plain commits that send their statements in the same way.
 WAYS = {"by_hand": ("Two-phase commit by hand, without recovery", "plain"),
@@ -52,14 +44,10 @@ PROCESSOR_TIMES = ("Program's CPU time", "Agent's CPU time", "Coordinator's CPU 
 
 
 class Figures:
-    """The rows of the JSON file."""
+    """The rows of one part.  The first one says when and how it was measured."""
 
     def __init__(self, rows):
-        self.rows = rows
-        self.runs = [self.row(f"run/{part}") for part in parts.PARTS]
-        self.date = " and ".join(sorted({run["date"] for run in self.runs}))
-        facts = self.row("machine")
-        self.machine = f"one {'virtual ' if facts['virtual'] else ''}machine with {facts['cores']} cores"
+        self.run, *self.rows = rows
 
     def row(self, name, clients=None):
         """Without clients, the name must have only one row."""
@@ -125,7 +113,17 @@ def mebibytes(row):
     return [f"{row[f'{role}_mib']:,.0f} MiB" for role in ("program", "agent", "coordinator")]
 
 
-# --- the sections of the page -----------------------------------------------------------------------------------------
+def ratio(figures):
+    return "{:.2f} ({:.2f} to {:.2f})".format(*figures)
+
+
+def stamp(figures):
+    run = figures.run
+    rounds = "" if run["part"] in ("kills", "overload") else f", in {run['n_rounds']} rounds of {run['seconds']:g} s"
+    return f"*The part `{run['part']}`, measured on {run['date']} with {run['cores']} cores{rounds}.*"
+
+
+# --- the blocks of the page -------------------------------------------------------------------------------------------
 
 
 def application(figures):
@@ -139,41 +137,72 @@ def application(figures):
     def rates(label, way):
         return [label, *(f"{row['tps']:,.0f}" for row in figures.orders(way))]
 
-    plain, killed = figures.orders("plain"), figures.row("kills/plain")
-    return [wrap("This page shows what an atomic commit costs, first for a whole application and then for the smallest "
-                 f"transaction. All figures were measured on {figures.date}, on {figures.machine}. The rounds are "
-                 "short, so a difference of a fifth can be noise. [Sizing](sizing.md) says how the cost grows."),
-            "## An application",
-            wrap("The application is an order-entry load after the five transactions of TPC-C, with "
-                 f"{counted(plain[0]['clients'])}. Half of its warehouses are in PostgreSQL and half in MariaDB, and "
-                 "10 % of its transactions span both databases. These are not TPC results: the tables are smaller, and "
-                 "the clients never pause."),
-            "![The throughput of each way, in per cent of plain commits](../images/benchmarks.svg)",
-            wrap("The table gives the throughput in per cent of plain commits, which are not atomic: the median of the "
-                 "rounds, and their range. In the column **Production**, the coordinator has "
-                 f"{plain[0]['replicas']} replicas, and MariaDB a binary log with `sync_binlog = 1`. **Minimal** has "
-                 "one replica and no binary log. Each further column differs from that one in the condition that it "
-                 "names."),
-            table(["How it commits", *map(case, plain)],
+    plain = figures.orders("plain")
+    return [table(["How it commits", *map(case, plain)],
                   [rates("Plain commits a second", "plain"), rates("Plain commits a second, in lists", "plain_lists"),
                    rates("Plain commits a second, in Go", "plain_go"),
-                   *([label, *map(per_cent, figures.shares(way))] for way, (label, _) in WAYS.items())]),
-            bullets(["**The cheapest way** is to keep your own connections, and to use txcoord [only for transactions "
-                     "that span databases](../guide/connections.md#use-txcoord-only-where-a-transaction-spans-"
-                     "databases).",
-                     "**Through agents, use [lists](../guide/lists.md).** A new order has 45 statements on average, "
-                     "and needs two lists. For plain commits, a list is a pipeline of libpq, or one request to MariaDB "
-                     "with several statements.",
-                     "Two-phase commit by hand prepares only the transactions that span both databases. It has no log, "
-                     "so it cannot recover.",
-                     "All processes share the cores, so txcoord's processor time is taken from the databases. With the "
-                     "round trip between the program, the coordinator and each database, waiting counts for more.",
-                     "The agents delete the markers of a round's last second during the next round, which favours "
-                     "txcoord a little."]),
-            wrap(f"To show what the cost buys, the program was killed {killed['kills']} times in each way, while 88 % "
-                 f"of its transactions spanned both databases. After plain commits, the databases disagreed on "
-                 f"{killed['wrong']} customers and items of the stock. With txcoord, all consistency conditions held. "
-                 "`test_order_entry.py` also kills the agents, the leader and the databases.")]
+                   *([label, *map(per_cent, figures.shares(way))] for way, (label, _) in WAYS.items())])]
+
+
+def kills(figures):
+    killed = figures.row("kills/plain")
+    return [wrap(f"The program was killed {killed['kills']} times in each way, while 88 % of its transactions spanned "
+                 f"both databases. After plain commits, the databases disagreed on {killed['wrong']} customers and "
+                 "items of the stock. With txcoord, all consistency conditions held.")]
+
+
+def matrix(rows, key="ratio"):
+    """Returns a table with a line for each interface.  key: "ratio_before" gives that of the other build."""
+    def cell(name, feature):
+        return " / ".join(f"{100 * row[key][0]:.0f}" for row in rows
+                          if (row["interface"], row["feature"]) == (name, feature) and row[key])
+
+    return table(["Interface", *interfaces.FEATURES],
+                 ([interfaces.INTERFACES[name].label, *(cell(name, feature) for feature in interfaces.FEATURES)]
+                  for name in dict.fromkeys(row["interface"] for row in rows)))
+
+
+def each_interface(figures):
+    width = statistics.median((high - low) / median for median, low, high in (row["ratio"] for row in figures.rows))
+    return [matrix(figures.rows),
+            f"In a typical cell, the best and the worst round differ by {100 * width:.0f} % of the median.",
+            table(["Feature", "A transaction", "Small N", "Large N"],
+                  ([name, feature.text, *(f"{size:,}" for size in feature.sizes)]
+                   for name, feature in interfaces.FEATURES.items()), 2)]
+
+
+def peers(figures):
+    def line(row):
+        us = row["processor_us"]
+        return [row["name"].removeprefix("jta/"), str(row["clients"]), f"{row['tps']:,.0f}",
+                ratio([row["ratio"], *row["ratio_range"]]), f"{row['p50']:.1f} ms", f"{row['p99']:.1f} ms",
+                *(f"{us[name]:,.0f}" for name in ("JVM", "PostgreSQL", "MariaDB")),
+                f"{us['txcoord'] + us['txagent']:,.0f}" if row["name"] == "jta/txcoord" else ""]
+
+    return [table(["Manager", "Threads", "Orders/s", "Ratio to the faster peer", "Median time", "99th percentile",
+                   "JVM", "PostgreSQL", "MariaDB", "Daemons"],
+                  (line(row) for row in figures.rows if row.get("crossing") == 1))]
+
+
+def some_global(figures):
+    rows = {(row["name"], row["crossing"], row["clients"]): row for row in figures.rows if "crossing" in row}
+
+    def cell(row):
+        return ratio([row["ratio"], *row["ratio_range"]]) if row else ""
+
+    return [table(["Orders that span both", "Threads", "Without a manager, orders/s", *jta.MANAGERS],
+                  ([f"{100 * crossing:.0f} %", str(threads), f"{rows[name, crossing, threads]['tps']:,.0f}",
+                    *(cell(rows.get((f"jta/{manager}", crossing, threads))) for manager in jta.MANAGERS)]
+                   for name, crossing, threads in sorted(rows) if name == "jta/none"), 0)]
+
+
+def killed_jvms(figures):
+    def line(manager):
+        row = figures.row(f"jta/{manager}/killed")
+        return [manager, *(str(row[key]) for key in ("prepared_at_kill", "prepared", "half_done"))]
+
+    return [table(["Manager", "Prepared branches after the kill", f"{jta.WATCHED_SECONDS} s later",
+                   "Orders in only one database"], map(line, jta.MANAGERS))]
 
 
 def overview(figures):
@@ -182,46 +211,24 @@ def overview(figures):
     def line(load):
         rates = [f"{rate(figures.row(load, n))} "
                  f"({100 * figures.row(load, n)['ours'] / figures.row('plain', n)['ours']:.0f} %)" for n in counts]
-        return [LOADS[load][0], *times(figures.row(load, counts[0])), *rates]
+        return [LOADS[load], *times(figures.row(load, counts[0])), *rates]
 
-    return ["## The smallest transaction",
-            wrap("A **transfer** is one `UPDATE` in PostgreSQL and one in MariaDB. The commit is most of its work. "
-                 "Percentages compare with two plain commits."),
-            table(["How it commits", f"Median time, {counted(counts[0])}", "99th percentile",
-                   *(f"Transfers/s, {counted(n)}" for n in counts)],
-                  map(line, LOADS)),
-            bullets(f"**{label}**: {text}" for label, text in LOADS.values())]
+    return [table(["How it commits", f"Median time, {counted(counts[0])}", "99th percentile",
+                   *(f"Transfers/s, {counted(n)}" for n in counts)], map(line, LOADS))]
 
 
 def processor_time(figures):
     n = parts.middle(figures.counts("plain"))
-    logged = figures.row("transfers/oneshot", n)["log_bytes"]
-    return ["## For each transaction",
-            wrap(f"**Measured** for one transfer with {counted(n)}. Processor time includes the kernel's share and the "
-                 "sweep of the markers, but not the databases. The coordinator's time is the sum of all replicas. The "
-                 "bytes are the entries in the log of one replica, without headers and padding."),
-            table(["How it commits", *PROCESSOR_TIMES, "Log bytes"],
+    return [table([f"One transfer, with {counted(n)}", *PROCESSOR_TIMES, "Log bytes"],
                   ([label, *microseconds(figures.row(load, n)), f"{figures.row(load, n)['log_bytes']:.0f}"]
-                   for load, (label, _) in LOADS.items() if label.startswith("txcoord"))),
-            "**Calculated** for 500 one-shot transfers a second:",
-            bullets([f"The agent takes {figures.row('transfers/oneshot', n)['agent_us'] * 500 / 1e6:.2f} cores.",
-                     f"Each replica logs {logged * 500 / 1000:.0f} kB a second. The log reuses its files, and takes at "
-                     "most 1 GiB by default.",
-                     "Each replica keeps an hour of outcomes in 115 MB of memory, with 32 bytes for each branch.",
-                     "An agent needs one connection for each branch that it runs. If a transaction lasts 20 ms, these "
-                     "are 10 in each database on average. Branches on a program's own connections need none. "
-                     "Allow for the peak, also in `max_prepared_transactions`."])]
+                   for load, label in LOADS.items() if label.startswith("txcoord")))]
 
 
 def hot_rows(figures):
-    labels = {"hot/naive": LOADS["naive"][0], "hot/ordered": "txcoord, one shot, ordered",
+    labels = {"hot/naive": LOADS["naive"], "hot/ordered": "txcoord, one shot, ordered",
               "transfers/hot": "txcoord, batches, ordered"}
-    return ["## One hot row",
-            wrap(f"Here {counted(figures.row('transfers/hot')['clients'])} change the same row in each database, "
-                 "so each transaction waits for the commit of the one before. An ordered transaction takes its "
-                 "databases in turn, which avoids deadlocks between them. A batch locks the rows once for all its "
-                 "calls. `naive_2pc` does not batch."),
-            table(["How it commits", "Transfers/s", "Median time", "99th percentile"],
+    return [table([f"How {counted(figures.row('transfers/hot')['clients'])} commit", "Transfers/s", "Median time",
+                   "99th percentile"],
                   ([label, rate(figures.row(name)), *times(figures.row(name))] for name, label in labels.items()))]
 
 
@@ -229,16 +236,9 @@ def distance(figures):
     loads = {"plain": "plain", "naive": "naive", "enlisted": "enlisted", "threads": "transfers/threads",
              "oneshot": "transfers/oneshot"}
     delays = figures.numbers("distance/")
-    return ["## The network",
-            wrap("**Measured** with one client. The program, the coordinator and each database count as "
-                 "separate hosts, and each database has its agent beside it. A relay delays every message between two "
-                 "hosts. The number of round trips decides here, and an agent saves most of them."),
-            table(["Median time of a transfer", *(f"{delay} ms each way" for delay in delays)],
-                  ([LOADS[load][0], *(times(figures.row(f"distance/{delay}/{name}"))[0] for delay in delays)]
-                   for name, load in loads.items())),
-            wrap("**Calculated**: replicas on further hosts add one round trip. A commit also waits for three fsyncs "
-                 "in a row. A row stays locked for most of this time, so a transaction of 100 ms can change the same "
-                 "row about 10 times a second.")]
+    return [table(["Median time of a transfer", *(f"{delay} ms each way" for delay in delays)],
+                  ([LOADS[load], *(times(figures.row(f"distance/{delay}/{name}"))[0] for delay in delays)]
+                   for name, load in loads.items()))]
 
 
 def snapshots(figures):
@@ -256,18 +256,11 @@ def snapshots(figures):
                 f"{max(one['longest_pause_ms'] for one in row['rounds'])} ms" if total["pauses"] else "",
                 f"{rate(row)} ({row['range'][0]:,.0f} to {row['range'][1]:,.0f})"]
 
-    return ["## Snapshots",
-            wrap("A snapshot of several databases needs a moment in which no commit runs, so the leader pauses commits "
-                 f"for it. Here {counted(figures.row('snapshots/0')['clients'])} make one-shot transfers as fast as "
-                 "they can, while readers take snapshots of both databases. The hostile reader stays silent in each "
-                 "pause, and asks for the next one at once. The leader counts the pauses in whole milliseconds. "
-                 f"Their limit, `snapshot/pause`, is {parts.PAUSE_LIMIT_MS} ms. A pause lasts longer only if the "
-                 "leader does not get the processor in time."),
-            table(["Readers", "Snapshots/s", "Mean time of a snapshot", "Share of time paused", "Mean pause",
+    return [table(["Readers", "Snapshots/s", "Mean time of a snapshot", "Share of time paused", "Mean pause",
                    "Longest pause", "Transfers/s (slowest to fastest round)"], map(line, parts.READERS))]
 
 
-def growth(figures):
+def databases(figures):
     def served(count):
         idle, busy = figures.row(f"idle/{count}"), figures.row(f"served/{count}")
         return [str(count), str(idle["connections"]), f"{idle['core_percent']:.1f} %", f"{idle['agent_mib']:.0f} MiB",
@@ -277,45 +270,68 @@ def growth(figures):
         row = figures.row(f"databases/{count}")
         return [str(count), rate(row), *microseconds(row), f"{row['log_bytes']:.0f}", mebibytes(row)[1]]
 
-    crowds = [(label, figures.row(f"clients/{kind}", n))
-              for kind, label in (("oneshot", "One shot"), ("batch", "Batches"))
-              for n in figures.counts(f"clients/{kind}")]
-    return ["## For each database",
-            wrap("**Measured** with one agent and its default times. Half of the databases are in one PostgreSQL "
-                 "server, and half in one MariaDB server. The agent is first idle. Then "
-                 f"{counted(parts.middle(figures.counts('plain')))} make one-shot transfers between two of them."),
-            table(["Databases", "Connections when idle", "Share of a core when idle", "Memory when idle",
+    return [table(["Databases", "Connections when idle", "Share of a core when idle", "Memory when idle",
                    "Transfers/s"], map(served, figures.numbers("served/")), 0),
             wrap(f"One transaction can have {parts.BRANCHES_MAX} databases. Here it changes one row in each:"),
             table(["Databases", "Transactions/s", *PROCESSOR_TIMES, "Log bytes", "Agent's memory"],
-                  map(changed, figures.numbers("databases/")), 0),
-            "## More clients",
-            wrap("**Measured.** The clients are threads of one program. The agent has 64 connections to each database, "
-                 "and further branches wait for one. "
-                 "Memory is the peak of the resident size in a run of seconds, so it lacks the hour of outcomes."),
-            table(["Load", "Clients", "Transfers/s", "Median time", "99th percentile", "Program's memory",
+                  map(changed, figures.numbers("databases/")), 0)]
+
+
+def more_clients(figures):
+    crowds = [(label, figures.row(f"clients/{kind}", n))
+              for kind, label in (("oneshot", "One shot"), ("batch", "Batches"))
+              for n in figures.counts(f"clients/{kind}")]
+    return [table(["Load", "Clients", "Transfers/s", "Median time", "99th percentile", "Program's memory",
                    "Agent's memory", "Coordinator's memory"],
                   ([label, f"{row['clients']:,}", rate(row), *times(row), *mebibytes(row)] for label, row in crowds))]
 
 
 def overload(figures):
-    rows = [row for row in figures.rows if row["name"].startswith("overload/")]
-    return ["## Overload",
-            wrap("**Measured.** One-shot transfers arrive at random times, whether the earlier ones have ended or not. "
-                 f"Their time-out is {rows[0]['timeout_s']:g} s, and a commit counts only if it comes within this "
-                 f"time. In the first rows, each transfer sleeps for {rows[0]['sleep_s']:g} s in PostgreSQL, so the "
-                 "agent's 64 connections are the limit. In the others, the processor is. Each load lasts for three "
-                 "time-outs, and then falls to half of the capacity."),
-            "![Commits a second at 0.5 to 10 times the capacity](../images/overload.svg)",
+    rows = figures.rows
+    return [wrap(f"The time-out is {rows[0]['timeout_s']:g} s, and the sleep {rows[0]['sleep_s']:g} s."),
             table(["Limit", "Arrivals/s", "Times the capacity", "Commits/s", "Median time",
                    "Median time, one time-out after the load", "Agent's memory"],
                   ([row["name"].split("/")[1], f"{row['factor'] * row['capacity']:,.0f}", f"{row['factor']:g}",
                     rate(row), f"{row['p50_ms']:,.0f} ms", f"{row['later_ms']:,.0f} ms", f"{row['agent_mib']:.0f} MiB"]
-                   for row in rows)),
-            wrap("The other calls fail with `EOVERLOAD` after [half of their time-out](../guide/waiting.md), or at "
-                 "once with `ELIMIT` while their client has used up `max_transactions`. A refused call also takes "
-                 "processor time, in the program and in the agent. So where the processor is the limit, overload "
-                 "lowers the rate of commits.")]
+                   for row in rows))]
+
+
+def agent_ceiling(figures):
+    n = figures.counts("plain")[-1]
+    thread_us = figures.row("transfers/oneshot", n)["agent_thread_us"]
+    return [wrap(f"With {counted(n)}, the agent's busiest thread takes {thread_us:,.0f} µs for a one-shot transfer. So "
+                 f"with a core of its own, it would end at about {round(1e6 / thread_us, -2):,.0f} transfers a "
+                 "second.")]
+
+
+def leader_ceiling(figures):
+    return [wrap(f"Without databases, and with {figures.row('leader/1')['clients']:,} transactions of one program in "
+                 f"flight, it has decided {rate(figures.row('leader/1'))} a second alone, and "
+                 f"{rate(figures.row('leader/3'))} with three replicas on the same cores.")]
+
+
+def conditions(figures):
+    facts = figures.row("machine")
+    pg, my = facts["postgresql"], facts["mariadb"]
+    return [bullets([
+        f"**Machine**: one {'virtual ' if facts['virtual'] else ''}machine ({facts['processor']}), with a load average "
+        f"of {figures.run['load_average']:.1f} before the run.",
+        f"**Disk**: {facts['file_system']}; an fsync takes {facts['fsync_ms']:.2f} ms.",
+        f"**Software**: {facts['txcoord']}, with commit markers. PostgreSQL {pg['server_version']} with "
+        f"`fsync={pg['fsync']}` and `synchronous_commit={pg['synchronous_commit']}`. MariaDB {my['version']} with "
+        f"`innodb_flush_log_at_trx_commit={my['innodb_flush_log_at_trx_commit']}` and `log_bin={my['log_bin']}`.",
+        f"**Failures**: {sum(row.get('aborts', 0) for row in figures.rows):,} transfers were rolled back."])]
+
+
+def readme_lines(figures):
+    return [wrap("The table gives the throughput of a shop in per cent of plain commits, which are not atomic. 10 % of "
+                 f"its transactions span both databases. The coordinator has {figures.orders('plain')[0]['replicas']} "
+                 f"replicas and MariaDB a binary log, and everything shares {figures.run['cores']} cores."),
+            table(["How the shop uses txcoord", "Throughput (range of the rounds)"],
+                  ([WAYS[way][0], per_cent(figures.shares(way)[0])] for way in OUR_WAYS))]
+
+
+# --- the plots --------------------------------------------------------------------------------------------------------
 
 
 def overload_plot(figures):
@@ -346,105 +362,6 @@ def overload_plot(figures):
         line("connections", "#4c8fd6"), line("processor", "#cf222e"), "</svg>\n"])
 
 
-def ceilings(figures):
-    n = figures.counts("plain")[-1]
-    thread_us = figures.row("transfers/oneshot", n)["agent_thread_us"]
-    return ["## The ceilings of one agent and one leader",
-            wrap("The loads above share their cores with both databases. With more cores, "
-                 "one thread in each daemon becomes the limit."),
-            bullets([f"**One agent** handles all messages and all branches of PostgreSQL on one thread. "
-                     f"With {counted(n)}, its busiest thread "
-                     f"takes {thread_us:,.0f} µs for a one-shot transfer. So with a core of its own, it ends at about "
-                     f"{round(1e6 / thread_us, -2):,.0f} transfers a second. This rate is **calculated**.",
-                     "**One leader** decides all transactions of its cluster on one thread, and never sees their SQL. "
-                     f"Without databases, and with {figures.row('leader/1')['clients']:,} transactions of one program "
-                     f"in flight, it has decided {rate(figures.row('leader/1'))} a second alone, "
-                     f"and {rate(figures.row('leader/3'))} with three replicas on the same cores (**measured**). These "
-                     "transactions share messages and fsyncs. Many programs with one transaction each reach less."]),
-            "An installation grows past these ceilings in this order:",
-            "\n".join(wrap(f"{number}. {text}", "   ") for number, text in enumerate([
-                "**Use batches** where the transactions allow it. A batch is one transaction for the agent, "
-                "the leader and the databases.",
-                "**Give each database its own agent**, on the database's host. A cluster can have 256 agents, "
-                "and an agent 255 resource managers. A standby agent takes no load: only one agent serves a resource "
-                "manager.",
-                "**Move the SQL out of the agent**, if one database is too much for one agent. "
-                "A program that enlists its own connections runs, prepares and commits its branches itself.",
-                "**Run several clusters**, each with databases of its own, if the leader is the limit. "
-                "More replicas do not help, because each one writes every decision. A transaction cannot span two "
-                "clusters."], 1)),
-            wrap("Long before the leader's ceiling, a high rate shortens the time for which the coordinator remembers "
-                 "outcomes. By default it keeps an hour at 900 transfers a second. `keep` in `txcoord.cfg(5)` says how "
-                 "to keep more.")]
-
-
-def conditions(figures):
-    facts = figures.row("machine")
-    pg, my = facts["postgresql"], facts["mariadb"]
-    rounds = " or ".join(dict.fromkeys(f"{run['n_rounds']} of {run['seconds']:g} s" for run in figures.runs))
-    return ["## Conditions", bullets([
-        f"**Machine**: {figures.machine} ({facts['processor']}), load average {figures.runs[0]['load_average']:.1f} "
-        "before the run. Clients, databases and daemons share it, so no message crosses a real network. "
-        "No connection is encrypted.", f"**Disk**: {facts['file_system']}; an fsync takes {facts['fsync_ms']:.2f} ms.",
-        f"**Software**: {facts['txcoord']}, with commit markers. PostgreSQL {pg['server_version']} with "
-        f"`fsync={pg['fsync']}` and `synchronous_commit={pg['synchronous_commit']}`. MariaDB {my['version']} with "
-        f"`innodb_flush_log_at_trx_commit={my['innodb_flush_log_at_trx_commit']}` and `log_bin={my['log_bin']}`.",
-        "**Agent**: one for all databases, except between hosts. For transfers, it sweeps markers every "
-        f"{parts.SWEEP_MS} ms instead of every second, so that a short round pays for its own markers.",
-        f"**Transfers**: C programs choose random rows among {ROWS:,}. Each client begins its next transfer when the "
-        "last one has ended. No load checks the number of changed rows. txcoord's clients are threads, "
-        "and those of `naive_2pc` are processes.",
-        f"**Rounds**: {rounds} for each figure, each after a warm-up. The loads of a table take turns, "
-        "and the figures are medians.",
-        f"**Failures**: {sum(row.get('aborts', 0) for row in figures.rows):,} transfers were rolled back. "
-        "After each load, the total of all accounts was unchanged, and the databases had booked exactly the amounts "
-        "that txcoord had reported as committed."])]
-
-
-def page(figures):
-    sections = (application, overview, hot_rows, snapshots, conditions)
-    return "\n\n".join([
-        "# Benchmarks",
-        BANNER,
-        *(block for section in sections for block in section(figures)),
-        "## Measure it on your machine",
-        "Run this in the build directory of a source tree. It takes about 30 minutes, and writes this page anew:",
-        "    make bench\n    ../tests/bench/run report",
-        wrap("The file `report.json` then has every round. `--parts hot` measures only one part again, "
-             "and `--parts none` only writes the page. `tests/bench/run --list` names the other benchmarks: HTTP, Go, "
-             "encryption, the commit protocols, failover, a profile, budgets of instructions, "
-             "and the log and the key-value store "
-             "against etcd.")]) + "\n"
-
-
-def sizing_page(figures):
-    return "\n\n".join([
-        "# Sizing",
-        BANNER,
-        wrap("This page says what txcoord needs for your load, and how far one cluster carries. A **transfer** is one "
-             f"`UPDATE` in each of two databases. The measurements are from {figures.machine} ({figures.date}). "
-             "[Benchmarks](benchmarks.md) explains the ways to commit, and has the other conditions. The databases "
-             "usually reach their limit first: plan with the share of their plain rate that this other page gives for "
-             "your kind of load."),
-        *(block for section in (processor_time, distance, growth, overload, ceilings)
-          for block in section(figures))]) + "\n"
-
-
-def readme_lines(figures):
-    production = figures.orders("plain")[0]
-    few = figures.counts("plain")[0]
-    own, plain = (times(figures.row(name, few))[0] for name in ("enlisted/3", "plain"))
-    return "\n\n".join([
-        wrap("The table gives the throughput of a shop in per cent of plain commits, which are not atomic. 10 % of its "
-             f"transactions span both databases. The coordinator has {production['replicas']} replicas and MariaDB a "
-             f"binary log, and everything shares {figures.machine}."),
-        table(["How the shop uses txcoord", "Throughput (range of the rounds)"],
-              ([WAYS[way][0], per_cent(figures.shares(way)[0])] for way in OUR_WAYS)),
-        wrap(f"A transfer of only two statements takes {own} on own connections, instead of {plain} with two plain "
-             "commits (3 replicas, no binary log). [Benchmarks](doc/operations/benchmarks.md) has the conditions.")
-    ]) + "\n"
-
-
 def plot(figures):
     """Returns an SVG with a bar for each way to run the order-entry load, in the case of production."""
     bars = [("Plain commits (not atomic)", 100), *((WAYS[way][0], figures.shares(way)[0][0]) for way in OUR_WAYS)]
@@ -465,30 +382,63 @@ def plot(figures):
         f'<path d="M{left} {top}v{step * len(bars)}" stroke="#8c959f"/>', "</svg>\n"])
 
 
-def write(figures, output):
-    with open(os.path.join(TOP, "README.md"), encoding="utf-8") as file:
-        readme, found = README_BLOCK.subn(lambda block: block.group(1) + readme_lines(figures) + block.group(2),
-                                          file.read())
-    if found != 1:
-        raise Failure("README.md lacks the comments that enclose its figures: see README_BLOCK in report.py")
-    files = {"README.md": readme, "doc/operations/benchmarks.md": page(figures),
-             "doc/operations/sizing.md": sizing_page(figures), "doc/images/benchmarks.svg": plot(figures),
-             "doc/images/overload.svg": overload_plot(figures)}
+# --- the files --------------------------------------------------------------------------------------------------------
+
+# The name in a block's first comment, the block's part, and its function.  README.md has one block, without a name.
+BLOCKS = {"application": ("application", application), "kills": ("kills", kills),
+          "interfaces": ("interfaces", each_interface), "peers": ("peers", peers),
+          "local_peers": ("local_peers", peers), "some_global": ("local_peers", some_global),
+          "killed_jvms": ("local_peers", killed_jvms), "transfers": ("transfers", overview),
+          "processor_time": ("transfers", processor_time), "agent": ("transfers", agent_ceiling),
+          "conditions": ("transfers", conditions), "hot": ("hot", hot_rows), "snapshots": ("snapshots", snapshots),
+          "distance": ("distance", distance), "databases": ("databases", databases),
+          "clients": ("clients", more_clients), "overload": ("overload", overload),
+          "leader": ("leader", leader_ceiling), None: ("application", readme_lines)}
+PLOTS = {"doc/images/benchmarks.svg": ("application", plot), "doc/images/overload.svg": ("overload", overload_plot)}
+
+
+def read_pages(output):
+    """Takes the pages of an earlier run in this directory, or else those of the source tree."""
+    pages = {name: Path(output if Path(output, name).exists() else TOP, name).read_text("utf-8")
+             for name in (PAGE, "README.md")}
+    found = [block[2] for text in pages.values() for block in BLOCK.finditer(text)]
+    if wrong := [name or "README.md" for name in {*found, *BLOCKS} if found.count(name) != 1 or name not in BLOCKS]:
+        raise Failure(f"the pages need each of BLOCKS in report.py once, but differ in: {', '.join(sorted(wrong))}")
+    return pages
+
+
+def write(part, rows, output):
+    figures = Figures([row for row in rows if row["part"] == part])
+
+    def renewed(block):
+        its_part, function = BLOCKS[block[2]]
+        if its_part != part:
+            return block[0]
+        paragraphs = [*function(figures), *([stamp(figures)] if block[2] else [])]
+        return block[1] + "\n" + "\n\n".join(paragraphs) + "\n\n" + block[3]
+
+    files = {name: BLOCK.sub(renewed, text) for name, text in read_pages(output).items()}
+    files |= {name: function(figures) for name, (its_part, function) in PLOTS.items() if its_part == part}
     for name, content in files.items():
-        os.makedirs(os.path.dirname(os.path.join(output, name)), exist_ok=True)
-        with open(os.path.join(output, name), "w", encoding="utf-8") as file:
-            file.write(content)
-        print(f"wrote {os.path.join(output, name)}")
+        Path(output, name).parent.mkdir(parents=True, exist_ok=True)
+        Path(output, name).write_text(content, "utf-8")
+    print(f"wrote the part {part} into {Path(output, PAGE)}", flush=True)
 
 
 def report(options):
-    """writes the pages on benchmarks and sizing, and the README's figures"""
+    """measures the figures of the page on performance and of README.md, and writes them there"""
     options.clients = options.clients or parts.CLIENTS
-    path = options.json or os.path.join(options.build, "report.json")
-    rows = []
-    if options.parts and os.path.exists(path):
-        with open(path, encoding="utf-8") as file:
-            rows = json.load(file)
+    output, path = options.output or TOP, Path(options.json or os.path.join(options.build, "report.json"))
+    read_pages(output)  # A damaged page shows before a long measurement.
+    rows = json.loads(path.read_text("utf-8")) if options.parts and path.exists() else []
+    if options.parts == ["none"]:
+        if not rows:
+            raise Failure(f"{path} has no figures: name the parts to measure")
+        for part in dict.fromkeys(row["part"] for row in rows):
+            write(part, rows, output)
+        return
+
+    failed = []
     for part in parts.PARTS:
         if part not in (options.parts or parts.PARTS):
             continue
@@ -496,11 +446,9 @@ def report(options):
             rows = [row for row in rows if row["part"] != part] + parts.measure(part, options)
         except Failure as failure:
             print(f"the part {part} has failed: {failure}", flush=True)  # The other parts need not wait for its repair.
-            rows = [row for row in rows if row["part"] != part]
-        with open(path, "w", encoding="utf-8") as file:
-            json.dump(rows, file, indent=1)
-    missing = [part for part in parts.PARTS if not any(row["part"] == part for row in rows)]
-    if missing:
-        raise Failure(f"no page was written, because {path} lacks some parts: run this again with --parts "
-                      f"{','.join(missing)}")
-    write(Figures(rows), options.output or TOP)
+            failed.append(part)
+            continue
+        path.write_text(json.dumps(rows, indent=1), "utf-8")
+        write(part, rows, output)
+    if failed:
+        raise Failure(f"some parts keep their former figures: run this again with --parts {','.join(failed)}")

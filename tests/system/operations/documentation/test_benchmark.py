@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`tests/bench/run report` writes the page of benchmarks, its plot and the README's figures from one run."""
+"""`tests/bench/run report` writes the figures of the page on performance, its plots, and those of the README."""
 import argparse
 import contextlib
 import importlib
@@ -17,6 +17,7 @@ from cluster import Cluster, Failure
 from paths import TOP
 
 RUN = f"{TOP}/tests/bench/run"
+WITHOUT_MAVEN = "transfers,hot,distance,databases,clients,overload,leader,snapshots,application,kills,interfaces"
 
 
 def figures_of_readme(top):
@@ -26,12 +27,34 @@ def figures_of_readme(top):
 
 
 def assert_readme_agrees_with_page(top):
-    page = re.findall(r"\d+(?:[-.,]\d+)*", Path(top, "doc/operations/benchmarks.md").read_text(encoding="utf-8"))
+    page = re.findall(r"\d+(?:[-.,]\d+)*", Path(top, "doc/operations/performance.md").read_text(encoding="utf-8"))
     assert set(figures_of_readme(top)) <= set(page)
 
 
 def test_the_readme_has_only_figures_of_the_page():
     assert_readme_agrees_with_page(TOP)
+
+
+def test_the_pages_have_the_blocks_that_the_report_writes(tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(f"{TOP}/tests/bench")
+    read_pages = importlib.import_module("report").read_pages
+    readme = read_pages(TOP)["README.md"]
+
+    (tmp_path / "README.md").write_text(readme.replace("run report -->", "run report: typo -->"), "utf-8")
+    with pytest.raises(Failure, match="README.md, typo"):
+        read_pages(tmp_path)
+
+
+def pieces_of_page(top):
+    """Returns the text of each block by its name, and all other text by the name ""."""
+    page = Path(top, "doc/operations/performance.md").read_text(encoding="utf-8")
+    block = re.compile(r"run report: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
+    return dict(block.findall(page)) | {"": block.sub("", page)}
+
+
+def renewed_blocks(top):
+    before = pieces_of_page(TOP)
+    return {name for name, text in pieces_of_page(top).items() if text != before[name]}
 
 
 def report(output, json_file, *options):
@@ -50,7 +73,7 @@ def read_rows(path):
 def fixture_written(tmp_path_factory):
     """The directory with the pages and the JSON of one short run."""
     output = tmp_path_factory.mktemp("report")
-    done = report(output, output / "rows.json")
+    done = report(output, output / "rows.json", "--interfaces", "c", "--parts", WITHOUT_MAVEN)
     assert done.returncode == 0, done.stderr
     return output
 
@@ -58,7 +81,7 @@ def fixture_written(tmp_path_factory):
 @pytest.mark.slow
 def test_one_run_writes_page_plot_and_readme(written):
     rows = read_rows(written / "rows.json")
-    page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
+    page = (written / "doc/operations/performance.md").read_text(encoding="utf-8")
     plotted = [element.text for element in xml.etree.ElementTree.parse(written / "doc/images/benchmarks.svg").iter()]
     for name in ("plain", "enlisted", "enlisted/3", "transfers/threads", "transfers/oneshot", "transfers/oneshot/3",
                  "transfers/batch"):
@@ -69,11 +92,11 @@ def test_one_run_writes_page_plot_and_readme(written):
     assert f"| {100 * ratio:.0f} % (" in page and f"{100 * ratio:.0f} %" in plotted
     in_go = rows["orders/crossing_go", 2]["ratios"]["plain_go"][0]
     assert f"in Go) | {100 * in_go:.0f} % (" in (written / "README.md").read_text(encoding="utf-8")
-    sizing = (written / "doc/operations/sizing.md").read_text(encoding="utf-8")
     for key in ("served/4", 2), ("databases/4", 2), ("clients/batch", 3):
-        assert f"| {rows[key]['ours']:,.0f} |" in sizing
-    assert {f"{100 * ratio:.0f}", *(f"{rows[name, 1]['p50_ms']:.2f}" for name in ("enlisted/3", "plain"))} <= \
-        set(figures_of_readme(written))
+        assert f"| {rows[key]['ours']:,.0f} |" in page
+    small, large = (100 * rows[f"interfaces/c/transfer/{size}", 1]["ratio"][0] for size in ("small", "large"))
+    assert f"| C, own connections | {small:.0f} / {large:.0f} |" in page
+    assert f"{100 * ratio:.0f}" in figures_of_readme(written)
     assert_readme_agrees_with_page(written)
 
 
@@ -98,7 +121,7 @@ def test_the_delay_between_hosts_reaches_both_programs(written):
 @pytest.mark.slow
 def test_commits_do_not_pause_without_readers(written):
     rows = read_rows(written / "rows.json")
-    page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
+    page = (written / "doc/operations/performance.md").read_text(encoding="utf-8")
     assert f"| none | 0.0 |  | 0.0 % |  |  | {rows['snapshots/0', 2]['ours']:,.0f} (" in page
     assert f"| {rows['snapshots/hostile', 2]['ours']:,.0f} (" in page
 
@@ -106,7 +129,7 @@ def test_commits_do_not_pause_without_readers(written):
 @pytest.mark.slow
 def test_the_pages_can_be_written_from_the_json_alone(written, tmp_path):
     assert report(tmp_path, written / "rows.json", "--parts", "none").returncode == 0
-    for name in ("README.md", "doc/operations/benchmarks.md", "doc/images/benchmarks.svg"):
+    for name in ("README.md", "doc/operations/performance.md", "doc/images/benchmarks.svg"):
         assert (tmp_path / name).read_bytes() == (written / name).read_bytes()
 
 
@@ -117,6 +140,16 @@ def test_one_part_can_be_measured_again(written, tmp_path):
     before, after = read_rows(written / "rows.json"), read_rows(tmp_path / "rows.json")
     assert before.keys() == after.keys()
     assert {row["part"] for key, row in after.items() if row != before[key]} == {"leader"}
+    assert renewed_blocks(tmp_path) == {"leader"}
+
+
+@pytest.mark.environment("ecosystem")
+def test_the_comparison_with_other_managers_is_written(tmp_path):
+    done = report(tmp_path, tmp_path / "rows.json", "--parts", "peers,local_peers")
+    assert done.returncode == 0, done.stderr
+    assert renewed_blocks(tmp_path) == {"peers", "local_peers", "some_global", "killed_jvms"}
+    orders = read_rows(tmp_path / "rows.json")["jta/Narayana", 2]["tps"]
+    assert f"| Narayana | 2 | {orders:,.0f} |" in pieces_of_page(tmp_path)["peers"]
 
 
 @pytest.mark.slow
@@ -151,9 +184,9 @@ def test_a_cost_over_its_budget_is_found(monkeypatch):
 
 
 @pytest.mark.slow
-def test_no_page_is_written_while_parts_are_missing(tmp_path):
+def test_no_page_is_written_without_figures(tmp_path):
     done = report(tmp_path, tmp_path / "rows.json", "--parts", "none")
-    assert done.returncode == 1 and "--parts transfers,hot," in done.stderr
+    assert done.returncode == 1 and "has no figures" in done.stderr
     assert not list(tmp_path.iterdir())
 
 
