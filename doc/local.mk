@@ -57,4 +57,4 @@ clean-site:
 imagesdir = $(docdir)/doc/images
 dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg doc/images/lock-waits.png doc/images/overview.png \
 	doc/images/overload.svg
-dist_images_DATA += doc/images/soak.png doc/images/trace.png doc/images/ways.svg doc/images/cluster.svg
+dist_images_DATA += doc/images/trace.png doc/images/ways.svg doc/images/cluster.svg
