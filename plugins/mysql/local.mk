@@ -7,7 +7,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/connection/query.c plugins/mysql/connection/stmt.c plugins/mysql/connection/sql_filter.c \
 	plugins/mysql/connection/lock.c plugins/mysql/connection/kill.c plugins/mysql/connection/param.c \
 	plugins/mysql/recovery/recovery.h plugins/mysql/recovery/binlog.c plugins/mysql/recovery/blockers.c \
-	plugins/mysql/recovery/alone.c \
+	plugins/mysql/recovery/alone.c plugins/mysql/recovery/holders.c \
 	plugins/mysql/recovery/finish.c plugins/mysql/recovery/recover.c plugins/mysql/recovery/replicas.c \
 	plugins/mysql/recovery/markers.c plugins/mysql/recovery/live.c plugins/mysql/recovery/participants.c \
 	plugins/mysql/recovery/proof.c plugins/mysql/recovery/sessions.c plugins/mysql/branch/branch.h \

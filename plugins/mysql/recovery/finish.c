@@ -21,7 +21,6 @@
 
 enum {
     S_ENDING_MS = 200,
-    S_LAST_MOMENT_MS = 20,
     S_LOCK_WAIT_S = 5 /* for a lock on the whole server, on a connection without a time-out of its own */
 };
 
@@ -47,7 +46,7 @@ static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
 /* Returns HELD if the branch is prepared, although this session cannot end it.  Else ABSENT, RETRY, LOST. */
 static txc_rm_status_t s_held_or_absent (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    txc_rm_status_t status = my_is_listed (conn, xid, error);
+    txc_rm_status_t status = my_is_listed (conn, my_xa_recover, xid, error);
     if (status == TXC_RM_OK)
         return my_fail (error, TXC_RM_HELD, TXC_ERM, "the session that prepared the branch still holds it");
     if (status == TXC_RM_ABSENT)
@@ -79,66 +78,6 @@ static int s_has_session (txc_rm_conn_t *conn, const char *condition, bool *has,
     return rc;
 }
 
-typedef struct s_attachment {
-    char words[40]; /* the text that names the session in InnoDB's status */
-    bool is_known, is_attached;
-} s_attachment_t;
-
-static void s_status_row (void *arg, char **values, const unsigned long *sizes)
-{
-    (void) sizes;
-    s_attachment_t *attachment = arg;
-    const char *list = values[2] ? strstr (values[2], "LIST OF TRANSACTIONS FOR EACH SESSION") : NULL;
-    attachment->is_known = list != NULL; /* a status that is too long loses the beginning of this list */
-    attachment->is_attached = list && strstr (list, attachment->words);
-}
-
-/* The server drops a session from its list before the session releases its transaction.  Only InnoDB's status
- * shows the session after that: the table INNODB_TRX is a cache.  If the status does not tell, a pause must
- * do. Returns 0, or MY_LOST. */
-static int s_is_attached (txc_rm_conn_t *conn, unsigned long session, bool *is_attached)
-{
-    txc_rm_error_t ignored;
-    s_attachment_t attachment = {0};
-    snprintf (attachment.words, sizeof attachment.words, " thread id %lu,", session);
-    if (my_query (conn, "SHOW ENGINE INNODB STATUS", "1TTT", s_status_row, &attachment, &ignored) == MY_LOST)
-        return MY_LOST;
-
-    if (!attachment.is_known)
-        waiting_for (-1, 0, S_LAST_MOMENT_MS);
-    *is_attached = attachment.is_attached;
-    return 0;
-}
-
-typedef struct s_search {
-    unsigned long session;
-    bool is_found;
-} s_search_t;
-
-static void s_search_row (void *arg, char **values, const unsigned long *sizes)
-{
-    (void) sizes;
-    s_search_t *search = arg;
-    if (strtoul (values[0], NULL, 10) == search->session)
-        search->is_found = true;
-}
-
-int my_holder_lives (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool *lives, txc_rm_error_t *error)
-{
-    s_search_t search = {0};
-    *lives = false;
-    int rc = my_find_holder (conn, key, &search.session, error);
-    if (rc != 0 || search.session == 0)
-        return rc;
-
-    rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_search_row, &search, error);
-    *lives = search.is_found;
-    if (rc != 0 || *lives || s_is_attached (conn, search.session, lives) == 0)
-        return rc;
-    my_fail_lost (error);
-    return MY_LOST;
-}
-
 /* Returns OK if the session that prepared the branch, which the marker names, is gone.  Otherwise returns
  * HELD, ABSENT, RETRY, BLOCKED or LOST. */
 static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
@@ -157,7 +96,7 @@ static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *erro
     int rc;
     do {
         rc = s_has_session (conn, "COMMAND IN ('Killed', 'Busy')", &ending, error);
-        waiting_for (-1, 0, S_LAST_MOMENT_MS);
+        waiting_for (-1, 0, MY_LAST_MOMENT_MS);
     } while (rc == 0 && ending && waiting_now_ms() < deadline);
     return my_status (conn, rc, error);
 }
@@ -217,7 +156,7 @@ static txc_rm_status_t s_refused (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, 
     if (!commit)
         return TXC_RM_RETRY;
 
-    txc_rm_status_t listed = my_is_listed (conn, xid, &ignored);
+    txc_rm_status_t listed = my_is_listed (conn, my_xa_recover, xid, &ignored);
     if (listed == TXC_RM_ABSENT) {
         conn->lost = true; /* as if its answer had been lost */
         error->code = TXC_ERMFAIL;

@@ -81,17 +81,11 @@ static void s_search_found (void *arg, const txc_rm_found_t *branch)
         search->seen = true;
 }
 
-txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, my_list_fn *list, const txc_rm_xid_t *xid,
+                              txc_rm_error_t *error)
 {
     s_search_t search = {xid, false};
-    txc_rm_status_t status = my_xa_recover (conn, s_search_found, &search, error);
-    return status == TXC_RM_OK && !search.seen ? TXC_RM_ABSENT : status;
-}
-
-txc_rm_status_t my_is_prepared (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    s_search_t search = {xid, false};
-    txc_rm_status_t status = my_list_prepared (conn, s_search_found, &search, error);
+    txc_rm_status_t status = list (conn, s_search_found, &search, error);
     return status == TXC_RM_OK && !search.seen ? TXC_RM_ABSENT : status;
 }
 

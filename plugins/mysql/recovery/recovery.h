@@ -4,6 +4,7 @@
  *
  *     finish.c        commits or rolls back a prepared branch
  *     recover.c       lists prepared branches, and ends the sessions of agents
+ *     holders.c       the session that has inserted a marker
  *     alone.c         branches that are prepared as a step of their commit in one phase
  *     markers.c       settles branches by their markers, lists and sweeps markers
  *     live.c          finds the markers that exist, without reading the deleted ones
@@ -22,6 +23,22 @@
 /* --- finish.c ------------------------------------------------------------- */
 
 txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
+
+/* --- holders.c ------------------------------------------------------------- */
+
+enum { MY_LAST_MOMENT_MS = 20 }; /* in which a session that has left the list releases its transaction */
+
+/* The condition for the markers that this run of the server has inserted so far.  It is a format for the
+ * second of the server's start.  The query must also read from MY_RUN, which calls UUID_SHORT only once.
+ * UUID_SHORT has the server's id above bit 56, the second of its start above bit 24, and a counter below. */
+#define MY_OF_THIMY_RUN "stamp BETWEEN (run.now >> 56 << 56) + (%" PRIu64 " << 24) AND run.now"
+#define MY_RUN          "(SELECT UUID_SHORT() AS now) run"
+
+/* Finds the session that has inserted this marker, committed or not.  *holder is 0 if there is no such
+ * marker, or if it was inserted on another server or before a restart.  Returns 0, an error number, or
+ * MY_LOST. */
+int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
+                    txc_rm_error_t *error);
 
 /* Tells whether the session that has inserted this marker still exists, or has not yet released its
  * transaction.  Returns 0, an error number, or MY_LOST. */
@@ -43,11 +60,12 @@ txc_rm_status_t my_roll_back_alone (txc_rm_conn_t *conn, const txc_rm_xid_t *xid
 /* Calls found for each branch that XA RECOVER lists, also on a read-only server: OK, RETRY, LOST. */
 txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error);
 
-/* Tells whether my_list_prepared has the branch: OK, ABSENT, RETRY, LOST. */
-txc_rm_status_t my_is_prepared (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+typedef txc_rm_status_t (my_list_fn) (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                      txc_rm_error_t *error);
 
-/* The same for my_xa_recover. */
-txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+/* Tells whether my_xa_recover or my_list_prepared has the branch: OK, ABSENT, RETRY, LOST. */
+txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, my_list_fn *list, const txc_rm_xid_t *xid,
+                              txc_rm_error_t *error);
 
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
 
@@ -169,12 +187,6 @@ const txc_rm_found_t *my_note_blocker (txc_rm_conn_t *conn, uint64_t transaction
 void my_name_blockers (txc_rm_conn_t *conn);
 
 /* --- sessions.c ----------------------------------------------------------------- */
-
-/* Finds the session that has inserted this marker, committed or not.  *holder is 0 if there is no such
- * marker, or if it was inserted on another server or before a restart.  Returns 0, an error number, or
- * MY_LOST. */
-int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
-                    txc_rm_error_t *error);
 
 /* Sets conn->neighbours, and waits a moment until it is empty.  Returns 0, an error number, or MY_LOST. */
 int my_await_neighbours (txc_rm_conn_t *conn, txc_rm_error_t *error);

@@ -27,30 +27,6 @@
 
 /* --- uncommitted markers ------------------------------------------------------------------ */
 
-/* The condition for the markers that this run of the server has inserted so far.  It is a format for the
- * second of the server's start.  The query must also read from S_RUN, which calls UUID_SHORT only once.
- * UUID_SHORT has the server's id above bit 56, the second of its start above bit 24, and a counter below. */
-#define S_OF_THIS_RUN "stamp BETWEEN (run.now >> 56 << 56) + (%" PRIu64 " << 24) AND run.now"
-#define S_RUN         "(SELECT UUID_SHORT() AS now) run"
-
-static void s_holder_row (void *arg, char **values, const unsigned long *sizes)
-{
-    (void) sizes;
-    *(unsigned long *) arg = strtoul (values[0], NULL, 10);
-}
-
-int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
-                    txc_rm_error_t *error)
-{
-    char sql[400];
-    *holder = 0;
-
-    snprintf (sql, sizeof sql,
-              "SELECT holder FROM " S_RUN ", txcoord_branch WHERE " MY_KEY_IS " AND " S_OF_THIS_RUN,
-              MY_KEY (key), conn->server_start);
-    return my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
-}
-
 static void s_count_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
@@ -67,7 +43,7 @@ int my_admit_serializable (txc_rm_conn_t *conn, txc_rm_error_t *error)
     char sql[256], is_taken[8] = "";
     uint64_t n_all = 0, n_committed = 0;
     snprintf (sql, sizeof sql,
-              "SELECT COUNT(*) FROM " S_RUN ", txcoord_branch WHERE stamp > 0 AND NOT (" S_OF_THIS_RUN ")",
+              "SELECT COUNT(*) FROM " MY_RUN ", txcoord_branch WHERE stamp > 0 AND NOT (" MY_OF_THIMY_RUN ")",
               conn->server_start);
     int rc = my_query_uncommitted (conn, sql, "1i", s_count_row, &n_all, error);
     if (rc == 0)
@@ -122,11 +98,11 @@ static void s_candidate_row (void *arg, char **values, const unsigned long *size
 static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
 {
     buffer_t sql = {0};
-    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest FROM " S_RUN
+    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest FROM " MY_RUN
                      " STRAIGHT_JOIN");
     my_live_append (conn, &sql, list->rm);
     my_append (&sql,
-               " AND " S_OF_THIS_RUN " GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
+               " AND " MY_OF_THIMY_RUN " GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
                " ON stamp = latest AND rm = %" PRId64,
                conn->server_start, (int64_t) list->rm);
 
@@ -266,7 +242,7 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
         return status;
 
     /* A called service may just have prepared the branch, and returned the connection to its pool. */
-    status = prepared ? TXC_RM_ABSENT : my_is_prepared (conn, xid, error);
+    status = prepared ? TXC_RM_ABSENT : my_is_listed (conn, my_list_prepared, xid, error);
     if (status != TXC_RM_ABSENT)
         return status == TXC_RM_OK ? s_none_ended (error) : status;
 
@@ -286,7 +262,7 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
                                 txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    txc_rm_status_t status = my_is_prepared (conn, xid, error);
+    txc_rm_status_t status = my_is_listed (conn, my_list_prepared, xid, error);
     if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
         return status;
 

@@ -385,11 +385,15 @@ static void a_sole_branch_commits_alone_unless_replicas_are_awaited (void **stat
     rig_t *rig = *state;
     rig_serve (rig);
     for (int may_split = 0; may_split < 2; may_split++) {
-        rig_scan (rig, (scan_t){.needs_prepare = true, .commits_alone = true, .is_replicated = true, .may_split = may_split});
+        rig_scan (rig, (scan_t){.needs_prepare = true,
+                                .commits_alone = true,
+                                .is_replicated = true,
+                                .may_split = may_split});
         branch_id_t id = rig_active (rig, MODE_2PC);
         rig_deliver (rig, rig_about (rig, MSG_BRANCH_COMMIT, &id));
         rig_answer (rig, may_split ? WORK_COMMIT_ONE_PHASE : WORK_END, WORK_OK);
-        assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->branch_ended.code, may_split ? TXC_OK : TXC_ROLLED_BACK);
+        assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->branch_ended.code,
+                          may_split ? TXC_OK : TXC_ROLLED_BACK);
     }
 }
 
