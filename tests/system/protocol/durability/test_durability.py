@@ -159,9 +159,8 @@ def rows_lost_after(site, kind, rm, fault):
 @pytest.mark.parametrize("kind", WRITES)
 def test_a_write_of_the_agent_survives(site, judge, kind, rm, fault):
     written, lost = rows_lost_after(site, kind, rm, fault)
-    always_prepares = rm == MY and site.followers and not site.cluster.mariadb.is_mysql
-    assert written == (0 if kind == "refused_row" and always_prepares else 1)
-    judge(kind, fault, {rm: lost} if written else {})
+    assert written == 1
+    judge(kind, fault, {rm: lost})
 
 
 # --- the control
