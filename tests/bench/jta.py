@@ -39,7 +39,8 @@ def build(directory):
 
 def start(cluster, path, manager, connections):
     """The peers keep their logs in the current directory, which also has the coordinator's."""
-    properties = {"manager": manager, "txcoord.enabled": manager == "txcoord", "TXCOORD": cluster.endpoint,
+    properties = {"manager": manager, "txcoord.enabled": manager == "txcoord",
+                  "txcoord.endpoint": cluster.endpoint,
                   "txcoord.data-sources.shopPool": "bank_pg", "txcoord.data-sources.billingPool": "bank_my",
                   "SHOP_URL": cluster.properties["test.postgres"], "BILLING_URL": cluster.properties["test.mariadb"],
                   "shop.maximum-pool-size": connections, "billing.maximum-pool-size": connections,

@@ -73,23 +73,20 @@ public final class TxcTransactionManager
     private volatile CompletableFuture<Libtxcoord.Client> client;
 
     /**
-     * Connects to the coordinator that the environment names: in the file of {@code TXCOORD_CONFIG}, or else
-     * in
+     * Connects to the coordinator that the environment names: in the file of {@code TXCOORD_CONFIG}, or else in
      * {@code TXCOORD}.
      *
      * @throws SystemException if no coordinator is named, or if no replica answers within 5 seconds
      */
-    public TxcTransactionManager() throws SystemException
-    {
+    public TxcTransactionManager() throws SystemException {
         this(null);
     }
 
     /**
-     * Connects to the coordinator. For TCP, the environment variables {@code TXCOORD_KEY} and {@code
-     * TXCOORD_KEYRING} name the files of the keys, or else the file of {@code TXCOORD_CONFIG} does.
+     * Connects to the coordinator. For TCP, the environment variables {@code TXCOORD_KEY} and {@code TXCOORD_KEYRING}
+     * name the files of the keys, or else the file of {@code TXCOORD_CONFIG} does.
      *
-     * @param endpoints the endpoints of the replicas, separated by commas, or null for those of the
-     *     environment
+     * @param endpoints the endpoints of the replicas, separated by commas, or null for those of the environment
      * @throws SystemException if no replica answers within 5 seconds
      */
     public TxcTransactionManager(String endpoints) throws SystemException {
@@ -660,8 +657,7 @@ public final class TxcTransactionManager
         return await(client);
     }
 
-    private static CompletableFuture<Libtxcoord.Client> connect (String endpoints)
-    {
+    private static CompletableFuture<Libtxcoord.Client> connect(String endpoints) {
         return CompletableFuture.supplyAsync(() -> {
             try {
                 return new Libtxcoord.Client(endpoints);

@@ -33,7 +33,7 @@ public class TxcoordAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
     TxcTransactionManager txcoord(TxcoordProperties properties) {
-        return TxcTransactionManager.connectInBackground (properties.endpointOrNull());
+        return TxcTransactionManager.connectInBackground(properties.endpointOrNull());
     }
 
     /** If the application has a bean with this name, OutsiderCheck says what to do. */

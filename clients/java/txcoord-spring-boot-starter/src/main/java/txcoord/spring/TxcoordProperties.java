@@ -12,21 +12,20 @@ import org.springframework.util.StringUtils;
 /**
  * The properties that begin with "txcoord".
  *
- * @param endpoint the endpoints of the coordinator's replicas, separated by commas. By default they come from
- *     the file that TXCOORD_CONFIG names, then from TXCOORD, and then they are ipc:///run/txcoord/socket.
- * @param dataSources for each pool, the name of its database in txcoord. The key is the name of the pool's
- *     bean, or ROUTER.KEY for a router's target that is no bean.
+ * @param endpoint the endpoints of the coordinator's replicas, separated by commas. By default they come from the file
+ *     that TXCOORD_CONFIG names, then from TXCOORD, and then they are ipc:///run/txcoord/socket.
+ * @param dataSources for each pool, the name of its database in txcoord. The key is the name of the pool's bean, or
+ *     ROUTER.KEY for a router's target that is no bean.
  * @param replicas the same for the pools of read replicas
  * @param globalByDefault a plain {@code @Transactional} is global, unless it is read-only
  * @param jms the name in txcoord of the broker that Spring Boot connects to, or null
  * @param outside the names of the beans that are meant to stay outside of txcoord's transactions
  * @param calls the paths and the services of calls between services
  */
-@ConfigurationProperties ("txcoord")
-public record TxcoordProperties (String endpoint, @DefaultValue Map<String, String> dataSources,
-                                 @DefaultValue Map<String, String> replicas, boolean globalByDefault,
-                                 String jms, @DefaultValue Set<String> outside, @DefaultValue Calls calls)
-{
+@ConfigurationProperties("txcoord")
+public record TxcoordProperties(String endpoint,
+        @DefaultValue Map<String, String> dataSources, @DefaultValue Map<String, String> replicas,
+        boolean globalByDefault, String jms, @DefaultValue Set<String> outside, @DefaultValue Calls calls) {
 
     /**
      * @param join patterns of the paths whose requests work in their caller's transaction, and need a ticket
@@ -45,16 +44,12 @@ public record TxcoordProperties (String endpoint, @DefaultValue Map<String, Stri
         }
     }
 
-    /**
-     * Returns null where the library must look at the environment. Spring leaves an unset variable as its
-     * text.
-     */
-    String endpointOrNull()
-    {
-        if (endpoint != null)
-            return endpoint.equals ("${TXCOORD}") ? null : endpoint;
-        boolean isNamed =
-            Stream.of ("TXCOORD_CONFIG", "TXCOORD").map (System::getenv).anyMatch (StringUtils::hasLength);
+    /** Returns null where the library must look at the environment. Spring leaves an unset variable as its text. */
+    String endpointOrNull() {
+        if (endpoint != null) {
+            return endpoint.equals("${TXCOORD}") ? null : endpoint;
+        }
+        boolean isNamed = Stream.of("TXCOORD_CONFIG", "TXCOORD").map(System::getenv).anyMatch(StringUtils::hasLength);
         return isNamed ? null : "ipc:///run/txcoord/socket";
     }
 
