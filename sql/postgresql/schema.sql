@@ -260,15 +260,17 @@ CREATE OR REPLACE FUNCTION txcoord.mark(agent_lock int8, rm int8, session int8, 
 DECLARE
     wrote pg_catalog.bool := pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL;
 BEGIN
-    -- The agent holds this lock on the server that it serves.  A branch must not commit in a clone or in a former
-    -- primary, where the agent would never look.  A branch that has only read there may have seen old data.
-    IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN
-        RAISE 'txcoord: the agent does not serve this database now: run the transaction again' USING ERRCODE = 'TXC01';
-    END IF;
+    -- PL/pgSQL sets an expression up again in each transaction that runs it.  So the usual case has only one test.
+    IF one_phase OR NOT wrote OR pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN
+        -- The agent holds this lock on the server that it serves.  A branch must not commit in a clone or in a former
+        -- primary, where the agent would never look.  A branch that has only read there may have seen old data.
+        IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN
+            RAISE 'txcoord: the agent does not serve this database now: run the transaction again'
+                USING ERRCODE = 'TXC01';
+        END IF;
 
-    -- A write to a foreign table gets no transaction id here, and a COMMIT would commit it first, and by itself.
-    -- PREPARE TRANSACTION refuses such a branch, but lets one pass that has only planned the write.
-    IF one_phase OR NOT wrote THEN
+        -- A write to a foreign table gets no transaction id here, and a COMMIT would commit it first, and by itself.
+        -- PREPARE TRANSACTION refuses such a branch, but lets one pass that has only planned the write.
         IF (CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_foreign_table) THEN EXISTS (
             SELECT FROM pg_catalog.pg_lock_status() l, pg_catalog.pg_foreign_table f
             WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()
@@ -277,7 +279,8 @@ BEGIN
         THEN
             IF one_phase THEN
                 RAISE 'txcoord: a write to a foreign table cannot commit atomically: give its database an agent, and '
-                      'write there. If this branch has only locked one, use the option recorded' USING ERRCODE = 'TXC06';
+                      'write there. If this branch has only locked one, use the option recorded'
+                    USING ERRCODE = 'TXC06';
             END IF;
             wrote := true;
         ELSIF NOT (wrote OR always) THEN
@@ -330,7 +333,6 @@ BEGIN
     wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, NOT one_phase);
     RESET ALL;
 
-    -- PL/pgSQL sets an expression up again in each transaction that runs it.  So the usual case has only one test.
     IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')
         OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
     THEN
@@ -383,8 +385,10 @@ BEGIN
     EXCEPTION WHEN invalid_cursor_name THEN -- The application has run CLOSE ALL.
     END;
 
+    -- A branch that will surely be prepared keeps the role at once.  If the transaction fails, that is undone, too.
     former := pg_catalog.current_setting('role');
-    unused := pg_catalog.set_config('role', owner::pg_catalog.text, true);
+    unused := pg_catalog.set_config('role', owner::pg_catalog.text,
+        (always AND NOT one_phase AND former OPERATOR(pg_catalog.=) restorable) IS NOT TRUE);
     wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
 
     -- The session's default replaces the application's synchronous_commit, because that default may be remote_apply.
@@ -400,11 +404,9 @@ BEGIN
     END IF;
 
     -- A branch that is not prepared gets its role back, because COMMIT runs the queries of holdable cursors.
-    IF one_phase OR NOT (wrote OR always) THEN
-        unused := pg_catalog.set_config('role', former, true);
-    ELSIF former OPERATOR(pg_catalog.=) restorable THEN
-        unused := pg_catalog.set_config('role', owner::pg_catalog.text, false);
-    END IF;
+    unused := CASE WHEN one_phase OR NOT (wrote OR always) THEN pg_catalog.set_config('role', former, true)
+                   WHEN NOT always AND former OPERATOR(pg_catalog.=) restorable
+                   THEN pg_catalog.set_config('role', owner::pg_catalog.text, false) END;
     RETURN wrote;
 END
 $$;
