@@ -126,7 +126,9 @@ def conflicts(runs):
 def application(options):
     """The first case is that of production.  The others have one replica and no binary log."""
     usual = vars(options) | {"clients": (min(CLIENTS, options.clients[-1]),), "replicas": 1, "cross": [10]}
-    cases = [{"replicas": max(options.groups), "binlog": True}, {"cross": options.cross}, {"round_trip": 1}]
+    # With a round trip, the cluster has keys, and the gateway of the ways in Go has none of them.
+    far = {"round_trip": 1, "kinds": [way for way in WAYS[len(BASELINES):-1] if not way.endswith("_go")]}
+    cases = [{"replicas": max(options.groups), "binlog": True}, {"cross": options.cross}, far]
     return [row for case in cases for row in orders(types.SimpleNamespace(**usual | case))]
 
 

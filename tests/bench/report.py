@@ -89,7 +89,7 @@ def bullets(items):
 def table(head, lines, texts=1):
     """texts: the number of columns at the left that are not figures."""
     rule = "|" + "---|" * texts + "---:|" * (len(head) - texts)
-    first, *others = (f"| {' | '.join(cells)} |" for cells in (head, *lines))
+    first, *others = (f"| {' | '.join([*cells, *[''] * (len(head) - len(cells))])} |" for cells in (head, *lines))
     return "\n".join([first, rule, *others])
 
 

@@ -42,7 +42,8 @@ class Site(contextlib.ExitStack):
         self.followers = {}  # the replicas of the databases, by resource manager
         self.servers = self.client = None
 
-    def start(self, disks=True, followers=False):
+    def start(self, disks=True, followers=False, synchronous=False):
+        """synchronous: PostgreSQL's commits wait for its follower, as three-phase commit needs."""
         cluster = self.cluster
         if disks:
             enter_mount_namespace()  # All processes must see the sockets on the disks.
@@ -51,7 +52,8 @@ class Site(contextlib.ExitStack):
         self._create_tables()
         if followers:
             for rm, server in (PG, cluster.postgres), (MY, cluster.mariadb):
-                self.followers[rm] = server.replica(cluster.path(f"follower_{rm}"))
+                options = {"synchronous": synchronous} if rm == PG else {}
+                self.followers[rm] = server.replica(cluster.path(f"follower_{rm}"), **options)
                 self.callback(self.followers[rm].kill)
         if disks:
             self._move_to_disks()

@@ -38,7 +38,7 @@ def site(request):
     with Site(mysqld=SERVERS[server](), mariadb=BINARY_LOG + gtids if suffix else [],
               postgres=["wal_retrieve_retry_interval=200ms"]) as site:
         site.columns = {PG: f"postgresql{suffix}", LAST: f"postgresql{suffix}", MY: request.param, ENTRIES: "log"}
-        yield site.start(followers=bool(suffix))
+        yield site.start(followers=bool(suffix), synchronous=True)
 
 
 def compare_followers(site):
