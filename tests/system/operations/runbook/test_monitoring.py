@@ -146,11 +146,11 @@ def test_snapshots_and_their_pauses_are_counted(cluster, gate):
             with client.snapshot("bank_pg", "bank_my"):
                 pass
     counts = cluster.group.await_status(1)["snapshots"]
-    assert counts["whole"] >= 3 and counts["pauses"] >= 3, f"by default, each snapshot pauses commits: {counts}"
+    assert counts["whole"] >= 3 and counts["pauses"] >= 1, f"at least the first snapshot pauses commits: {counts}"
     poll(lambda: re.search(r"^snapshots +\d+ taken, 0 tried again, ", cluster.txctl("status")[1], re.MULTILINE), 60,
          "status counts the snapshots")
-    for name in ("txcoord_snapshots_total", "txcoord_snapshot_pauses_total"):
-        assert await_values(gate, name)['replica="1"'] >= 3, name
+    for name, key in ("txcoord_snapshots_total", "whole"), ("txcoord_snapshot_pauses_total", "pauses"):
+        poll(lambda: await_values(gate, name)['replica="1"'] == counts[key], 60, name)
 
 
 def test_every_query_has_data(gate, prometheus):

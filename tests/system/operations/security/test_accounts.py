@@ -199,7 +199,7 @@ def test_a_backup_needs_an_operator_with_grants(bank, monkeypatch):
         status, _, said = bank.txctl(*words)
         return status, said
 
-    for name, reason in (("otto", "txctl key new operator"), ("shop", "operator")):
+    for name, reason in (("otto", "databases = *"), ("shop", "operator")):
         status, said = txctl(name, "restore-point", "monday")
         assert status == 2 and reason in said
     assert txctl("anna", "dump", bank.path("dump"), f"bank_pg={bank.postgres.url()}",

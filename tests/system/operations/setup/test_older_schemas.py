@@ -43,9 +43,20 @@ def drop_the_repair(cluster):
                         "DROP TABLE IF EXISTS log_position, stand_in", database=SCHEMA)
 
 
+def inline_the_wrapper(cluster):
+    """In 0.6, txcoord_one_phase did the work of txcoord_alone itself."""
+    with pymysql.connect(unix_socket=cluster.mariadb.socket, user="root", database=SCHEMA) as connection:
+        cursor = connection.cursor()
+        cursor.execute("SHOW CREATE PROCEDURE txcoord_alone")
+        sql = cursor.fetchone()[2].replace("CREATE", "CREATE OR REPLACE", 1)
+        cursor.execute(sql.replace("txcoord_alone", "txcoord_one_phase").replace(", prepares BOOL", "")
+                       .replace(" AND NOT prepares", ""))
+
+
 def return_to_0_6(cluster):
+    inline_the_wrapper(cluster)
     cluster.postgres.rows("CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1'")
-    for name in "version_3", "check_branch", "check_rollback":
+    for name in "version_3", "alone", "check_branch", "check_rollback":
         cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_{name}")
 
 
