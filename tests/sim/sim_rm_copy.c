@@ -35,7 +35,8 @@ static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo
         bool is_prepared = undo->row.state == SIM_BRANCH_PREPARED;
         sim_trace (sim, server->rm->proc.name, "server %u %s %s", server->index,
                    is_prepared ? "has prepared again" : "no longer has", sim_branch_name (branch));
-        branch->vanished |= !is_prepared;
+        /* For a commit in one phase, a copy that has only its prepare lacks the whole commit. */
+        branch->vanished |= !is_prepared || (branch->is_alone && branch->committed);
         if (is_prepared)
             sim_rm_lose_end (server, branch);
     }

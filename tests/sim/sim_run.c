@@ -472,6 +472,14 @@ static void s_close_connection (sim_t *sim)
     sim_abandon_disconnect (sim, sim->clients[0]);
     s_run_until (sim, CLOSED_S * SIM_S, s_never);
 
+    /* A callee can prepare its branch after the close, and the time then counts from that prepare. */
+    uint64_t due = sim->now;
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (tx->gtrid.session == status.session && branch->prepared_at + CLOSED_S * SIM_S > due)
+                due = branch->prepared_at + CLOSED_S * SIM_S;
+    s_run_until (sim, due - sim->now, s_never);
+
     SIM_EACH_TX (tx, sim)
         SIM_EACH_BRANCH (branch, tx) {
             sim_branch_state_t state = sim_branch_state (branch);
