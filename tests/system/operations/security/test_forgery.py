@@ -347,16 +347,19 @@ def test_a_swap_beside_a_living_session_is_prevented_or_told(site, shop, is_enli
     MySQL allows this at once.  MariaDB refuses it while the branch's session lives.
     """
     def swap(name):
+        swapped.append(name)
         with contextlib.suppress(pymysql.Error), site.my_login("guest") as guest:
             run(guest, f"XA {'ROLLBACK' if ending == 'commit' else 'COMMIT'} {name}")
             prepare_as_guest(site, "my", name)
 
-    def query(sql, *arguments):
-        result = pymysql.Connection.query(own, sql, *arguments)
-        if prepared := re.search(r"XA PREPARE ([^;]+)", sql):
-            swap(prepared[1])
-        return result
+    def send(command, sql):
+        """The request that follows the prepare is the one that ends the branch."""
+        if prepared and not swapped:
+            swap(prepared[0])
+        prepared.extend(re.findall(r"XA PREPARE ([^;]+)", sql if isinstance(sql, str) else sql.decode()))
+        pymysql.Connection._execute_command(own, command, sql)
 
+    prepared, swapped = [], []
     account = next(site.accounts)
     with site.my_login("txagent_shop") as own, contextlib.closing(shop.begin(timeout=60)) as tx:
         tx.execute("bank_pg", f"UPDATE acct SET bal = bal - 1 WHERE id = {account}")
@@ -364,7 +367,7 @@ def test_a_swap_beside_a_living_session_is_prevented_or_told(site, shop, is_enli
             tx.execute("bank_pg", "INSERT INTO once VALUES (1), (1)")
         credit = f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"
         if is_enlisted:
-            own.query = query
+            own._execute_command = send
             tx.enlist("bank_my", own)
             run(own, credit)
         else:
@@ -375,6 +378,7 @@ def test_a_swap_beside_a_living_session_is_prevented_or_told(site, shop, is_enli
         told = tx.outcome
     as_decided = txcoord.Code.OK if ending == "commit" else txcoord.Code.ROLLED_BACK
     is_torn = sum(balances(site, account)) != 2 * BALANCE
+    assert swapped
     assert (is_torn, told) == ((True, txcoord.Code.MIXED) if MYSQLD else (False, as_decided))
     if MYSQLD and site.mariadb.prepared():  # The agent ignores a forgery that one of its scans has seen.
         follow_remedy(site, "my")
