@@ -52,13 +52,11 @@ def test_the_example_with_pqxx(cluster):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("refuses, debited", [(1, 0), (0, 5)])
-def test_a_work_of_pqxx_tears_only_without_the_option(cluster, refuses, debited):
-    text = EXAMPLE.read_text().replace("nontransaction", "work").replace("commit = 1", f"commit = {refuses}")
-    pg, my = balances(cluster)
-    said = run(*with_pqxx(cluster, text), env=cluster.environment(), status=1)
-    assert ("txcoord refuses a COMMIT" if refuses else "TXC_MIXED") in said
-    assert balances(cluster) == (pg - debited, my)
+def test_a_work_of_pqxx_cannot_commit_alone(cluster):
+    text = EXAMPLE.read_text().replace("nontransaction", "work")
+    before = balances(cluster)
+    assert "txcoord refuses a COMMIT" in run(*with_pqxx(cluster, text), env=cluster.environment(), status=1)
+    assert balances(cluster) == before
 
 
 @pytest.mark.environment

@@ -7,6 +7,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
 import urllib.request
 from pathlib import Path
 
@@ -19,7 +20,9 @@ from processes import poll
 
 pytestmark = pytest.mark.slow
 
-ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
+# The reader has the README's compiler and Python, but none of the tests' libraries.
+PATH = f"{sys.base_prefix}/bin:{os.path.dirname(shutil.which('gcc'))}:/usr/bin:/bin"
+ENVIRONMENT = {"PATH": PATH, "LANG": "C.UTF-8", "CFLAGS": "-O0"}
 BALANCE = "SELECT bal FROM acct WHERE id = 1"
 
 
@@ -97,7 +100,7 @@ def test_without_urls_it_brings_databases_and_deletes_them(reader, tmp_path):
     """The first python3 in PATH is useless, and an earlier run was killed."""
     (tmp_path / "python3").symlink_to("/bin/false")
     (tmp_path / ".txcoord").symlink_to("/nowhere/txc-dev.gone/state")
-    command, environment = [reader.directory / "contrib/dev"], ENVIRONMENT | {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    command, environment = [reader.directory / "contrib/dev"], ENVIRONMENT | {"PATH": f"{tmp_path}:{PATH}"}
     with Dev(command, tmp_path, env=environment) as dev:
         private = (dev.ready().cwd / ".txcoord").resolve().parent
         printed = re.findall(r"^  (.*tutorial.*)", dev.field("Move 100(.*)"), re.MULTILINE)
