@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql_block.h - follows the transactions of a native file, which a load runs within its own single one.
+ * sql_block.h - follows the BEGIN and COMMIT statements of a dump, which a load skips.
  *
- * What the database would end with one of them must end there.  What it would roll back must not commit.
- * Each function tells its error.
+ * A load is one transaction.  Still, each COMMIT of the file must have its usual effects, such as the check of
+ * deferred constraints, and work that the file leaves without a COMMIT must not commit.  Each function prints
+ * its error.
  */
 #ifndef TXSQL_SQL_BLOCK_H
 #define TXSQL_SQL_BLOCK_H
