@@ -8,7 +8,7 @@ EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 
 # For all public libraries.  contrib/abi says when the version must change.
 # nodelete: a thread can return into a library after dlclose: from DNS, or to end its transaction of <tx.h>.
-library_ldflags = $(AM_LDFLAGS) -version-info 3:0:0 -no-undefined -Wl,-z,nodelete
+library_ldflags = $(AM_LDFLAGS) -version-info 4:0:1 -no-undefined -Wl,-z,nodelete
 
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la

@@ -5,7 +5,7 @@ go 1.27
 // These are the oldest versions that work, so that a program keeps its own.
 require (
 	gorm.io/gorm v1.25.0
-	txcoord v0.6.0
+	txcoord v0.7.0
 )
 
 require (

@@ -6,7 +6,7 @@ go 1.27
 require (
 	go.opentelemetry.io/otel v1.11.0
 	go.opentelemetry.io/otel/trace v1.11.0
-	txcoord v0.6.0
+	txcoord v0.7.0
 )
 
 require (

@@ -5,7 +5,7 @@ go 1.27
 // These are the oldest versions that work, so that a program keeps its own.
 require (
 	github.com/jackc/pgx/v5 v5.3.0
-	txcoord v0.6.0
+	txcoord v0.7.0
 )
 
 require (

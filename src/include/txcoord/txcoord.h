@@ -44,7 +44,7 @@ extern "C" {
 #endif
 
 #define TXC_VERSION_MAJOR 0
-#define TXC_VERSION_MINOR 6
+#define TXC_VERSION_MINOR 7
 
 /* Returns the version of the library that is loaded, as "MAJOR.MINOR.PATCH".  Any thread. */
 const char *txc_version (void);

@@ -172,10 +172,11 @@ def test_the_directory_of_txctl_apply_keeps_its_keys(archive, tmp_path):
     directory = tmp_path / "described"
     owners = json.loads((directory / "state.json").read_text())["owners"]
 
-    # The changelog's step: the operator chooses TLS or plain text for each link.
+    # The changelog's step to 0.7: the operator chooses TLS or plain text for each link.
     description = directory / "cluster.cfg"
-    for old, new, advice in ("http://", "https://", "accept = plain_text"), ("gates =", "gate_transport = tls\ngates =",
-                                                                             "gate_transport"):
+    steps = [("http://", "https://", "accept = plain_text"),
+             ("gates =", "gate_transport = tls\ngates =", "gate_transport")]
+    for old, new, advice in steps if os.path.basename(archive).startswith(("0.5.", "0.6.")) else []:
         refused = subprocess.run(["src/txctl/txctl", "apply", directory], capture_output=True, text=True, check=False)
         assert refused.returncode != 0 and advice in refused.stderr
         description.write_text(description.read_text().replace(old, new))
