@@ -9,6 +9,7 @@ from pathlib import Path
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 # A Python program that a test starts finds the same modules as the test with this PYTHONPATH.
 PYTHONPATH = f"{TOP}/tests/lib:{TOP}/clients/python"
+COMMIT_OF_0_5 = "fa36e23d"
 COMMIT_OF_0_6 = "91935651"
 
 

@@ -13,7 +13,7 @@ from cluster import Cluster, poll
 from databases import free_port, set_up
 from test_previous_release import old_build, transfer_in_three_phases  # noqa: F401 (a fixture)
 
-pytestmark = pytest.mark.environment
+pytestmark = pytest.mark.environment("releases")
 
 
 class Site(Cluster):

@@ -10,7 +10,7 @@ from installation import install_programs
 from machines import Machines
 from test_previous_release import old_build  # noqa: F401 (a fixture)
 
-pytestmark = pytest.mark.environment
+pytestmark = pytest.mark.environment("releases")
 
 METRICS = "curl -sSf --cacert cluster/console/ca.pem https://10.77.0.1:7480/metrics"
 

@@ -20,10 +20,11 @@ import txcoord
 from cluster import await_nothing_in_doubt, poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
 from paths import COMMIT_OF_0_6, TOP
-from programs import NICE, install_once, run
+from programs import run
+from releases import build_of
 from shop import Gateway
 
-pytestmark = pytest.mark.environment
+pytestmark = pytest.mark.environment("releases")
 
 HERE, CALLERS = Path(__file__).parent, Path(TOP, PROGRAMS)
 LEVELS = ["default", "read_committed", "repeatable_read", "serializable"]
@@ -33,13 +34,7 @@ PYTHON_FEATURES = 8  # in feature_callers.py
 
 @pytest.fixture(scope="module")
 def old_build():
-    def build(tree):
-        tree.mkdir()
-        run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_6)
-        run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure CFLAGS=-O0", cwd=tree)
-        run(*NICE, "make", f"-j{os.cpu_count()}", cwd=tree)
-
-    return str(install_once(f"txcoord-{COMMIT_OF_0_6}-with-java", build))
+    return build_of(COMMIT_OF_0_6)
 
 
 class Release:
