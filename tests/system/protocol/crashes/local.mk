@@ -5,7 +5,10 @@ check_PROGRAMS += tests/system/protocol/crashes/hold_rows
 check_PROGRAMS += tests/system/protocol/crashes/snapshot_load
 endif
 endif
-check_PROGRAMS += tests/system/protocol/crashes/client_stress
+check_PROGRAMS += tests/system/protocol/crashes/client_stress tests/system/protocol/crashes/settler
+
+tests_system_protocol_crashes_settler_SOURCES = tests/system/protocol/crashes/settler.c
+tests_system_protocol_crashes_settler_LDADD = src/libtxcoord/libtxcoord.la
 
 tests_system_protocol_crashes_client_stress_SOURCES = tests/system/protocol/crashes/client_stress.c
 tests_system_protocol_crashes_client_stress_LDADD = src/libtxcoord/libtxcoord.la

@@ -23,8 +23,9 @@ import pytest
 import matrix
 import members
 import txcoord
-from bank import ACCOUNTS
+from bank import ACCOUNTS, BALANCE
 from cluster import Failure, poll
+from enlisted import bank_for
 from matrix import conclude, count_hit, crash_points, matches
 from processes import is_stopped
 
@@ -39,6 +40,9 @@ SIGNALS = ("SIGKILL", "SIGSTOP")  # in the place of a crash point: the victim ge
 
 LONG_PAUSE = "snapshot\n    pause = 2s"  # Commits are slow on a busy machine.
 SHORT_HISTORY = "transaction\n    keep = 10m"  # The records AGE and SWEPT come after a sixtieth of this time.
+SEMI_SYNCHRONOUS = ["--log-bin=binlog", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1",
+                    "--rpl-semi-sync-master-timeout=4294967295", "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
+                    "--rpl-semi-sync-slave-enabled=1"]
 
 VISITORS = []
 
@@ -236,7 +240,8 @@ RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", 
         "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT",
         "SETTLE",
         "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
-        "KV_REPLY", "KV_RENEWED", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "READ_ROWS", "JOIN_REPLY"}
+        "KV_REPLY", "KV_RENEWED", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "READ_ROWS", "JOIN_REPLY", "ABANDONED",
+        "FENCE", "FENCED"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
 HELPED = {"SETTLE": "session", "ROLLBACK": "session", "ABORT": "session", "PHASE2_ROLLBACK": "session",
@@ -244,7 +249,8 @@ HELPED = {"SETTLE": "session", "ROLLBACK": "session", "ABORT": "session", "PHASE
           "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor",
           "DIRECTORY_REPLY": "visitor",
           "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
-          "SNAPSHOT_READY": "snapshot", "SNAPSHOT_CLOSED": "snapshot"}
+          "SNAPSHOT_READY": "snapshot", "SNAPSHOT_CLOSED": "snapshot",
+          "ABANDONED": "settler", "FENCE": "settler", "FENCED": "settler"}
 
 # Points that only a process passes that was started just then, the second time in the middle of commits.
 AT_START = {"RECOVER", "READ_ROWS", "BARRIER"}
@@ -276,6 +282,7 @@ UNREACHABLE = {"*.FORMAT": "the group is formatted once",
                "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
 ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.WRITE_ROWS",
             "*.ELECTED", "*.ENDED")
+ONLY_REPLICATED = ("send.*.REPLICATION_*",)
 
 
 def visit(cluster, *lines, program="txsql", arguments=()):
@@ -307,6 +314,10 @@ def helper(bank, name, point, rng):
         visit(cluster, program="txctl", arguments=("lock", "run", f"/visit/{rng.getrandbits(32)}", "sleep", "3"))
     elif kind == "snapshot":
         visit(cluster, r"\snapshot 5s bank_pg bank_my", r"\commit")
+    elif kind == "settler":
+        command = [cluster.program("tests/system/protocol/crashes/settler"), cluster.endpoint,
+                   "bank_my" if name == "agent_my" else "bank_pg"]
+        VISITORS.append(subprocess.Popen(command, env=cluster.environment()))
     elif kind == "agents":
         cluster.processes["agent_pg"].kill()
         cluster.restart("agent_pg")
@@ -354,9 +365,12 @@ class Variant:
     load: str = "executed"  # "mixed": also branches on the application's own connections
     last_resource: bool = False  # PostgreSQL cannot prepare
     how: str = "kill"  # "stop": the victim sleeps at its point for a while, and goes on
+    is_replicated: bool = False  # Both databases have a synchronous standby.
 
     def reaches(self, victim, point):
-        absent = list(UNREACHABLE)
+        if self.is_replicated:
+            return matches(point, ONLY_REPLICATED)
+        absent = [*UNREACHABLE, *ONLY_REPLICATED]
         if victim == "txcoord":  # The agents send it, unless a commit is repeated or a library fails: test_daemon.py.
             absent += ["send.*.BRANCH_ENDED"]
         if self.mode != "3pc":
@@ -383,7 +397,7 @@ class Variant:
                 elif load_reaches:
                     cells[f"{victim}-{point}"] = victim, point, None
                 cells |= {f"{victim}-{words}-{point}": (victim, point, make) for words, make in situations}
-        for victim in (*MID_COMMIT, "postgres", "mariadb", "client"):
+        for victim in () if self.is_replicated else (*MID_COMMIT, "postgres", "mariadb", "client"):
             cells |= {f"{victim}-{point}": (victim, point, None) for point in SIGNALS}
         return cells
 
@@ -395,6 +409,7 @@ VARIANTS = {
     "mixed": Variant(load="mixed"),
     "mixed_last": Variant(load="mixed", last_resource=True),
     "mixed_stop": Variant(load="mixed", how="stop"),
+    "replicated": Variant(load="mixed", is_replicated=True),
 }
 
 
@@ -414,9 +429,20 @@ def pytest_generate_tests(metafunc):
 
 def start(banks, name):
     variant = VARIANTS[name]
-    cluster = banks.cluster(settings={"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource,
-                                      "txcoord": f"{LONG_PAUSE}\n{SHORT_HISTORY}"})
-    return matrix.start_bank(cluster, variant.mode, variant.load)
+    settings = {"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource,
+                "txcoord": f"{LONG_PAUSE}\n{SHORT_HISTORY}"}
+    if not variant.is_replicated:
+        return matrix.start_bank(banks.cluster(settings=settings), variant.mode, variant.load)
+
+    cluster = banks.cluster(settings=settings | {"mariadb": SEMI_SYNCHRONOUS, "accept_my": ["synchronous_failover"]})
+    cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+    bank = bank_for(cluster, matrix.THREADS, variant.mode, variant.load)
+    for standby in (cluster.postgres.replica(cluster.path("standby"), synchronous=True),
+                    cluster.mariadb.replica(cluster.path("replica"))):
+        banks.stack.callback(standby.kill)
+    cluster.mariadb.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1")
+    cluster.start_daemons()
+    return bank
 
 
 @pytest.mark.slow
@@ -449,7 +475,8 @@ def test_commits_of_the_cell_before_do_not_reach_the_crash_point_of_the_next(ban
 
 
 def test_each_excuse_names_a_crash_point():
-    matrix.select(crash_points("txcoord") + crash_points("agent"), [*UNREACHABLE, *ONLY_3PC, *AFTER_THE_BRANCH])
+    matrix.select(crash_points("txcoord") + crash_points("agent"),
+                  [*UNREACHABLE, *ONLY_3PC, *ONLY_REPLICATED, *AFTER_THE_BRANCH])
 
 
 @pytest.mark.parametrize("sql, finding", [("DELETE FROM ledger LIMIT 1", "1 TORN"),
