@@ -391,7 +391,7 @@ static const finding_kind_t s_wrong_standby = {
     .check = "standby_agent",
     .result = RESULT_FAILED,
     .consequence = "that agent cannot take over",
-    .remedy = "correct its configuration",
+    .remedy = "correct its configuration, the files that it names, or its link to the database",
 };
 static const finding_kind_t s_left_out = {
     .check = "replication",
@@ -707,7 +707,7 @@ static const finding_kind_t s_refused = {
     .check = "agents",
     .result = RESULT_FAILED,
     .consequence = "it cannot serve its databases",
-    .remedy = "correct its configuration",
+    .remedy = "correct its configuration, the files that it names, or its link to the database",
 };
 
 void health_judge_agent (health_findings_t *findings, const survey_daemon_t *agent)

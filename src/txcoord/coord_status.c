@@ -15,17 +15,26 @@
 
 /* --- resource managers and agents ---------------------------------------------------------------- */
 
-static status_standby_list_t s_standbys (const coord_t *self, const char *rm, region_t *region)
+/* A standby that works finds the database locked.  Another lasting error is its own fault, or that of its
+ * link, if the chosen agent has none. */
+static bool s_is_misconfigured (const rm_entry_t *standby, const rm_entry_t *chosen)
+{
+    enum { LASTING_MS = 5000 };
+    bool is_cut_off = !standby->up && standby->code != TXC_ELOCKED && standby->last_error_ms >= LASTING_MS;
+    return standby->code == TXC_ECONFIG || (is_cut_off && chosen->up && !chosen->silent_ms);
+}
+
+static status_standby_list_t s_standbys (const coord_t *self, const rm_entry_t *chosen, region_t *region)
 {
     static rm_entry_t entries[AGENTS_MAX];
-    uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX), n = 0;
+    uint32_t count = replica_standbys (self->replica, chosen->rm, entries, AGENTS_MAX), n = 0;
     status_standby_t *items = region_alloc (region, count, sizeof *items);
     for (const rm_entry_t *entry = entries; entry < entries + count; entry++)
         if (!entry->silent_ms)
             items[n++] = (status_standby_t){.agent = region_text (region, entry->agent),
                                             .endpoint = region_text (region, entry->endpoint),
                                             .needs_consent = entry->needs_consent,
-                                            .misconfigured = entry->code == TXC_ECONFIG,
+                                            .misconfigured = s_is_misconfigured (entry, chosen),
                                             .error = region_text (region, entry->last_error)};
     return (status_standby_list_t){items, n};
 }
@@ -72,7 +81,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
                          .unswept = view.unswept,
                          .foreign = entry->foreign,
                          .replication = s_replication (entry, region),
-                         .standby = s_standbys (self, entry->rm, region)};
+                         .standby = s_standbys (self, entry, region)};
 }
 
 static status_rm_list_t s_rms (const coord_t *self, region_t *region)

@@ -245,6 +245,19 @@ def test_a_standby_agent_does_not_repeat_samples(cluster, gate):
     cluster.processes.pop("agent_spare").kill()
 
 
+def test_a_standby_agent_that_cannot_connect_is_a_problem(cluster, gate):
+    section = cluster.agent_config("pg").split("\nrm\n")[1]
+    cluster.sections["spare"] = section.replace(cluster.postgres.folder, cluster.path("nowhere"))
+    cluster.start_agent("spare")
+    poll(lambda: "agent agent_spare at" in cluster.txctl("status")[1], 60, "status names the standby")
+    assert cluster.txctl("status")[0] == 3
+    poll(lambda: values(gate, "txcoord_rm_standby_agents").get('rm="bank_pg"') == 0, 60, "the standby is not counted")
+
+    os.symlink(cluster.postgres.folder, cluster.path("nowhere"))
+    poll(lambda: values(gate, "txcoord_rm_standby_agents").get('rm="bank_pg"') == 1, 60, "the standby has connected")
+    cluster.processes.pop("agent_spare").kill()
+
+
 def test_a_group_without_a_leader(cluster, gate):
     poll(lambda: get(gate, "/readyz")[0] == 200, 60, "it is ready")
     cluster.group.process(1).kill()
