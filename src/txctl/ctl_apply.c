@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/quote.h"
 #include "txctl/apply/render.h"
 #include "txctl/apply/steps.h"
 #include "txctl/apply/store.h"
@@ -105,12 +106,20 @@ static ctl_status_t s_report_verified (store_t *store, ctl_verification_t found)
 
     puts (" Nothing is left to do.");
     if (*found.problems)
-        printf ("The cluster has problems that no installation solves. See txctl status:\n%s",
+        printf ("The cluster has problems that no installation solves. See txctl status and the logs:\n%s",
                 found.problems);
     return CTL_OK;
 }
 
 /* --- txctl plan ---------------------------------------------------------------------------------- */
+
+static bool s_has_tables_to_grant (store_t *store)
+{
+    DATABASES_EACH (&store->layout, database)
+        if (database_tables_to_grant (database, &store->description.region))
+            return true;
+    return false;
+}
 
 static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
 {
@@ -133,13 +142,15 @@ static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
     if (status != CTL_OK)
         return status;
 
-    if (layout->is_verified && !is_open)
+    bool is_installed = layout->is_verified && !is_open;
+    if (is_installed && !s_has_tables_to_grant (store))
         return s_report_verified (store, found);
-    if (s_is_taken_back (store))
+    if (!is_installed && s_is_taken_back (store))
         puts ("No daemon has that revision, so txctl apply will take it back.");
-    else
+    else if (!is_installed)
         steps_print_changes (&store->description, layout, store->installed.verified);
-    puts ("This is only a plan: nothing was changed. To go on, run txctl apply.");
+    printf ("This is only a plan: nothing was changed. To go on, run txctl apply %s\n",
+            QUOTE (SHELL, store->files.directory));
     return CTL_OK;
 }
 

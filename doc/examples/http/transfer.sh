@@ -5,6 +5,7 @@
 #
 # For a gateway on another machine, use https://, and name the cluster's ca.pem in TXCOORD_CA.
 set -eu
+TXGATE=${TXGATE%%,*} # the first one, if it lists several gateways
 
 # Only a loopback address gets the key in plain text, unless TXCOORD_PLAIN_TEXT is 1.
 protocols='=https'

@@ -433,7 +433,9 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
 
     findings_connections (&findings, max_connections, n_agents);
     findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, my_tls_verifies (conn->my),
-                  conn->rm->tls.accepts_plain_text, "set ssl_ca and ssl_verify = 1");
+                  conn->rm->tls.accepts_plain_text,
+                  "give the database's url in cluster.cfg ssl_ca=FILE, and no ssl_verify=0. Without a "
+                  "cluster.cfg, set ssl_ca and ssl_verify = 1 in txagent.cfg");
     s_examine_replication (&replication, &findings);
     s_examine_readers (&replication, &findings);
     return TXC_RM_OK;

@@ -144,7 +144,9 @@ static void s_examine_tls (const txc_rm_conn_t *conn, const findings_t *findings
     PQconninfoFree (options);
 
     findings_tls (findings, conn->wire, is_gss || PQsslInUse (conn->pg), is_verified,
-                  conn->rm->accepts_plain_text, "add sslmode=verify-full and sslrootcert to conninfo");
+                  conn->rm->accepts_plain_text,
+                  "add sslmode=verify-full and sslrootcert to the database's url in cluster.cfg, or else to "
+                  "conninfo in txagent.cfg");
 }
 
 /* --- standbys ------------------------------------------------------------------------------- */

@@ -42,13 +42,13 @@ void pg_judge_jobs (const PGresult *jobs, const findings_t *findings)
                             .consequence = "each subscriber stops until it has txcoord's tables, too",
                             .remedy = "after the setup, run for each one: pg_dump --schema-only "
                                       "--schema=txcoord --no-acl DATABASE | psql SUBSCRIBER"});
-    findings_judge (
-        findings, !PQgetisnull (jobs, 0, S_DUMPERS),
-        "txcoord's tables keep no role from dumping the database",
-        &(txc_rm_finding_t){
-            .check = "dump_roles",
-            .result = TXC_RM_NOTE,
-            .text = PQgetvalue (jobs, 0, S_DUMPERS),
-            .consequence = "pg_dump fails for them",
-            .remedy = "for a role that takes backups: GRANT SELECT ON ALL TABLES IN SCHEMA txcoord TO role"});
+    findings_judge (findings, !PQgetisnull (jobs, 0, S_DUMPERS),
+                    "txcoord's tables keep no role from dumping the database",
+                    &(txc_rm_finding_t){.check = "dump_roles",
+                                        .result = TXC_RM_NOTE,
+                                        .text = PQgetvalue (jobs, 0, S_DUMPERS),
+                                        .consequence = "pg_dump fails for them",
+                                        .remedy =
+                                            "take backups with a role that no application uses, and run: "
+                                            "GRANT SELECT ON ALL TABLES IN SCHEMA txcoord TO role"});
 }

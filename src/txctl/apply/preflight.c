@@ -14,6 +14,7 @@
 
 #include "admin/doctor.h"
 #include "base/accept.h"
+#include "base/quote.h"
 #include "dialect/link.h"
 #include "os/program.h"
 #include "plugin/module.h"
@@ -143,8 +144,8 @@ static bool s_report_logins (preflight_t *self, const layout_principal_t *agent,
     const char *remedy = region_printf (
         self->region,
         "If a password was changed at the server, write it into its file below %s/" LAYOUT_PASSWORDS
-        ", and run txctl apply",
-        self->options->directory);
+        ", and run txctl apply %s",
+        self->options->directory, QUOTE (SHELL, self->options->directory));
     fputs (output, stderr);
     if (self->options->needs_all_logins)
         return ctl_refuse (
@@ -174,8 +175,8 @@ static bool s_report_unsafe (const preflight_options_t *options, const char *fin
         return ctl_refuse (
             "the agents would refuse transactions, so no revision was written. Repair each finding "
             "above, or write its line \"accept = NAME\" into the settings of its database in "
-            "%s/" DESCRIPTION_FILE ". Then run txctl apply. If another change cannot wait, add --force",
-            options->directory);
+            "%s/" DESCRIPTION_FILE ". Then run txctl apply %s. If another change cannot wait, add --force",
+            options->directory, QUOTE (SHELL, options->directory));
     fputs ("Warning: agents of this version refuse transactions until the findings above are settled.\n",
            stderr);
     return true;
@@ -188,9 +189,9 @@ static bool s_report_link (const preflight_options_t *options, const char *outpu
         return ctl_refuse ("the agents would not connect, so no revision was written. In %s/" DESCRIPTION_FILE
                            ", write the options for TLS into the url of each database above, or the line "
                            "\"accept = " LINK_PLAIN_TEXT
-                           "\" into its settings. Then run txctl apply. If another change cannot "
+                           "\" into its settings. Then run txctl apply %s. If another change cannot "
                            "wait, add --force",
-                           options->directory);
+                           options->directory, QUOTE (SHELL, options->directory));
     fputs ("Warning: agents of this version do not connect to the databases above.\n", stderr);
     return true;
 }

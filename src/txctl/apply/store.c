@@ -250,8 +250,8 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
         if (is_prepared)
             ctl_refuse ("then run txctl apply %s", QUOTE (SHELL, self->files.directory));
         else
-            ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply",
-                        self->files.directory);
+            ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply %s",
+                        self->files.directory, QUOTE (SHELL, self->files.directory));
         return status;
     }
 

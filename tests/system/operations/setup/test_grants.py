@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The setup grants only the tables that are named, and a denied statement tells the GRANT that it lacks."""
+import json
 import random
 import re
 import subprocess
@@ -80,8 +81,11 @@ def test_init_and_apply_grant_each_named_table_once(site, kind):
     assert done.returncode == 0 and site.granted(kind, "firm", "firm") == set(), done.stdout
     description = (directory / "cluster.cfg").read_text()
 
-    def apply(tables: str) -> str:
+    def name(tables: str) -> None:
         (directory / "cluster.cfg").write_text(description.replace("work = firm", f"work = firm\n        {tables}"))
+
+    def apply(tables: str) -> str:
+        name(tables)
         return site.manage("apply", str(directory), "--timeout=1ms").stdout
 
     assert "cannot grant Stock" in apply("grant_tables = orders, Stock")
@@ -94,6 +98,11 @@ def test_init_and_apply_grant_each_named_table_once(site, kind):
     assert site.granted(kind, "firm", "firm") == {"stock"}, "the administrator's REVOKE stays"
     apply("grant_tables = 1")
     assert site.granted(kind, "firm", "firm") == {"stock"}, "1 counts only at the first setup, and nothing is revoked"
+
+    site.manage("apply", str(directory), "--verified", json.loads((directory / "state.json").read_text())["keyring"])
+    name("grant_tables = salaries")
+    said = site.manage("plan", str(directory), "--timeout=1ms").stdout
+    assert "will grant these tables" in said and "Nothing is left" not in said and f"txctl apply {directory}" in said
 
 
 @pytest.mark.parametrize("kind", KINDS)
