@@ -176,7 +176,7 @@ def test_a_variable_that_a_procedure_may_have_set_unseen(site):
 
 def test_one_transaction_can_have_more_variables_than_txsql_carries(site):
     many = ", ".join(f"@v{number} = {number}" for number in range(1100))
-    text = rf"\begin | SET {many} | SELECT @v1099 | \commit | SELECT @v5 | SELECT @v1099"
+    text = rf"\begin 5m | SET {many} | SELECT @v1099 | \commit | SELECT @v5 | SELECT @v1099"
     out, errors = site.run(script("bank_my", text), "-t", "-q", status=2)
     assert out == "1099\n5\n" and "at most 1000" in errors
 
