@@ -9,7 +9,7 @@ import signal
 import sys
 from pathlib import Path
 
-from sqlalchemy import Column, Integer, create_engine, event
+from sqlalchemy import Column, Integer, create_engine, update
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import Session, declarative_base
 
@@ -63,30 +63,45 @@ def balance(engine, model):
         return account(session, model).bal
 
 
-def crash_between_the_commits(engine, commits):
-    """Only for --crash: gives the engine connections that kill this process just before its second commit."""
-    driver, is_postgresql = engine.dialect.dbapi, engine.name == "postgresql"
+class CrashingDriver:
+    """Only for --crash: a txcoord.Driver that kills this process just before its second commit."""
 
-    class Cursor(driver.extensions.cursor if is_postgresql else driver.cursors.Cursor):
-        def execute(self, sql, *parameters):
-            if "COMMIT PREPARED" in sql or "XA COMMIT" in sql:
-                if commits:
-                    print("one database has committed, the other has not: kill -9", flush=True)
-                    os.kill(os.getpid(), signal.SIGKILL)
-                commits.append(sql)
-            return super().execute(sql, *parameters)
+    has_committed = False  # on any connection
 
-    class Connection(driver.extensions.connection if is_postgresql else driver.connections.Connection):
-        def cursor(self, *_arguments, **_options):
-            return Cursor(self)
+    def __init__(self, connection):
+        self.dialect = txcoord.POSTGRESQL if connection.dialect.name == "postgresql" else txcoord.MARIADB
+        self.cursor, self.Error = connection.connection.cursor(), connection.dialect.dbapi.Error
+        self.discard = connection.invalidate
 
-    @event.listens_for(engine, "do_connect")
-    def connect(_dialect, _record, arguments, options):
-        if is_postgresql:
-            return driver.connect(*arguments, connection_factory=Connection, **options)
-        return Connection(*arguments, **options)
+    def begin(self):
+        """The connection is already in autocommit mode."""
 
-    engine.dispose()
+    def run(self, sql):
+        if "COMMIT PREPARED" in sql or "XA COMMIT" in sql:
+            if CrashingDriver.has_committed:
+                print("one database has committed, the other has not: kill -9", flush=True)
+                os.kill(os.getpid(), signal.SIGKILL)
+            CrashingDriver.has_committed = True
+        try:
+            self.cursor.execute(sql)
+        except self.Error as error:
+            return txcoord.Reply(lost=True, text=str(error))
+        row = self.cursor.fetchone() if self.cursor.description else None
+        return txcoord.Reply(tag=getattr(self.cursor, "statusmessage", ""), values=row or ())
+
+    def end(self):
+        self.cursor.close()
+
+
+def transfer_and_crash(client, names, amount):
+    first, second = names
+    with first.connect() as payer, second.connect() as payee, client.begin() as tx:
+        for connection, model, change in (payee, Payee, amount), (payer, Payer, -amount):
+            connection.execution_options(isolation_level="AUTOCOMMIT")
+            tx.enlist(names[connection.engine], CrashingDriver(connection))
+            if connection.execute(update(model).filter_by(id=1).values(bal=model.bal + change)).rowcount != 1:
+                raise LookupError("no such account")
+    return tx.gtrid
 
 
 def main():
@@ -101,15 +116,12 @@ def main():
     names = {create_engine(read(options.directory / f"databases/{name}.url")): name
              for name in options.names}
     first, second = names
-    if options.crash:
-        commits = []
-        for engine in first, second:
-            crash_between_the_commits(engine, commits)
+    move = transfer_and_crash if options.crash else transfer
     status = 0
     if not options.show:
         try:
             with txcoord.Client(read(options.directory / "endpoint")) as client:
-                print("committed", transfer(client, names, options.amount))
+                print("committed", move(client, names, options.amount))
         except (DBAPIError, txcoord.RolledBack) as error:
             print("rolled back:", str(getattr(error, "orig", error)).splitlines()[0])
             status = 1
