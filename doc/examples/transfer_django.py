@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """Moves 5 from an account in PostgreSQL to one in MariaDB with Django's models, wholly or not at all.
 
-usage: transfer_django.py POSTGRESQL_HOST MARIADB_HOST [ENDPOINTS]      a host may be a socket, as in Django's settings
+usage: transfer_django.py POSTGRESQL MARIADB [ENDPOINTS]
+
+Each server is a URL such as mysql://root:secret@127.0.0.1:3306/bank, or a host or socket for the account app.
 """
 import sys
+from urllib.parse import unquote, urlsplit
 
 import django
 from django.conf import settings
@@ -13,11 +16,19 @@ from django.db.models import F
 import txcoord
 import txcoord.django
 
+
+def database(backend, server):
+    entry = {"ENGINE": f"django.db.backends.{backend}"}
+    if "://" not in server:
+        return entry | {"HOST": server, "NAME": "bank", "USER": "app"}
+    url = urlsplit(server)
+    return entry | {"HOST": url.hostname, "PORT": url.port, "NAME": url.path.removeprefix("/"), "USER": url.username,
+                    "PASSWORD": unquote(url.password or "")}
+
+
 if __name__ == "__main__":
-    settings.configure(DATABASES={
-        "default": {"ENGINE": "django.db.backends.postgresql", "HOST": sys.argv[1], "NAME": "bank", "USER": "app"},
-        "other": {"ENGINE": "django.db.backends.mysql", "HOST": sys.argv[2], "NAME": "bank", "USER": "app"},
-    })
+    settings.configure(DATABASES={"default": database("postgresql", sys.argv[1]),
+                                  "other": database("mysql", sys.argv[2])})
     django.setup()
 # This maps Django's names of the databases to those of the resource managers.
 GLOBAL = {"default": "bank_pg", "other": "bank_my"}
