@@ -36,6 +36,7 @@ TRANSFERS = {
     "transfer_pqxx.cpp": ["{endpoint}", "{conninfo}"],
     "transfer.py": [],
     "transfer_sqlalchemy.py": ["{pg_url}", "{my_url}", "{endpoint}"],
+    "transfer_django.py": ["{folder}", "{socket}", "{endpoint}"],
     "transfer.go": ["5"],
     "http/transfer.sh": [],
     "http/transfer.mjs": ["5"],
@@ -100,7 +101,8 @@ class TestTransfers:
             cluster.start_daemons()
             folder, socket = cluster.postgres.folder, cluster.mariadb.socket
             cluster.words = {"endpoint": cluster.endpoint, "conninfo": cluster.postgres.conninfo("app"),
-                             "socket": socket, "pg_url": f"postgresql+psycopg2://app@/bank?host={folder}",
+                             "folder": folder, "socket": socket,
+                             "pg_url": f"postgresql+psycopg2://app@/bank?host={folder}",
                              "my_url": f"mysql+pymysql://app@/bank?unix_socket={socket}"}
             cluster.variables |= Gateway(cluster).start().environment() | {
                 "TXCOORD": cluster.endpoint, "PGHOST": folder, "PGUSER": "app", "PGDATABASE": "bank",
