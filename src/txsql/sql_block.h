@@ -2,9 +2,9 @@
 /*
  * sql_block.h - follows the BEGIN and COMMIT statements of a dump, which a load skips.
  *
- * A load is one transaction.  Still, each COMMIT of the file must have its usual effects, such as the check of
- * deferred constraints, and work that the file leaves without a COMMIT must not commit.  Each function prints
- * its error.
+ * A load is one transaction.  Still, each COMMIT of the file must have its usual effects, such as the check
+ * of deferred constraints, and work that the file leaves without a COMMIT must not commit.  Each function
+ * prints its error.
  */
 #ifndef TXSQL_SQL_BLOCK_H
 #define TXSQL_SQL_BLOCK_H
