@@ -73,11 +73,13 @@ typedef struct branch {
     msg_t *leader_request, *client_request; /* the requests that wait for the database */
 } branch_t;
 
-/* True if a crash of the database could undo the branch's commit in one phase. */
+/* True if a crash of the database could undo the branch's commit in one phase.  A commit alone relies on
+ * presumed abort, which three-phase commit lacks. */
 static inline bool branch_needs_prepare (const context_t *context, const branch_t *branch)
 {
     const rm_facts_t *facts = &context->rms[branch->id.rm];
-    return facts->needs_prepare && !facts->commits_alone && !branch->is_reader;
+    bool commits_alone = facts->commits_alone && branch->id.gtrid.mode == MODE_2PC;
+    return facts->needs_prepare && !commits_alone && !branch->is_reader;
 }
 
 /* A session of an application, as far as its branches at this agent are concerned. */

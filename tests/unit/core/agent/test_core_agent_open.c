@@ -397,6 +397,20 @@ static void a_sole_branch_commits_alone_unless_replicas_are_awaited (void **stat
     }
 }
 
+/* Nobody could end such a branch if a crash left it prepared: it has no participants, and no presumed abort.
+ */
+static void a_sole_branch_of_a_three_phase_commit_is_not_prepared_alone (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    rig_scan (rig, (scan_t){.needs_prepare = true, .commits_alone = true});
+    branch_id_t id = rig_active (rig, MODE_3PC);
+    rig_deliver (rig, rig_about (rig, MSG_BRANCH_COMMIT, &id));
+    assert_null (rig_work (rig, WORK_COMMIT_ONE_PHASE));
+    rig_answer (rig, WORK_END, WORK_OK);
+    assert_int_equal (rig_expect (rig, MSG_BRANCH_ENDED)->error->code, TXC_EMODE);
+}
+
 static void the_victim_of_a_deadlock_is_told_after_a_pause (void **state)
 {
     rig_t *rig = *state;
@@ -574,6 +588,7 @@ int main (void)
         TEST (an_agent_that_was_replaced_commits_nothing_in_one_phase),
         TEST (a_database_that_needs_prepare_commits_nothing_in_one_phase),
         TEST (a_sole_branch_commits_alone_unless_replicas_are_awaited),
+        TEST (a_sole_branch_of_a_three_phase_commit_is_not_prepared_alone),
         TEST (the_victim_of_a_deadlock_is_told_after_a_pause),
         TEST (a_statement_below_the_low_water_mark_begins_no_branch),
         TEST (a_branch_that_is_being_rolled_back_takes_no_statement),
