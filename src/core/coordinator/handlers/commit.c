@@ -58,13 +58,16 @@ static void s_send_reason_of_delay (leadership_t *self, const gtx_t *gtx)
         message->type = MSG_DECISION;
 }
 
-/* True if the request has a prepared branch that the transaction's entry does not know.  An entry can come
- * from an agent's inquiry, or from an operator's rollback. */
+/* True if the request has a prepared branch that the transaction's entry does not know as prepared.  An entry
+ * can come from an agent's inquiry, or from an operator's rollback. */
 static bool s_lacks_prepared_branch (const gtx_t *gtx, const msg_t *message)
 {
     for (uint32_t i = 0; gtx->gtrid.mode == MODE_2PC && i < message->commit.n_branches; i++) {
         const branch_ref_t *ref = &message->commit.branches[i];
-        if (ref->vote == VOTE_YES && gtx_find (gtx, ref->rm, ref->token) < 0)
+        int index = gtx_find (gtx, ref->rm, ref->token);
+        const gtx_branch_t *known = index < 0 ? NULL : &gtx->branches[index];
+        bool has_vote = known && (known->done || known->vote != VOTE_NONE || known->ref.vote == VOTE_YES);
+        if (ref->vote == VOTE_YES && !has_vote)
             return true;
     }
     return false;

@@ -173,6 +173,30 @@ static void a_yes_during_the_abort_is_waited_for (void **state)
     s_assert_awaits_a (s_gtrid (1));
 }
 
+static void a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort (void **state)
+{
+    (void) state;
+    msg_t inquiry = s_about (MSG_INQUIRY, A, s_gtrid (1));
+    inquiry.inquiry = (msg_inquiry_t){.age_ms = 2000, .timeout_ms = 1000};
+    branch_ref_t sole = s_yes (true);
+    copy_text (sole.rm, sizeof sole.rm, inquiry.rm);
+    sole.token = inquiry.token;
+    msg_t commit = {.type = MSG_COMMIT, .gtrid = s_gtrid (1), .commit = {.n_branches = 1, .branches = &sole}};
+
+    w.disk_is_slow = true;
+    s_send (AGENT, inquiry);
+    s_send (CLIENT, commit);
+    w.disk_is_slow = false;
+    s_step ((event_t){.type = EVENT_DURABLE, .number = w.log[w.log_size - 1].number});
+    assert_int_equal (w.records[REC_ABORT], 1);
+    assert_int_equal (s_told(), TXC_PENDING);
+
+    s_send (CLIENT, commit);
+    assert_int_equal (s_told(), TXC_PENDING);
+    s_done (MSG_PHASE2_DONE, A, s_gtrid (1), VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_told(), TXC_MIXED);
+}
+
 static void an_application_without_a_session_hears_of_a_commit_by_hand (void **state)
 {
     (void) state;
@@ -228,6 +252,7 @@ int main (void)
         TEST (an_operators_commit_tells_the_application_what_is_known),
         TEST (a_new_leader_that_misses_one_branch_waits_for_the_others),
         TEST (a_yes_during_the_abort_is_waited_for),
+        TEST (a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort),
         TEST (an_application_without_a_session_hears_of_a_commit_by_hand),
         TEST (a_closed_session_does_not_wait_for_a_silent_agent_for_ever),
         TEST (a_forgotten_end_of_a_prepared_branch_is_not_told_rolled_back),
