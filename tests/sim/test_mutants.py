@@ -18,9 +18,9 @@ MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").re
 OPTIONS = {
     "--mode 3pc": """ONE_ACK_DECIDES GRANT_NOT_FORCED PRECOMMIT_* ROW_* SECOND_VOTE LOG_ALONE_*
         CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY
-        TIMERS_END UNVOTED_* REFUSAL_AFTER_PRECOMMIT""",
+        TIMERS_END UNVOTED_*""",
     "--forgets --mode 3pc": "REFUSAL_AFTER_FORGOTTEN",
-    "--standbys --mode 3pc": "BARRIER_ALLOWS_3PC",
+    "--standbys --mode 3pc": "BARRIER_ALLOWS_3PC REFUSAL_AFTER_PRECOMMIT",
     "--standbys --crowded": "BARRIER_OPEN_AT_STOP",
     "--standbys --snapshots": "BARRIER_OPEN_IN_PAUSE",
     "--standbys --forgets": "BARRIER_FORGETS_EARLY",
