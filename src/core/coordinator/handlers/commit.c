@@ -214,7 +214,9 @@ static void s_refuse_late (leadership_t *self, const msg_t *message, absence_t m
     errinfo_t reason;
     error_set (&reason, needs_record ? TXC_ROLLED_BACK : TXC_UNKNOWN,
                "the session was closed before the transaction was decided");
-    if (!needs_record || message->body || !s_roll_back_again (self, message, &reason))
+    msg_t without_items = *message; /* They are not the reason. */
+    without_items.body = NULL;
+    if (!needs_record || !s_roll_back_again (self, &without_items, &reason))
         s_refuse (self, message, reason.code, reason.text);
 }
 

@@ -211,6 +211,24 @@ static void an_application_without_a_session_hears_of_a_commit_by_hand (void **s
     s_assert_awaits_a (s_gtrid (3));
 }
 
+static void the_same_holds_for_a_commit_with_items (void **state)
+{
+    (void) state;
+    s_close();
+    branch_ref_t branches[RMS] = {s_yes (true), s_yes (true)};
+    for (int rm = 0; rm < RMS; rm++) {
+        copy_text (branches[rm].rm, sizeof branches[rm].rm, s_rms[rm]);
+        branches[rm].token = 10 + (uint64_t) rm;
+    }
+    blob_t *items = blob_new ("", 1);
+    s_send (CLIENT, (msg_t){.type = MSG_COMMIT,
+                            .gtrid = s_gtrid (1),
+                            .body = items,
+                            .commit = {.n_branches = RMS, .branches = branches}});
+    blob_destroy (&items);
+    s_assert_awaits_a (s_gtrid (1));
+}
+
 static void a_closed_session_does_not_wait_for_a_silent_agent_for_ever (void **state)
 {
     (void) state;
@@ -254,6 +272,7 @@ int main (void)
         TEST (a_yes_during_the_abort_is_waited_for),
         TEST (a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort),
         TEST (an_application_without_a_session_hears_of_a_commit_by_hand),
+        TEST (the_same_holds_for_a_commit_with_items),
         TEST (a_closed_session_does_not_wait_for_a_silent_agent_for_ever),
         TEST (a_forgotten_end_of_a_prepared_branch_is_not_told_rolled_back),
     };
