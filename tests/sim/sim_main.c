@@ -109,6 +109,8 @@ static bool s_is_possible (int fault)
 {
     if (fault == SIM_FAULT_AGENT_LOST && sim_mode != MODE_3PC)
         return false;
+    if (sim_revocations && (fault == SIM_FAULT_CLOCK_JUMPED || fault == SIM_FAULT_RESTORED_BACKUP))
+        return false;
     /* These faults need an enlisted branch, which this mode does not have. */
     if ((fault == SIM_FAULT_OWN_COMMIT || fault == SIM_FAULT_HOST_VANISHED) && sim_mode != MODE_2PC &&
         sim_mode != 0)

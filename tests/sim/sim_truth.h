@@ -205,6 +205,7 @@ struct sim_tx {
     uint32_t n_issued;
     uint64_t lasting;            /* the SIM_LASTING statement that has run in it, or 0 */
     bool is_victim;              /* the leader has chosen it to end a deadlock */
+    bool has_stale_offer;        /* an early prepare has named the lock of an agent that had stopped */
     bool planted;                /* not made by a client: foreign or forged */
     bool operated;               /* an operator has answered for one of its branches at the coordinator */
     bool operator_commit;        /* an operator's Commit record lists what the databases still showed */

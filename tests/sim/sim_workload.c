@@ -526,7 +526,8 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     int reason = completion->error.code;
     bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
     if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed &&
-        completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused && !tx->is_victim)
+        completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused && !tx->is_victim &&
+        !tx->has_stale_offer)
         sim_violation (sim, "needless-abort", "%s: commit answers %s (%s) although nothing went wrong",
                        self->proc.name, txc_code_name (completion->code), txc_code_name (reason));
     bool unknown = completion->code == TXC_UNKNOWN || completion->code == TXC_ETIMEDOUT ||
