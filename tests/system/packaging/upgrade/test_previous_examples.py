@@ -60,9 +60,15 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+def code_of(path: Path) -> str:
+    """Returns the text of an example.  A program in Python loses its first docstring, which names pages."""
+    return re.sub(r'(?s)""".*?"""', "", path.read_text(), count=1) if path.suffix == ".py" else path.read_text()
+
+
 def test_each_example_that_has_changed_is_run_here(old: Path) -> None:
     names = [str(path.relative_to(old)) for path in old.rglob("*") if path.is_file()]
     _, changed, removed = filecmp.cmpfiles(old, ecosystem.EXAMPLES, names, shallow=False)
+    changed = [name for name in changed if code_of(old / name) != code_of(Path(ecosystem.EXAMPLES, name))]
     assert changed, "the examples are not those of today"
     assert [name for name in changed + removed if not name.startswith((*TRANSFERS, *OTHERS, PINS))] == []
 
