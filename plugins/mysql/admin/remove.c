@@ -34,7 +34,7 @@
     " WHERE Proc_priv & 3 AND "
 #define S_REVOKE_OWN_TABLES                                                                                      \
     "SELECT CONCAT('REVOKE SELECT ON ', Db, '.', Table_name, ' FROM ', " SQL_ACCOUNT ") FROM mysql.tables_priv"  \
-    " WHERE Db = '%s' AND Table_name IN ('" MY_OWN_VARIABLES "', 'log_position', 'stand_in') AND Table_priv & 1"
+    " WHERE Db = '%s' AND Table_priv & 1"
 #define S_REVOKE_DATABASE                                                                                        \
     "SELECT CONCAT('REVOKE ', CONCAT_WS(', ', 'CREATE TEMPORARY TABLES', IF(Select_priv = 'Y', 'SELECT', NULL)," \
     " IF(Insert_priv = 'Y', 'INSERT', NULL), IF(Update_priv = 'Y', 'UPDATE', NULL),"                             \
@@ -119,7 +119,8 @@ static void s_remove_accounts (administrator_t *self)
 
     /* MySQL does not drop an account that is the definer of a view. */
     if (!self->is_mariadb)
-        administrator_change (self, "DROP VIEW IF EXISTS %s." MY_OWN_VARIABLES, self->schema);
+        administrator_change (self, "DROP VIEW IF EXISTS %s." MY_OWN_VARIABLES ", %s." MY_OWN_WRITES,
+                              self->schema, self->schema);
     for (const account_t *account = self->accounts.all; account; account = account->next)
         if (account_is_among (account, FOR_RECOVERY | FOR_WORK | FOR_GROUP))
             s_remove_account (self, account);
