@@ -21,8 +21,11 @@ from programs import run
 pytestmark = [pytest.mark.environment("install"), pytest.mark.timeout(2700)]
 
 USER_PATH = "/opt/python/bin:/usr/local/bin:/usr/bin:/bin"
+# With these files, the system reaches the packages in the same way as this machine.
+NETWORK_SETTINGS = "/etc/hosts", "/etc/pip.conf", "/usr/local/share/ca-certificates"
 NEW_SYSTEM = """
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast
+update-ca-certificates
 useradd --create-home ann
 echo 'ann ALL = (ALL) NOPASSWD: ALL' >/etc/sudoers.d/ann
 """
@@ -45,7 +48,8 @@ def system(request):
         assert not root.exists(), f"remove {root} first"
         run("debootstrap", "--variant=minbase", "--include=sudo,git,ca-certificates", request.cls.RELEASE, root)
         shutil.copytree(sys.base_prefix, root / "opt/python", symlinks=True)
-        shutil.copy("/etc/hosts", root / "etc/hosts")
+        for path in filter(os.path.exists, NETWORK_SETTINGS):
+            run("cp", "--recursive", "--dereference", "--parents", path, root)
         run("git", "-c", "safe.directory=*", "-C", TOP, "bundle", "create", root / "srv/txcoord.bundle", "HEAD")
         inside(root, NEW_SYSTEM, user="root")
         inside(root, "git clone --quiet /srv/txcoord.bundle txcoord")

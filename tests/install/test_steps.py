@@ -79,8 +79,8 @@ def test_lintian_finds_no_error(systems):
 
 
 def test_the_bill_of_materials_has_every_package(systems):
-    bill = json.loads(call("chroot", systems.stage("build"), "sh", "-c",
-                           "/usr/src/txcoord/contrib/sbom /packages/*.deb", env=ENVIRONMENT))
+    bill = json.loads(call(f"{TOP}/contrib/sbom", *glob.glob(f"{systems.packages()}/*.deb"),
+                           env=os.environ | {"DPKG_ADMINDIR": f"{systems.stage('build')}/var/lib/dpkg"}))
     versions = {package["name"]: package.get("versionInfo") for package in bill["packages"]}
     names = [os.path.basename(deb).partition("_")[0] for deb in glob.glob(f"{systems.packages()}/*.deb")]
     assert all(versions.get(name) for name in (*names, "libzmq5", "libpq5")), f"it has versions: {versions}"
