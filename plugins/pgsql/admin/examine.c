@@ -243,7 +243,7 @@ static void s_examine_standbys (const txc_rm_t *rm, const PGresult *settings, co
                 .result = TXC_RM_UNSAFE,
                 .text = "the server has standbys, but the recovery role may not see their positions",
                 .consequence = "commits cannot wait for the standbys, so after a failover " FINDINGS_MIXED,
-                .remedy = "GRANT pg_read_all_stats TO the recovery role",
+                .remedy = "GRANT pg_read_all_stats TO the recovery role (pg_monitor includes it)",
                 .failover = "The standbys cannot be seen, so it is not known what a failover can lose."});
         return;
     }

@@ -528,6 +528,7 @@ def test_a_failover_keeps_a_prepared_transfer(bank):
         moved.set()
 
     offer_procedure(bank)
+    bank.master("pg", "GRANT pg_monitor TO txagent_recovery")  # From version 16, it may not grant pg_read_all_stats.
     standby, moved = bank.postgres.replica(bank.path("pg2"), synchronous=True), threading.Event()
     bank.others.append(standby)
     enlist(bank, 8)
