@@ -10,13 +10,14 @@
 
 #include "my_fixture.h"
 
-/* Gives every variable of the session another value.  The agent's own reports are another test's. */
+/* Gives every variable of the session another value.  The agent's own reports, and a procedure that sets
+ * unique_checks, are other tests'. */
 static const char s_spoil[] =
     "CREATE OR REPLACE PROCEDURE bank.spoil_variables () BEGIN"
     "  DECLARE changed INT DEFAULT 0;"
     "  FOR v IN (SELECT * FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE = 'SESSION'"
     "    AND READ_ONLY = 'NO' AND VARIABLE_NAME NOT REGEXP "
-    "'session_track|autocommit|completion_type|tmp_disk|mem_used') DO"
+    "'session_track|autocommit|completion_type|tmp_disk|mem_used|unique_checks') DO"
     "    FOR w IN (SELECT v.NUMERIC_MAX_VALUE AS value UNION ALL SELECT v.NUMERIC_MIN_VALUE"
     "      UNION ALL SELECT IF(v.SESSION_VALUE = 'ON', 0, 1)"
     "      UNION ALL SELECT CONCAT('''', SUBSTRING_INDEX(v.ENUM_VALUE_LIST, ',', 1), '''')"
@@ -79,6 +80,7 @@ static const char *const s_hostile[] = {
     "INSERT INTO watched VALUES ()",
     "INSERT INTO watched VALUES () RETURNING a",
     "SET @tenant = 9, time_zone = '+07:00'",
+    "SET unique_checks = 0",
 };
 
 /* --- the ends of a branch ------------------------------------------------------------- */
