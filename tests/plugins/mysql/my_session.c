@@ -10,14 +10,14 @@
 
 #include "my_fixture.h"
 
-/* Gives every variable of the session another value.  The agent's own reports, and a procedure that sets
- * unique_checks, are other tests'. */
+/* Gives every variable of the session another value.  The agent's own reports are another test's.  With
+ * another pseudo_thread_id or server_id, the agent would miss its temporary table, and fail the call. */
 static const char s_spoil[] =
     "CREATE OR REPLACE PROCEDURE bank.spoil_variables () BEGIN"
     "  DECLARE changed INT DEFAULT 0;"
     "  FOR v IN (SELECT * FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE = 'SESSION'"
     "    AND READ_ONLY = 'NO' AND VARIABLE_NAME NOT REGEXP "
-    "'session_track|autocommit|completion_type|tmp_disk|mem_used|unique_checks') DO"
+    "'session_track|autocommit|completion_type|tmp_disk|mem_used|pseudo_thread_id|server_id') DO"
     "    FOR w IN (SELECT v.NUMERIC_MAX_VALUE AS value UNION ALL SELECT v.NUMERIC_MIN_VALUE"
     "      UNION ALL SELECT IF(v.SESSION_VALUE = 'ON', 0, 1)"
     "      UNION ALL SELECT CONCAT('''', SUBSTRING_INDEX(v.ENUM_VALUE_LIST, ',', 1), '''')"
@@ -182,7 +182,13 @@ static void whatever_a_branch_did_the_next_session_is_as_new (void **state)
             if (fx_is_mysql && s_is_mariadbs (s_hostile[i]))
                 continue;
             fx_begin (&branch, branch.conn);
-            if (fx_exec (&branch, s_hostile[i]) != TXC_RM_OK)
+            txc_rm_status_t status = fx_exec (&branch, s_hostile[i]);
+            if (strstr (branch.error.text, "the procedure sets unique_checks")) { /* only at its first call */
+                s_roll_back (&branch);
+                fx_begin (&branch, branch.conn);
+                status = fx_exec (&branch, s_hostile[i]);
+            }
+            if (status != TXC_RM_OK)
                 fail_msg ("%s: %s", s_hostile[i], branch.error.text);
             s_ends[end](&branch);
             s_assert_as_new (&branch, s_hostile[i]);
