@@ -119,7 +119,7 @@ class Asyncpg(Driver):
 
 
 class PyMySql(Driver):
-    MODULE, OPTIONS = "pymysql", {}
+    MODULE, OPTIONS = "pymysql", {"ssl_disabled": True}  # The tests' relays read the statements.
 
     def __init__(self, port, settings):
         connect = importlib.import_module(self.MODULE).connect
@@ -140,7 +140,7 @@ class PyMySql(Driver):
 
 
 class MySqlClient(PyMySql):
-    MODULE = "MySQLdb"
+    MODULE, OPTIONS = "MySQLdb", {}
 
 
 class Connector(PyMySql):
@@ -148,7 +148,7 @@ class Connector(PyMySql):
 
 
 class Aiomysql(PyMySql):
-    MODULE = "aiomysql"
+    MODULE, OPTIONS = "aiomysql", {}
 
 
 # --- puppets: each command is a method, which returns a whole answer, or the values behind "ok"
@@ -222,7 +222,8 @@ class SqlAlchemy(Framework):
     def open(self, database, arguments):
         from sqlalchemy import create_engine
         scheme = {"pg": "postgresql+psycopg2", "my": "mysql+pymysql"}[database]
-        self.drivers[database] = create_engine(f"{scheme}://app@127.0.0.1:{arguments.split()[0]}/bank")
+        self.drivers[database] = create_engine(f"{scheme}://app@127.0.0.1:{arguments.split()[0]}/bank",
+                                               connect_args=PyMySql.OPTIONS if database == "my" else {})
 
     def begin(self):
         from txcoord.sqlalchemy import GlobalSession

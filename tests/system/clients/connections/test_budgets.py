@@ -144,6 +144,8 @@ def new_lines(cluster):
 def test_round_trips_and_waits(cluster, puppet, client, load):
     most_pg, most_my, most_waits = TRIPS[client][load]
     more = MORE_IN_MYSQL[load] if MYSQLD else 0
+    if MYSQLD and client == "sqlalchemy":  # While psycopg2 blocks, MySQL has only the first statement of a step.
+        most_waits = most_pg + most_my
     pg, my = cluster.counters.values()
     warm_up(puppet, load)
     counts = []
