@@ -16,9 +16,10 @@ import txcoord.psycopg2
 
 
 def transfer(endpoint, host, socket, account, before_commit=lambda: None):
-    """A transfer on two connections of the application's own."""
+    """A transfer on two connections of the application's own.  They have no TLS, so that a relay can read them."""
     with txcoord.Client(endpoint) as client, \
-            pymysql.connect(unix_socket=socket, user="shop", password="shop", database="bank") as mariadb, \
+            pymysql.connect(unix_socket=socket, user="shop", password="shop", database="bank",
+                            ssl_disabled=True) as mariadb, \
             contextlib.closing(psycopg2.connect(host=host, user="shop", password="shop", dbname="bank",
                                                 connection_factory=txcoord.psycopg2.Connection)) as postgres, \
             client.begin(timeout=120) as tx:
