@@ -79,7 +79,7 @@ class Services(Cluster):
         call("cc", "-O2", "billing.c", "-o", "billing", f"-I{TOP}/src/include", f"-I{self.build}/src/include",
              f"-L{self.build}/src/libtxcoord/.libs", "-ltxcoord-mysql", "-ltxcoord",
              *call("pkg-config", "--cflags", "--libs", "libmariadb", "libmicrohttpd").split(), cwd=self.sources)
-        golang.build(self.sources / "shipping", EXAMPLES / "propagation/shipping.go")
+        golang.build(self.sources / "shipping", self.sources / "shipping.go")
 
     def command(self, name):
         """Returns the command of a program, and its own variables."""
