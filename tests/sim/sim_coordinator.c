@@ -86,6 +86,14 @@ static void s_carry_out (sim_t *sim, sim_coordinator_t *self)
     }
 }
 
+static void s_note_first_client (sim_t *sim, sim_coordinator_t *self, const msg_t *message)
+{
+    replica_status_t status;
+    replica_status (self->core, &status);
+    if (status.leading && message->route == sim_net_route (sim, &sim->clients[0]->proc))
+        self->heard_in = status.epoch;
+}
+
 static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
 {
     event->now_ms = sim_proc_ms (sim, &self->proc);
@@ -103,6 +111,8 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
         sim_kv_check_step (sim, self, event->message, waiting);
     if (event->type == EVENT_MESSAGE && event->message->type == MSG_INQUIRY)
         sim_check_inquiry (sim, self, event->message);
+    if (sim_stopped && event->type == EVENT_MESSAGE)
+        s_note_first_client (sim, self, event->message);
     if (sim_readers)
         sim_check_pause (sim, self, event);
     self->checkpoint_wanted |= self->update.checkpoint;

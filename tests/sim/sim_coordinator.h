@@ -47,6 +47,7 @@ struct sim_coordinator {
     bool awaited;           /* before the last step, some database had not accepted the log */
     uint64_t asked;         /* us; arrival of the oldest waiting query, or of the present one */
     uint64_t keyring;       /* the revision of its file, see sim_revocation.h */
+    epoch_t heard_in; /* with --stopped: in which it has last had a message of the first client as leader */
     sim_pauses_t pauses;
 };
 

@@ -123,7 +123,8 @@ static void s_set_state (sim_server_t *server, sim_branch_t *branch, sim_row_t r
         bool was_active = branch->rows[server->index].state == SIM_BRANCH_ACTIVE;
         branch->vanished |= was_active;
         if (!was_active)
-            sim_rm_lose_end (&server->rm->servers[1 - server->index], branch);
+            sim_rm_lose_end (&server->rm->servers[1 - server->index], branch,
+                             branch->committed || row.state == SIM_BRANCH_COMMITTED);
     }
     sim_rm_set_row (server, branch, row, true);
 }

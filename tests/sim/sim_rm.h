@@ -216,7 +216,7 @@ void sim_rm_lose_participant (sim_branch_t *branch);
 /* --- other copies of the data, sim_rm_copy.c */
 
 /* The branch has ended, but this copy of its database still has it prepared. */
-void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch);
+void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch, bool is_commit);
 
 /* Takes the server's latest transactions back, until it has only this number of changes. */
 void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo);

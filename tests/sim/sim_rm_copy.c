@@ -16,14 +16,14 @@
 
 enum { LAG_MAX = 12 /* transactions that a standby lacks at most */ };
 
-void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch)
+void sim_rm_lose_end (const sim_server_t *copy, sim_branch_t *branch, bool is_commit)
 {
     branch->reappeared = true;
 
     /* A participant that has missed PreCommit has nothing but the commit of its branch to remember that all
      * have voted. */
     const row_state_t *row = &branch->participants[copy->index].state;
-    if (branch->tx->gtrid.mode == MODE_3PC && branch->committed && row->kind != VOTE_YES && !row->outcome)
+    if (branch->tx->gtrid.mode == MODE_3PC && is_commit && row->kind != VOTE_YES && !row->outcome)
         sim_rm_lose_participant (branch);
 }
 
@@ -38,7 +38,7 @@ static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo
         /* For a commit in one phase, a copy that has only its prepare lacks the whole commit. */
         branch->vanished |= !is_prepared || (branch->is_alone && branch->committed);
         if (is_prepared)
-            sim_rm_lose_end (server, branch);
+            sim_rm_lose_end (server, branch, branch->committed);
     }
     *row = undo->row;
 

@@ -463,6 +463,16 @@ static bool s_holds_prepared (const sim_t *sim)
     return branch && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
+/* A leader that the application has never reached has no connection to lose, so the lease applies. */
+static bool s_has_reached_leader (const sim_t *sim)
+{
+    const sim_coordinator_t *leader = sim_coordinator_leader (sim);
+    replica_status_t status = {};
+    if (leader)
+        replica_status (leader->core, &status);
+    return leader && epoch_compare (leader->heard_in, status.epoch) == 0;
+}
+
 /* This is how txgate dies: its program keeps the connections to the databases.  The branches that the process
  * has for other applications are not concerned. */
 static void s_close_connection (sim_t *sim)
@@ -505,7 +515,7 @@ static void s_live_stopped (sim_t *sim)
     sim->stats->stopped++;
     /* Let the messages that the application has already sent arrive. */
     s_run_until (sim, 200 * SIM_MS, s_never);
-    if (sim->seed % 4 == 1)
+    if (sim->seed % 4 == 1 && s_has_reached_leader (sim))
         s_close_connection (sim);
     bool restarted = sim_percent (sim, 40);
     for (uint32_t i = 0; restarted && i < sim->n_agents; i++) {

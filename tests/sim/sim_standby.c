@@ -287,7 +287,8 @@ bool sim_standby_promote (sim_t *sim, sim_rm_t *rm)
     bool is_awaited = flushed == server->n_undo || self->awaited_at <= server->undo[flushed].at;
     for (const sim_undo_t *undo = server->undo + flushed; undo < server->undo + server->n_undo; undo++)
         if (undo->branch && undo->at >= self->awaited_at && undo->row.state == SIM_BRANCH_ROLLED_BACK &&
-            undo->branch->wrote && undo->first)
+            undo->branch->wrote && undo->first &&
+            !undo->branch->vanished) /* else an earlier copy has lost it */
             undo->branch->failed_over = true;
 
     self->needs_consent |= sim->quiet && self->behind_ms && s_lacks_old_commit (sim, rm);

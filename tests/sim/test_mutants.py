@@ -20,7 +20,8 @@ OPTIONS = {
         CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY
         TIMERS_END UNVOTED_*""",
     "--forgets --mode 3pc": "REFUSAL_AFTER_FORGOTTEN",
-    "--standbys --mode 3pc": "BARRIER_ALLOWS_3PC REFUSAL_AFTER_PRECOMMIT",
+    "--standbys --mode 3pc": "BARRIER_ALLOWS_3PC",
+    "--group-gone --mode 3pc": "REFUSAL_AFTER_PRECOMMIT",
     "--standbys --crowded": "BARRIER_OPEN_AT_STOP",
     "--standbys --snapshots": "BARRIER_OPEN_IN_PAUSE",
     "--standbys --forgets": "BARRIER_FORGETS_EARLY",
