@@ -18,17 +18,19 @@ static bool s_is_in_example (const instance_t *self, size_t i)
     return i < self->n_databases && (self->databases[i].url || !self->databases[0].url);
 }
 
-/* Returns the path of a file of this installation as a word for the shell, or NULL if there is no such file.
- * Below the current directory, the path is relative. */
+/* Returns a path as a word for the shell.  Below the current directory, it is relative. */
+static const char *s_word_for (const char *path)
+{
+    const char *here = text_keep (getcwd (NULL, 0));
+    bool is_below = here && strncmp (path, here, strlen (here)) == 0 && path[strlen (here)] == '/';
+    return text_for_shell (is_below ? path + strlen (here) + 1 : path);
+}
+
+/* Returns the word for a file of this installation, or NULL if there is no such file. */
 static const char *s_installed (const char *name)
 {
     const char *path = text_keep (program_neighbour (text_of ("../%s", name)));
-    const char *here = text_keep (getcwd (NULL, 0));
-    if (!path)
-        return NULL;
-
-    bool is_below = here && strncmp (path, here, strlen (here)) == 0 && path[strlen (here)] == '/';
-    return text_for_shell (is_below ? path + strlen (here) + 1 : path);
+    return path ? s_word_for (path) : NULL;
 }
 
 static const char *s_example (const char *name)
@@ -53,7 +55,7 @@ static bool s_has_python_package (void)
 
 static const char *s_python (void)
 {
-    const char *python = getenv ("PYTHON") ? text_for_shell (getenv ("PYTHON")) : "python3";
+    const char *python = getenv ("PYTHON") ? s_word_for (getenv ("PYTHON")) : "python3";
     return s_has_python_package() ? text_of ("PYTHONPATH=%s %s", s_installed ("python"), python) : python;
 }
 
