@@ -325,7 +325,9 @@ def judge_told(transaction, early=()):
                  operation.detail == "logged"]
     if transaction.kind in (TRANSFER, WRITES):
         on_record += committed
-    order("stale-pending", pending, on_record + forgotten + [one for one in seen if one.detail not in early])
+    if not transaction.gtrid.endswith(("q", "t")):  # In three phases, agents can commit before the group knows it.
+        on_record += [one for one in seen if one.detail not in early]
+    order("stale-pending", pending, on_record + forgotten)
     if transaction.kind == TRANSFER:
         for bank in BANKS:
             order("stale-read", [one for one in reads if one.code == 0 and one.detail == bank],

@@ -219,6 +219,13 @@ def test_pending_after_its_row_was_read():
            calls=[read(D, "bank_my", 1)[0], asked(D, 0, 410)[0]])
 
 
+def test_pending_after_the_agents_of_a_three_phase_commit_have_shown_its_row():
+    gtrid = D.replace("4p", "4q")
+    lines = [line.replace(D, gtrid) for line in then(*read(D, "bank_my", 1), *asked(D, PENDING, 410))]
+    rows = [ROWS[0], (gtrid, *ROWS[1][1:])]
+    assert not judge(lines, rows, rows)
+
+
 def test_committed_before_commit_was_called():
     expect("unasked", changed((f"9 120 ret query {A} {PENDING}", f"9 120 ret query {A} {COMMITTED}"),
                               (f"8 165 ret query {A} {PENDING}", f"8 165 ret query {A} {UNKNOWN}")),
