@@ -124,8 +124,11 @@ class Behind(Cell):
         cluster.processes[agent].kill()
         cluster.restart(agent, "--stop-at", f"work.after.PREPARE:{self.rng.randint(1, 5)}")
         asleep = cluster.processes[agent]
+        third = self.group.process(min(set(self.group.members) - {self.victim, self.other}))
         try:
             members.until(lambda: has_crashed() or is_stopped(asleep.pid), "an agent has prepared a branch")
+            if tells:  # The late replica could also catch up from this one.
+                third.suspend()
             self.group.start(late, *(() if tells else ("--crash-at", f"{self.point}:1")))
             until = time.monotonic() + HIT_WITHIN
             while not self.dead():
@@ -135,6 +138,7 @@ class Behind(Cell):
             killed = time.monotonic()
             count_hit(self.bank, row)
         finally:
+            third.signal(signal.SIGCONT)
             members.wake(cluster, agent)
         self.group.start(self.victim)
         self.group.await_caught_up(self.victim)
