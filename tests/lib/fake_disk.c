@@ -506,7 +506,8 @@ uint8_t *fake_disk_bytes (fake_disk_t *self, const char *name, uint64_t *size)
     s_name_t *entry = s_find (self, name);
     if (!entry || !entry->visible)
         return NULL;
-    s_mark_dirty (entry->visible, 0, entry->visible->visible_size);
+    if (entry->visible->visible_size > 0)
+        s_mark_dirty (entry->visible, 0, entry->visible->visible_size);
     if (size)
         *size = entry->visible->visible_size;
     return entry->visible->visible;
