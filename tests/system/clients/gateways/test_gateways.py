@@ -9,7 +9,7 @@ import golang
 import nodejs
 from gateway_site import Command, GatewaySite
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timing]
 
 HERE = Path(__file__).parent
 LEASE_S = 10  # After this time, the cluster frees the rows of a silent gateway or program by itself.

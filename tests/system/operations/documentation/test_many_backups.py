@@ -55,7 +55,8 @@ def test_a_dump_is_restored_on_servers_without_its_accounts(site):
     grants = cluster.write("grants.sql", """GRANT SELECT, INSERT, UPDATE ON acct TO txagent@localhost;
         GRANT SELECT, INSERT ON ledger TO txagent@localhost;
         ALTER USER txagent@localhost IDENTIFIED BY '', txagent_recovery@localhost IDENTIFIED BY '';""")
-    site.program("txctl", f'[ "$1" != setup ] || {{ shift; exec {shlex.join(setup_command("")[:-1])} "$@"; }}\n'
+    setup = shlex.join(setup_command("", "--accept=asynchronous_failover")[:-1])  # as the page says, for the binary log
+    site.program("txctl", f'[ "$1" != setup ] || {{ shift; exec {setup} "$@"; }}\n'
                           f'exec {cluster.program("txctl")} "$@"')
     site.follow(f"PASSWORDS={cluster.path('passwords')}; mkdir -p $PASSWORDS/bank_pg $PASSWORDS/bank_my; "
                 f"GRANTS={grants}; systemctl start txagent\n"

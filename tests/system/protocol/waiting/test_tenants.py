@@ -185,6 +185,7 @@ def test_operators_do_not_cause_a_query_in_each_idle_database():
 
 
 @pytest.mark.slow
+@pytest.mark.timing
 @pytest.mark.timeout(900)
 def test_250_idle_databases_are_healthy_and_stay_so():
     with Tenants("pg", 250, 400, agents=("a",)) as cluster:
