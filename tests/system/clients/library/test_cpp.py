@@ -39,7 +39,7 @@ def test_exceptions_and_stray_commits(cluster):
 
 def with_pqxx(cluster, text):
     program = compile_program(cluster, cluster.write("pqxx.cpp", text), "-std=c++23", "-lpqxx", "-lstdc++",
-                              "-Wno-deprecated-declarations")
+                              "-Wno-deprecated-declarations", "-Wno-cpp")  # for the headers of libpqxx 6
     return program, cluster.endpoint, cluster.postgres.conninfo("app")
 
 

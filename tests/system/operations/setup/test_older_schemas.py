@@ -183,8 +183,9 @@ def test_doctor_notices_each_absent_object_of_postgresql(cluster):
 @pytest.mark.slow
 def test_doctor_notices_each_absent_object_of_mariadb(cluster):
     # Only the setup calls the first one, after it has created it.  Without the second, the schema is that of 0.6.
+    # The third is a function that some administrators may not create, and so is optional.
     objects = [("PROCEDURE", name) for name in routines_of_mariadb(cluster)
-               if name not in ("txcoord_binlog_watch", "txcoord_version_3")]
+               if name not in ("txcoord_binlog_watch", "txcoord_version_3", "txcoord_savepoint_warns")]
     assert len(objects) > 10
     for kind, name in [*objects, ("TABLE", "log_position"), ("TABLE", "stand_in")]:
         cluster.mariadb.sql(f"DROP {kind} {SCHEMA}.{name}")
