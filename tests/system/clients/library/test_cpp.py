@@ -55,7 +55,7 @@ def test_the_example_with_pqxx(cluster):
 def test_a_work_of_pqxx_cannot_commit_alone(cluster):
     text = EXAMPLE.read_text().replace("nontransaction", "work")
     before = balances(cluster)
-    assert "txcoord refuses a COMMIT" in run(*with_pqxx(cluster, text), env=cluster.environment(), status=1)
+    assert "COMMIT is refused" in run(*with_pqxx(cluster, text), env=cluster.environment(), status=1)
     assert balances(cluster) == before
 
 
