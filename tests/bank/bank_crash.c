@@ -212,19 +212,42 @@ static bool s_has (const char *verb, const void *bytes, size_t size)
            frame_read (bytes, size, s_look, &search) == TXC_OK && search.found;
 }
 
+/* Returns true if the frame has the message that is meant. */
+static bool s_before_send (const void *bytes, size_t size)
+{
+    bool is_meant = s_has ("send", bytes, size);
+    if (is_meant && s_is_due ("before"))
+        s_strike();
+    return is_meant;
+}
+
+static void s_after_send (bool is_meant)
+{
+    if (is_meant && s_is_due ("after")) {
+        nanosleep (&(struct timespec){.tv_nsec = 100000000}, NULL); /* ZeroMQ's own thread sends it */
+        s_strike();
+    }
+}
+
 VISIBLE int zmq_send (void *socket, const void *bytes, size_t size, int flags)
 {
     static int (*real) (void *socket, const void *bytes, size_t size, int flags);
     if (!real)
         *(void **) &real = dlsym (RTLD_NEXT, "zmq_send");
-    bool is_meant = s_has ("send", bytes, size);
-    if (is_meant && s_is_due ("before"))
-        s_strike();
+    bool is_meant = s_before_send (bytes, size);
     int rc = real (socket, bytes, size, flags);
-    if (is_meant && s_is_due ("after")) {
-        nanosleep (&(struct timespec){.tv_nsec = 100000000}, NULL); /* ZeroMQ's own thread sends it */
-        s_strike();
-    }
+    s_after_send (is_meant);
+    return rc;
+}
+
+VISIBLE int zmq_msg_send (zmq_msg_t *part, void *socket, int flags)
+{
+    static int (*real) (zmq_msg_t * part, void *socket, int flags);
+    if (!real)
+        *(void **) &real = dlsym (RTLD_NEXT, "zmq_msg_send");
+    bool is_meant = s_before_send (zmq_msg_data (part), zmq_msg_size (part));
+    int rc = real (part, socket, flags);
+    s_after_send (is_meant);
     return rc;
 }
 
