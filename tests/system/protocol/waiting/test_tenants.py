@@ -206,6 +206,7 @@ def test_250_idle_databases_are_healthy_and_stay_so():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["pg", "my"])
+@pytest.mark.timing
 def test_two_hundred_databases_come_up_and_recover(kind):
     with tenants(kind, 200, max_connections=400) as cluster:
         with Load(cluster, cluster.names) as load:
