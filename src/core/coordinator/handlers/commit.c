@@ -28,9 +28,14 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message, const e
 
     vouched_t vouched;
     callees_check (self, message, &vouched);
+    if (vouched.code == TXC_ENOTREADY && !message->commit.decision_logged) {
+        context_reject (self->context, message,
+                        "a callee's database has no agent yet: the application asks again");
+        return true;
+    }
     gtx_t *gtx = phase2_begin_again (self, message, vouched.branches, vouched.n);
     if (!gtx)
-        return false;
+        return state_session (self->state, message->gtrid.session) != NULL;
 
     gtx->decision_logged = message->commit.decision_logged;
     if (message->body && !message->denied) /* The reason could name entries that the client may not read. */
@@ -58,47 +63,20 @@ static void s_send_reason_of_delay (leadership_t *self, const gtx_t *gtx)
         message->type = MSG_DECISION;
 }
 
-/* True if the request has a prepared branch that the transaction's entry does not know as prepared.  An entry
- * can come from an agent's inquiry, or from an operator's rollback. */
-static bool s_lacks_prepared_branch (const gtx_t *gtx, const msg_t *message)
-{
-    for (uint32_t i = 0; gtx->gtrid.mode == MODE_2PC && i < message->commit.n_branches; i++) {
-        const branch_ref_t *ref = &message->commit.branches[i];
-        int index = gtx_find (gtx, ref->rm, ref->token);
-        const gtx_branch_t *known = index < 0 ? NULL : &gtx->branches[index];
-        bool has_vote = known && (known->done || known->vote != VOTE_NONE || known->ref.vote == VOTE_YES);
-        if (ref->vote == VOTE_YES && !has_vote)
-            return true;
-    }
-    return false;
-}
-
-/* True if the leader has rolled the transaction back without one of the request's prepared branches.  The
- * answer must wait for that branch, too, because somebody may have committed it by hand. */
-static bool s_rollback_lacks_branch (const leadership_t *self, const gtx_t *gtx, const msg_t *message)
-{
-    decision_t decision;
-    if (gtx->state != GTX_ABORTING || gtx->answer != TXC_ROLLED_BACK)
-        return false;
-    if (!state_recall (self->state, &gtx->gtrid, &decision) || decision.commit)
-        return false;
-    return s_lacks_prepared_branch (gtx, message);
-}
-
 /* Answers a repeated request from the recorded or kept outcome.  True if it was answered. */
 static bool s_answer_repeated (leadership_t *self, const msg_t *message)
 {
-    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    if (gtx && gtx->state == GTX_ABORT_LOGGING && s_lacks_prepared_branch (gtx, message)) {
-        context_reject (self->context, message,
-                        "a rollback without its branches is being logged: the application asks again");
-        return true;
-    }
-    if (gtx && s_rollback_lacks_branch (self, gtx, message)) {
-        gtx_table_forget (self->table, gtx);
-        gtx = NULL;
+    if (gtx_table_find (self->table, &message->gtrid)) {
+        vouched_t vouched;
+        callees_check (self, message, &vouched);
+        if (!phase2_admit_request (self, &message->gtrid, vouched.branches, vouched.n)) {
+            context_reject (self->context, message,
+                            "a rollback runs without its branches: the application asks again");
+            return true;
+        }
     }
 
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     if (gtx) {
         if (message->commit.decision_logged)
             gtx->decision_logged = true;

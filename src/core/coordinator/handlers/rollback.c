@@ -27,13 +27,17 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
     gtx_t *gtx = phase2_begin_again (self, message, message->rollback.branches, message->rollback.n_branches);
     if (gtx)
         phase2_rolled_back (self, gtx);
-    return gtx != NULL;
+    return state_session (self->state, message->gtrid.session) != NULL;
 }
 
 /* A prepare can be answered after the first ROLLBACK was sent.  The answer to the application must then wait
  * for that branch, too, because somebody may have committed it by hand. */
-static void s_note_prepared (gtx_t *gtx, const msg_t *message)
+static void s_note_prepared (leadership_t *self, const msg_t *message)
 {
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    if (!gtx || (gtx->state != GTX_ABORT_LOGGING && gtx->state != GTX_ABORTING) || gtx->answer != TXC_PENDING)
+        return;
+
     for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
         const branch_ref_t *ref = &message->rollback.branches[i];
         int index = gtx_find (gtx, ref->rm, ref->token);
@@ -80,10 +84,8 @@ static void s_answer_missing (leadership_t *self, const msg_t *message)
         s_abort (self, message);
         break;
     case ABSENCE_FORGOTTEN:
-        s_answer_forgotten (self, message);
-        break;
     case ABSENCE_LOST:
-        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+        s_answer_forgotten (self, message);
         break;
     case ABSENCE_UNCHECKED:
     case ABSENCE_ABORTED:
@@ -106,8 +108,6 @@ static void s_roll_back (leadership_t *self, const msg_t *message)
         else
             gtx->route = message->route;
 
-        if (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING)
-            s_note_prepared (gtx, message);
         phase2_take_enlisted (gtx, message->rollback.branches, message->rollback.n_branches);
         if (gtx_is_with_library (gtx))
             replies_tell_decision (self, gtx);
@@ -127,21 +127,6 @@ static void s_roll_back (leadership_t *self, const msg_t *message)
         s_answer_missing (self, message);
 }
 
-/* True if a rollback runs that does not wait for one of the callees' branches. */
-static bool s_runs_without_callee (const leadership_t *self, const msg_t *message)
-{
-    const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    if (!gtx || (gtx->state != GTX_ABORT_LOGGING && gtx->state != GTX_ABORTING))
-        return false;
-
-    for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
-        const branch_ref_t *ref = &message->rollback.branches[i];
-        if (ref->voucher && gtx_find (gtx, ref->rm, ref->token) < 0)
-            return true;
-    }
-    return false;
-}
-
 void rollback_request (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_ROLLBACK);
@@ -151,9 +136,11 @@ void rollback_request (leadership_t *self, const msg_t *message)
     checked.rollback.branches = vouched.branches;
     checked.rollback.n_branches = vouched.n;
 
-    /* A callee's branch that cannot be included yet is left out.  The other branches end now, but the client
+    /* A branch that cannot be included yet is left out.  The other branches end now, but the client
      * gets no answer, so that it repeats its request. */
-    if (vouched.code == TXC_ENOTREADY || s_runs_without_callee (self, &checked))
+    s_note_prepared (self, &checked);
+    if (!phase2_admit_request (self, &message->gtrid, vouched.branches, vouched.n) ||
+        vouched.code == TXC_ENOTREADY)
         checked.route = 0;
     s_roll_back (self, &checked);
 }

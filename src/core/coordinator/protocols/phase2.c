@@ -152,14 +152,46 @@ void phase2_begin_abort (leadership_t *self, const state_session_t *session, con
     phase2_propose_abort (self, gtx);
 }
 
+static bool s_lacks_prepared_branch (const gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
+{
+    for (uint32_t i = 0; gtx->gtrid.mode == MODE_2PC && i < count; i++) {
+        int index = gtx_find (gtx, refs[i].rm, refs[i].token);
+        const gtx_branch_t *known = index < 0 ? NULL : &gtx->branches[index];
+        bool has_vote = known && (known->done || known->vote != VOTE_NONE || known->ref.vote == VOTE_YES);
+        if (refs[i].vote == VOTE_YES && !has_vote)
+            return true;
+    }
+    return false;
+}
+
+bool phase2_admit_request (leadership_t *self, const gtrid_t *gtrid, const branch_ref_t *branches,
+                           uint32_t n_branches)
+{
+    gtx_t *gtx = gtx_table_find (self->table, gtrid);
+    bool rolls_back = gtx && (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING);
+    if (!rolls_back || !s_lacks_prepared_branch (gtx, branches, n_branches))
+        return true;
+    if (gtx->answer != TXC_ROLLED_BACK)
+        return gtx->answer != TXC_PENDING;
+
+    decision_t decision;
+    if (!state_recall (self->state, gtrid, &decision) || decision.commit)
+        return false;
+    gtx_table_forget (self->table, gtx);
+    return true;
+}
+
 gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branch_ref_t *branches,
                            uint32_t n_branches)
 {
     const state_session_t *session = state_session (self->state, request->gtrid.session);
     if (!session) /* The history can outlive the session. */
         return NULL;
-    if (n_branches > BRANCHES_MAX || !gtx_table_has_room_for (self->table, session->number))
+    if (!gtx_table_has_room_for (self->table, session->number)) {
+        context_reject (self->context, request,
+                        "there is no room to ask its branches: the application asks again");
         return NULL;
+    }
 
     gtx_t *gtx = gtx_new (&request->gtrid, n_branches, branches, self->context->now_ms);
     gtx_table_add (self->table, gtx);

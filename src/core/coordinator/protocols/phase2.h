@@ -46,9 +46,16 @@ void phase2_propose_abort (leadership_t *self, gtx_t *gtx);
 void phase2_begin_abort (leadership_t *self, const state_session_t *session, const gtrid_t *gtrid,
                          uint32_t n_branches, const branch_ref_t *branches, uint64_t route);
 
+/* Call this before a request with these branches is answered.  "Rolled back" must wait for each prepared one,
+ * because somebody may have committed it by hand.  But a rollback can have begun without them, after an
+ * agent's inquiry or an operator's command.  Such a rollback is forgotten once it is recorded, so that it can
+ * begin again. Until then this returns false, and the request must get no answer. */
+bool phase2_admit_request (leadership_t *self, const gtrid_t *gtrid, const branch_ref_t *branches,
+                           uint32_t n_branches);
+
 /* An Abort or the close of the session is recorded, but this leader does not know how these branches have
- * ended.  Returns a new transaction for phase2_rolled_back, or NULL if the log has forgotten the session or
- * there is no room. */
+ * ended.  Returns a new transaction for phase2_rolled_back.  NULL: the log has forgotten the session, or
+ * there is no room, and then the request is rejected. */
 gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branch_ref_t *branches,
                            uint32_t n_branches);
 

@@ -197,6 +197,17 @@ static void a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort (void
     assert_int_equal (s_told(), TXC_MIXED);
 }
 
+static void a_rollback_waits_for_the_branches_that_an_inquirys_abort_lacks (void **state)
+{
+    (void) state;
+    msg_t inquiry = s_about (MSG_INQUIRY, B, s_gtrid (1));
+    inquiry.inquiry = (msg_inquiry_t){.age_ms = 2000, .timeout_ms = 1000};
+    s_send (AGENT, inquiry);
+    assert_int_equal (w.records[REC_ABORT], 1);
+    s_ask (MSG_ROLLBACK, s_gtrid (1), s_yes (false));
+    s_assert_awaits_a (s_gtrid (1));
+}
+
 static void an_application_without_a_session_hears_of_a_commit_by_hand (void **state)
 {
     (void) state;
@@ -271,6 +282,7 @@ int main (void)
         TEST (a_new_leader_that_misses_one_branch_waits_for_the_others),
         TEST (a_yes_during_the_abort_is_waited_for),
         TEST (a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort),
+        TEST (a_rollback_waits_for_the_branches_that_an_inquirys_abort_lacks),
         TEST (an_application_without_a_session_hears_of_a_commit_by_hand),
         TEST (the_same_holds_for_a_commit_with_items),
         TEST (a_closed_session_does_not_wait_for_a_silent_agent_for_ever),
