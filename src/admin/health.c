@@ -707,7 +707,7 @@ static const finding_kind_t s_refused = {
     .check = "agents",
     .result = RESULT_FAILED,
     .consequence = "it cannot serve its databases",
-    .remedy = "correct its configuration, the files that it names, or its link to the database",
+    .remedy = "correct its configuration",
 };
 
 void health_judge_agent (health_findings_t *findings, const survey_daemon_t *agent)

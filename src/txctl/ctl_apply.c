@@ -143,7 +143,7 @@ static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
         return status;
 
     bool is_installed = layout->is_verified && !is_open;
-    if (is_installed && !s_has_tables_to_grant (store))
+    if (is_installed && (found.has_other_files || store->has_refused_login || !s_has_tables_to_grant (store)))
         return s_report_verified (store, found);
     if (!is_installed && s_is_taken_back (store))
         puts ("No daemon has that revision, so txctl apply will take it back.");

@@ -39,7 +39,7 @@ static const char s_roles[] =
     " EXISTS (SELECT FROM pg_shdepend d WHERE refobjid = r.oid AND NOT " S_IS_PRIVILEGE_HERE ")"
     " OR r.oid IN (SELECT member FROM pg_auth_members JOIN pg_roles r ON r.oid = roleid"
     "     WHERE " PG_LABEL_KIND " IS NULL"
-    "     AND rolname NOT IN ('pg_signal_backend', 'pg_read_all_stats', '" PG_RESERVE_ROLE "'))"
+    "     AND rolname NOT IN ('pg_signal_backend', 'pg_read_all_stats', 'pg_monitor', '" PG_RESERVE_ROLE "'))"
     " OR EXISTS (SELECT FROM pg_database WHERE datname <> current_database()"
     "            AND datname = ANY (" PG_LABEL_DATABASES "))"
     " FROM pg_roles r WHERE " PG_LABEL_KIND " IS NOT NULL AND (current_database() = ANY (" PG_LABEL_DATABASES ")"

@@ -177,8 +177,8 @@ static void s_set_cursor (database_t *self, const cursor_t *cursor)
 static void s_set_last_error (database_t *self, const errinfo_t *error)
 {
     errinfo_t *last_error = &self->facts->last_error;
-    bool is_newly_locked_out = error && error->code == TXC_ELOCKED && last_error->code != TXC_ELOCKED;
-    if (last_error->code == TXC_OK || is_newly_locked_out)
+    bool changes_lockout = error && (error->code == TXC_ELOCKED) != (last_error->code == TXC_ELOCKED);
+    if (last_error->code == TXC_OK || changes_lockout)
         self->last_error_ms = self->context->now_ms;
 
     if (!error)
