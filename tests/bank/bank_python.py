@@ -224,11 +224,13 @@ class Calls(Worker):
         with contextlib.suppress(OSError, http.client.HTTPException), \
                 contextlib.closing(http.client.HTTPConnection(*SERVICE, timeout=TIMEOUT)) as connection:
             connection.request("POST", "/", json.dumps(statements), {"Txcoord-Ticket": tx.export()})
-            tx.reattach(connection.getresponse().getheader("Txcoord-Receipt"))
+            response = connection.getresponse()
+            if response.status == 200:
+                tx.reattach(response.getheader("Txcoord-Receipt"))
 
 
 class Service(http.server.BaseHTTPRequestHandler):
-    """Runs statements for one database.  The status is always 200, so that only the receipt can tell of a failure."""
+    """Runs statements for one database.  Once it has joined, only the receipt tells of a failure."""
 
     def do_POST(self):
         statements = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -238,7 +240,7 @@ class Service(http.server.BaseHTTPRequestHandler):
             part.enlist(rm, connection)
             for _, sql in statements:
                 connection.cursor().execute(sql)
-        self.send_response_only(200)
+        self.send_response_only(200 if part and part.receipt else 503)
         if part and part.receipt:
             self.send_header("Txcoord-Receipt", part.receipt)
         self.end_headers()
