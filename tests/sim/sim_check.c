@@ -152,7 +152,8 @@ static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     int code = message->outcome.code;
     /* A restored log can lack the Commit.  The leader then repeats what the library was told, and has
      * reported. */
-    if (code == TXC_OK && sim_tx_wrote (tx) && tx->commit_sent && !s_is_committed (tx) && !tx->told_committed)
+    if (code == TXC_OK && sim_tx_wrote (tx) && tx->commit_sent && !s_is_committed (tx) &&
+        !(sim->restored && tx->told_committed))
         sim_violation (sim, "committed-told-not-durable", "%s is told committed, no valid Commit is durable",
                        s_gtrid (&message->gtrid));
     SIM_EACH_BRANCH (branch, tx) {

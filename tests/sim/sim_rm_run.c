@@ -36,7 +36,8 @@ static const char *s_finish_work (sim_t *sim, const sim_request_t *request, sim_
     /* An enlisted branch in MariaDB has already tested the lock and inserted the marker at its start. */
     if (branch->owned && branch->rm->kind == SIM_RM_MYSQL)
         return NULL;
-    branch->tx->has_stale_offer |= branch->is_early && branch->server->lock != request->link.lock;
+    branch->tx->has_stale_offer |=
+        branch->is_early && branch->wrote && branch->server->lock != request->link.lock;
     if (branch->wrote && !sim_rm_mark (branch->server, branch, request->link.lock))
         return "the marker was refused";
     return NULL;

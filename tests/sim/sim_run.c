@@ -495,7 +495,8 @@ static void s_close_connection (sim_t *sim)
             sim_branch_state_t state = sim_branch_state (branch);
             bool is_open = state == SIM_BRANCH_ACTIVE || state == SIM_BRANCH_PREPARED;
             bool is_unseen = branch->owned && !sim_rm_shows_session (branch); /* as in UNSEEN_SESSION */
-            if (tx->gtrid.session == status.session && is_open && !is_unseen)
+            bool may_await_caches = tx->items_size && tx->commit_sent;        /* which keep their leases */
+            if (tx->gtrid.session == status.session && is_open && !is_unseen && !may_await_caches)
                 sim_violation (sim, "held-by-closed",
                                "%s is open long after its application's connection has closed",
                                sim_branch_name (branch));
