@@ -303,8 +303,8 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         phase2_unknown (self, gtx);
         return;
     }
-    bool has_waited_for_caches = gtx->items && gtx->state == GTX_COMMIT_LOGGING;
-    if (!outcome && has_waited_for_caches && state_is_lost (self->state, &gtx->gtrid)) {
+    /* A Loss record has come first, and the lost part of the log may have had a Commit. */
+    if (!outcome && state_is_lost (self->state, &gtx->gtrid)) {
         phase2_unknown (self, gtx);
         return;
     }
