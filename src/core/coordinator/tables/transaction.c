@@ -58,7 +58,8 @@ const transitions_t *gtx_transitions (void)
                                         [GTX_ABORTING] = true, /* the record is void */
                                         [GTX_GONE] = true},    /* 3pc: the session is no longer known; the
                                                                   participants know the outcome */
-                [GTX_ABORT_LOGGING] = {[GTX_ABORTING] = true},
+                [GTX_ABORT_LOGGING] =
+                    {[GTX_ABORTING] = true, [GTX_GONE] = true}, /* it is void, and the log is an older copy */
                 [GTX_COMMITTING] = {[GTX_ENDING] = true},
                 [GTX_ABORTING] = {[GTX_TOLD] = true, [GTX_GONE] = true},
                 [GTX_ENDING] = {[GTX_GONE] = true},

@@ -208,7 +208,22 @@ static void a_rollback_waits_for_the_branches_that_an_inquirys_abort_lacks (void
     s_assert_awaits_a (s_gtrid (1));
 }
 
-/* The lost part of the log has the Commit, and the votes for a new one arrive while the Loss is written. */
+/* The log is an older copy, whose lost part has the Commit.  The operator's Loss record is being written. */
+static void s_begin_loss (void)
+{
+    w.disk_is_slow = true;
+    assert_int_equal (s_step ((event_t){.type = EVENT_ACCEPT_LOG}), TXC_OK);
+}
+
+static void s_assert_void_and_unknown (rec_type_t record)
+{
+    assert_int_equal (w.log[w.log_size - 1].kind, record);
+    w.disk_is_slow = false;
+    s_step ((event_t){.type = EVENT_DURABLE, .number = w.log[w.log_size - 1].number});
+    assert_null (s_sent (MSG_PHASE2_ROLLBACK));
+    assert_int_equal (s_told(), TXC_UNKNOWN);
+}
+
 static void a_commit_that_a_loss_makes_void_is_not_rolled_back (void **state)
 {
     (void) state;
@@ -216,16 +231,20 @@ static void a_commit_that_a_loss_makes_void_is_not_rolled_back (void **state)
     s_restart_questioned (gtrid);
     s_accept (B);
     s_ask (MSG_COMMIT, gtrid, s_executed);
-    w.disk_is_slow = true;
-    assert_int_equal (s_step ((event_t){.type = EVENT_ACCEPT_LOG}), TXC_OK);
+    s_begin_loss();
     s_vote (A, gtrid, VOTE_YES, LOCK);
     s_vote (B, gtrid, VOTE_YES, LOCK);
-    assert_int_equal (w.log[w.log_size - 1].kind, REC_COMMIT);
+    s_assert_void_and_unknown (REC_COMMIT);
+}
 
-    w.disk_is_slow = false;
-    s_step ((event_t){.type = EVENT_DURABLE, .number = w.log[w.log_size - 1].number});
-    assert_null (s_sent (MSG_PHASE2_ROLLBACK));
-    assert_int_equal (s_told(), TXC_UNKNOWN);
+static void an_abort_that_a_loss_makes_void_is_not_carried_out (void **state)
+{
+    (void) state;
+    s_restart_questioned (s_gtrid (2));
+    s_accept (B);
+    s_begin_loss();
+    s_ask (MSG_ROLLBACK, s_gtrid (1), s_yes (false));
+    s_assert_void_and_unknown (REC_ABORT);
 }
 
 static void an_application_without_a_session_hears_of_a_commit_by_hand (void **state)
@@ -304,6 +323,7 @@ int main (void)
         TEST (a_yes_is_waited_for_if_the_agents_inquiry_has_caused_the_abort),
         TEST (a_rollback_waits_for_the_branches_that_an_inquirys_abort_lacks),
         TEST (a_commit_that_a_loss_makes_void_is_not_rolled_back),
+        TEST (an_abort_that_a_loss_makes_void_is_not_carried_out),
         TEST (an_application_without_a_session_hears_of_a_commit_by_hand),
         TEST (the_same_holds_for_a_commit_with_items),
         TEST (a_closed_session_does_not_wait_for_a_silent_agent_for_ever),
