@@ -120,7 +120,8 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     bool is_forged = sim_forger && (!branch || !branch->server);
     if ((is_forged || (branch && branch->unclaimed)) && tx->commit_sent && !sim_tx_wrote (tx))
         return; /* a forged name, or the branch of a doubled call, in a transaction that only reads */
-    if (branch && branch->voted_read_only && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
+    bool cannot_join = branch && (branch->voted_read_only || tx->commit_sent);
+    if (cannot_join && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
         return; /* a stray branch of a transaction that only reads */
     if (tx->logged == SIM_OUTCOME_COMMIT) {
         /* An old question can be answered so after the commit is forgotten.  If an agent then rolls the

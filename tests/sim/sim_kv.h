@@ -49,6 +49,7 @@ typedef struct sim_kv {
     uint64_t versions[SIM_ENTRIES], sequencers[SIM_LOCKS]; /* the latest ones that anybody was told */
     const sim_coordinator_t *leader;                       /* that has a lease, */
     uint64_t leader_life;
+    uint64_t inherited_until_ms; /* until then it ends no session of an earlier leader */
     uint32_t n_ending;
     uint64_t ending[SIM_WAITS_MAX]; /* the latest sessions whose end a leader has proposed */
     uint32_t n_refused;

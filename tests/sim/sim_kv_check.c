@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "core/protocol/agent_lease.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
 #include "sim_forger.h"
@@ -316,6 +317,8 @@ static void s_check_silent (sim_t *sim, const sim_coordinator_t *replica, const 
     bool is_new = self->leader != replica || self->leader_life != replica->proc.life;
     if (status.leading)
         s_note_ends (self, &replica->update);
+    if (leads && is_new) /* With keys, a new leader assumes the longest agent lease for each session. */
+        self->inherited_until_ms = now_ms + (sim_forger ? AGENT_LEASE_MAX_MS : 0);
     if (leads || !is_new) {
         self->leader = leads ? replica : NULL;
         self->leader_life = replica->proc.life;
@@ -335,7 +338,7 @@ static void s_check_silent (sim_t *sim, const sim_coordinator_t *replica, const 
                            replica->proc.name, user->session);
         else if (is_new || !user->heard_ms || (message && s_session_of (message) == user->session))
             user->heard_ms = now_ms;
-        else if (user->heard_ms + replica->config.lease_ms < now_ms &&
+        else if (user->heard_ms + replica->config.lease_ms < now_ms && self->inherited_until_ms < now_ms &&
                  replica_next_ms (replica->core) > now_ms)
             sim_violation (sim, "lock-outlives-lease",
                            "%s has not heard of session %" PRIx64 " for a lease, and lets it keep its locks",
