@@ -432,6 +432,18 @@ static void s_advance (database_t *self)
         s_scan (self, false);
 }
 
+/* The log may yet decide the transactions for which it was questioned.  An operator must not delete their
+ * markers by the old list, or a sweep would call them lost. */
+static void s_change_rm_state (database_t *self, uint8_t rm_state)
+{
+    if (self->facts->rm_state == RM_STATE_QUESTIONED) {
+        blob_destroy (&self->findings.unlogged);
+        self->findings.as_of_ms = NEVER_MS;
+        self->markers_due_ms = self->context->now_ms;
+    }
+    self->facts->rm_state = rm_state;
+}
+
 static void s_take_rm_state (database_t *self, const msg_t *message)
 {
     const context_t *context = self->context;
@@ -439,7 +451,7 @@ static void s_take_rm_state (database_t *self, const msg_t *message)
     if (rm_state != self->facts->rm_state || self->rm_state_ms == NEVER_MS) {
         if (self->facts->last_error.code == TXC_ELOGLOSS || self->facts->rm_state == RM_STATE_STANDBY)
             s_set_last_error (self, NULL); /* The error was the reason for the previous rm_state. */
-        self->facts->rm_state = rm_state;
+        s_change_rm_state (self, rm_state);
         self->rm_state_ms = context->now_ms;
         if (rm_state == RM_STATE_STANDBY) /* The leader may just be logging its choice of this agent. */
             self->request_due_ms = earlier_ms (self->request_due_ms, context->now_ms + UNSETTLED_LEAST_MS);
@@ -526,7 +538,7 @@ void database_new_leader (database_t *self, bool new_cluster)
 
     self->facts->era = 0;
     if (rm_state_gets_orders (self->facts->rm_state))
-        self->facts->rm_state = RM_STATE_CHECKING;
+        s_change_rm_state (self, RM_STATE_CHECKING);
     self->rm_state_ms = NEVER_MS;
     self->request_due_ms = now_ms;
 }

@@ -35,10 +35,11 @@ marker_verdict_t verdict_presumed (const leadership_t *self, const gtrid_t *gtri
  * have committed without the log, or the log may have lost their Commit.
  *
  *   UNEXPLAINED  The log never had the session, so it is an older copy.
- *   UNLEARNED    The log still has the session, and can record the commit.  The database must not accept the
- * log before that, because "no record" would then roll back a branch that is still prepared. UNLOGGED     The
- * log has forgotten the transaction.  No sweep will check its other branches, so an operator must see the
- * marker. */
+ *   UNLEARNED    The log still has the session, and can record the commit.  The database must not accept
+ *                the log before that, because "no record" would then roll back a branch that is still
+ *                prepared.
+ *   UNLOGGED     The log has forgotten the transaction.  No sweep will check its other branches, so an
+ *                operator must see the marker. */
 marker_verdict_t verdict_of_participant (const leadership_t *self, const gtrid_t *gtrid);
 
 #endif

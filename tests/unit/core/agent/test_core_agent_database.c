@@ -277,6 +277,20 @@ static void a_listed_commit_that_is_prepared_again_is_committed (void **state)
     assert_non_null (rig_work (rig, WORK_COMMIT));
 }
 
+/* The answer that has explained the marker is lost. */
+static void commits_that_have_questioned_the_log_are_not_listed_afterwards (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    msg_t order = s_order (rig, RM_STATE_QUESTIONED, 9, s_marker (1, MARKER_UNLOGGED));
+    order.sweep.has_markers = true;
+    rig_deliver (rig, order);
+    assert_int_equal (markers_count (s_view (rig).unlogged), 1);
+
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (2, MARKER_COMMITTED)));
+    assert_int_equal (markers_count (s_view (rig).unlogged), 0);
+}
+
 static void a_database_that_rejects_the_log_is_neither_swept_nor_served (void **state)
 {
     rig_t *rig = *state;
@@ -491,6 +505,7 @@ int main (void)
         TEST (the_markers_are_read_after_the_cursor_has_the_new_epoch),
         TEST (an_incomplete_list_of_commits_is_not_sent),
         TEST (a_listed_commit_that_is_prepared_again_is_committed),
+        TEST (commits_that_have_questioned_the_log_are_not_listed_afterwards),
         TEST (a_database_that_rejects_the_log_is_neither_swept_nor_served),
         TEST (a_repair_deletes_the_shown_markers_in_parts),
         TEST (a_repair_keeps_the_lost_commits_that_did_not_fit_into_the_list),
