@@ -869,9 +869,20 @@ static void s_told_against (sim_t *sim, const char *who, sim_branch_t *branch, s
                            "%s is told rolled back, %s is committed", who, sim_branch_name (branch));
 }
 
+/* True if a restore or a failover has lost the whole transaction, which was committed in one phase. */
+static bool s_is_lost_whole (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->wrote && branch->one_phase && branch->vanished)
+            return true;
+    return false;
+}
+
 static void s_told_rolled_back (sim_t *sim, const char *who, sim_tx_t *tx, sim_promise_t promise)
 {
-    if (tx->told_committed && sim_tx_wrote (tx))
+    if (tx->told_committed && s_is_lost_whole (tx))
+        sim_waive (sim, tx, SIM_WAIVER_LOST_ONE_PHASE);
+    else if (tx->told_committed && sim_tx_wrote (tx))
         sim_contradiction (sim, tx, "told-twice",
                            "%s is told rolled back to %s, it was told committed before", sim_tx_name (tx),
                            who);

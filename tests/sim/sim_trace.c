@@ -244,7 +244,8 @@ static void s_add_kv (s_line_t *line, const msg_t *m)
 /* Messages between agents and the leader. */
 static void s_add_agent (s_line_t *line, const msg_t *m)
 {
-    static const char *const rm_states[] = {"STANDBY", "CHECKING", "ACCEPTED", "REJECTED"};
+    static const char *const rm_states[] = {"STANDBY",  "CHECKING",   "ACCEPTED",
+                                            "REJECTED", "QUESTIONED", "BLOCKED"};
     switch (m->type) {
     case MSG_AGENT_HELLO:
         s_add (line, " inc=%04" PRIx64, m->agent_hello.incarnation & 0xffff);
@@ -270,7 +271,7 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_markers (line, m->body);
         break;
     case MSG_SWEEP:
-        s_add (line, " %s", rm_states[m->sweep.rm_state & 3]);
+        s_add (line, " %s", m->sweep.rm_state <= RM_STATE_BLOCKED ? rm_states[m->sweep.rm_state] : "?");
         s_add_lock (line, m->sweep.lock);
         s_add (line, " era=%" PRIu64, m->sweep.era);
         s_add_cursor (line, "from", &m->sweep.from);
