@@ -6,6 +6,7 @@
 import contextlib
 import random
 import re
+import signal
 
 import psycopg2
 import pymysql
@@ -267,11 +268,17 @@ def test_committed_is_not_said_before_a_database_shows_it(shop):
     with moves(shop, 6, 5), Own(shop).transfer(6) as own:
         own.prepare()
         own.connections["bank_pg"].close()
-        set_standby("nobody")
+        # The decision comes first: once the agent has seen the setting, the vote would wait for the standby, too.
+        agent = shop.processes["agent_both"]
+        agent.suspend()  # or it would commit at once
         try:
+            own.run(own.decide())
+            set_standby("nobody")
             poll(commit_blocks, 30, "commits wait for the standby")
+            agent.signal(signal.SIGCONT)
             assert "bank_pg" in ok(own.commit())["pending"], "the decision is told, with the slow database"
         finally:
+            agent.signal(signal.SIGCONT)
             set_standby("")
 
 
