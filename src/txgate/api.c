@@ -132,8 +132,8 @@ static answer_t s_read_body (const api_request_t *request, json_t **body)
     return (answer_t){0};
 }
 
-/* Serves a request that makes a new transaction. */
-static answer_t s_create (const api_request_t *request, answer_t (*serve) (const api_request_t *, json_t *))
+/* Serves a request whose path names no transaction. */
+static answer_t s_post (const api_request_t *request, answer_t (*serve) (const api_request_t *, json_t *))
 {
     json_t *body = NULL;
     answer_t answer = s_read_body (request, &body);
@@ -215,9 +215,11 @@ static answer_t s_serve (const api_request_t *request)
             "txgate does not keep the header Idempotency-Key, so nothing has run: leave it out, and "
             "let the transaction's first statement insert that key into a unique column");
     if (strcmp (request->path, "/transactions") == 0 && strcmp (request->method, "POST") == 0)
-        return s_create (request, transaction_begin);
+        return s_post (request, transaction_begin);
     if (strcmp (request->path, "/oneshot") == 0 && strcmp (request->method, "POST") == 0)
-        return s_create (request, oneshot_run);
+        return s_post (request, oneshot_run);
+    if (strcmp (request->path, "/keepalive") == 0 && strcmp (request->method, "POST") == 0)
+        return s_post (request, program_keep_alive);
 
     static const char programs[] = "/programs/";
     bool is_program = strncmp (request->path, programs, strlen (programs)) == 0;

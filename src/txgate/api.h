@@ -8,7 +8,7 @@
  *   transactions.c  the table of transactions; transaction.c has the answers of one
  *   begin.c         the request that begins a transaction; work.c and end.c serve the later ones
  *   plans.c         the steps that a program gets in advance
- *   programs.c      notices that a program has died
+ *   programs.c      the requests with which a program shows that it lives
  *   oneshot.c       a whole transaction in one request
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     the statements of a request, and their answer
@@ -296,6 +296,9 @@ answer_t plans_check_ran (json_t *ran);
 
 /* Serves the request that a program keeps waiting.  Rolls its transactions back if the connection closes. */
 answer_t program_wait (const api_request_t *request, const char *name);
+
+/* Serves the request that keeps a list of transactions alive. */
+answer_t program_keep_alive (const api_request_t *request, json_t *body);
 
 /* --- oneshot.c */
 

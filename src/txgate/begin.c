@@ -127,6 +127,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const extra
         copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
+    list_init (&self->nested_link);
 
     answer = transactions_enter (caller, &entry);
     self->entry = (entry_t){.tx = tx, .is_part = self->is_part, .is_repeatable = true};

@@ -400,11 +400,8 @@ answer_t transaction_state (const operation_t *operation)
         return problem.status ? problem
                               : s_state (api_state_name (operation_ask_outcome (operation, OUTCOME_MS)));
 
-    /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
-     * then show whether the program has committed a part by itself. */
-    bool is_late = clock_ms() - self->begun_ms >= self->timeout_ms;
-    if (is_late && transaction_is_active (self) && self->binding.rounds == 0 && !self->plans)
-        transaction_give_up (self, TXC_ETIMEDOUT, "the transaction's time-out has passed");
+    if (transaction_is_overdue (self))
+        transaction_time_out (self);
 
     if (self->is_part && self->outcome == TXC_OK)
         return transactions_release (self, s_state ("prepared"));

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * programs.c - notices at once that a program has died.
+ * programs.c - the requests with which a program shows that it lives.
  *
  * The connections of ordinary requests come and go, so their end proves nothing.  A program therefore keeps
- * one request waiting here.  The system closes its connection when the process ends.
+ * one request waiting here.  The system closes its connection when the process ends.  A program that hangs
+ * keeps that connection, so it also lists its open transactions every few seconds.
  */
 #include "config.h"
 
@@ -16,8 +17,9 @@
 
 enum {
     NAME_MAX_SIZE = 64,
-    WAIT_MS = 25000, /* Proxies usually give up after 30 or 60 s without an answer. */
-    LOOK_MS = 200    /* for the stop of txgate */
+    KEEPALIVE_MAX = 1000, /* ids in one request */
+    WAIT_MS = 25000,      /* Proxies usually give up after 30 or 60 s without an answer. */
+    LOOK_MS = 200         /* for the stop of txgate */
 };
 
 answer_t program_read_name (const char *name, uint64_t *program)
@@ -48,4 +50,28 @@ answer_t program_wait (const api_request_t *request, const char *name)
         }
     }
     return (answer_t){.status = 204};
+}
+
+answer_t program_keep_alive (const api_request_t *request, json_t *body)
+{
+    json_t *ids;
+    json_error_t error;
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{so}", "transactions", &ids))
+        return api_invalid (&error);
+
+    bool is_valid = json_is_array (ids) && json_array_size (ids) <= KEEPALIVE_MAX;
+    for (size_t i = 0; is_valid && i < json_array_size (ids); i++)
+        is_valid = json_is_string (json_array_get (ids, i));
+    if (!is_valid)
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "transactions must be a list of at most %d ids",
+                            KEEPALIVE_MAX);
+
+    json_t *ended = json_array();
+    for (size_t i = 0; i < json_array_size (ids); i++) {
+        json_t *id = json_array_get (ids, i);
+        if (!transactions_keep_alive (
+                &(operation_t){.caller = request->caller, .gtrid = json_string_value (id)}))
+            json_array_append (ended, id);
+    }
+    return (answer_t){200, json_pack ("{so}", "ended", ended)};
 }

@@ -9,6 +9,7 @@
 #include <txcoord/txc_propagation.h>
 
 #include "base/check.h"
+#include "os/system.h"
 #include "txgate/transaction.h"
 
 enum { KEPT_MAX = 32 << 20 }; /* bytes of the results that are kept for repeated requests */
@@ -183,6 +184,17 @@ answer_t transaction_abort (transaction_t *self, answer_t problem)
 void transaction_give_up (transaction_t *self, int code, const char *why)
 {
     json_decref (transaction_abort (self, api_problem (409, code, retry_of (code), "%s", why)).body);
+}
+
+bool transaction_is_overdue (const transaction_t *self)
+{
+    bool is_late = clock_ms() - self->begun_ms >= self->timeout_ms;
+    return is_late && transaction_is_active (self) && self->binding.rounds == 0 && !self->plans;
+}
+
+void transaction_time_out (transaction_t *self)
+{
+    transaction_give_up (self, TXC_ETIMEDOUT, "the transaction's time-out has passed");
 }
 
 static const char s_lost_program[] = "the connection with which the program shows that it lives has closed";

@@ -25,6 +25,7 @@ enum { OUTCOME_MS = 200 }; /* how long the coordinator is asked for a state */
 typedef struct transaction {
     hash_node_t node;
     list_t link;        /* in the table, in the order of used_ms */
+    list_t nested_link; /* in the table's list of those with a parent */
     uint64_t principal; /* principal_t.id of the key that has begun the transaction */
     uint64_t program;   /* the digest of its name, or 0 */
     _Atomic enum { PROGRAM_LIVES, PROGRAM_IS_LOST, PROGRAM_IS_CLEARED } fate; /* LOST: the sweeper has work */
@@ -75,6 +76,10 @@ transaction_t *transactions_hold (const operation_t *operation, bool cancel, ans
 
 /* Lets the next request hold the transaction, and returns the answer. */
 answer_t transactions_release (transaction_t *self, answer_t answer);
+
+/* Counts as a request of the transaction, but never waits for another one.  False: the caller has no such
+ * transaction here, or it has ended without a commit. */
+bool transactions_keep_alive (const operation_t *operation);
 
 /* Ends the open transactions of this program, without waiting.  Those with a decision keep it. */
 void transactions_lose_program (uint64_t principal, uint64_t program);
@@ -131,6 +136,12 @@ answer_t transaction_abort (transaction_t *self, answer_t problem);
 
 /* Does the same with a problem that has this code and text. */
 void transaction_give_up (transaction_t *self, int code, const char *why);
+
+/* True if the time-out has passed, and txgate must call transaction_time_out.  With connections of the
+ * program, the library watches the time-out.  Only the steps of a rollback can then show whether the program
+ * has committed a part by itself. */
+bool transaction_is_overdue (const transaction_t *self);
+void transaction_time_out (transaction_t *self);
 
 /* Ends the transaction of a program that has died.  The agents end its branches. */
 void transaction_leave_to_agents (transaction_t *self);

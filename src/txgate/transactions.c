@@ -41,6 +41,7 @@ static struct {
     bool has_orphans;
     hash_t by_gtrid;
     list_t by_use;
+    list_t nested;  /* the transactions that have a parent here, until they are seen to have ended */
     list_t entries; /* of entry_t */
     unsigned max_entries;
     enum { ADMITS_ALL, ADMITS_NESTED, ADMITS_NONE } admits; /* changes when txgate stops */
@@ -62,6 +63,13 @@ static transaction_t *s_find (const char *gtrid)
         if (strcmp (CONTAINER (node, transaction_t, node)->gtrid, gtrid) == 0)
             return CONTAINER (node, transaction_t, node);
     return NULL;
+}
+
+/* The caller holds the table's lock.  NULL: the transaction is not known here, or is another client's. */
+static transaction_t *s_find_own (const operation_t *operation)
+{
+    transaction_t *self = s_find (operation->gtrid);
+    return self && self->principal == operation->caller->principal.id ? self : NULL;
 }
 
 static void s_touch (transaction_t *self)
@@ -196,49 +204,86 @@ void transactions_add (transaction_t *transaction, entry_t *entry)
     pthread_mutex_lock (&transactions_lock);
     hash_add (&s.by_gtrid, &transaction->node, s_hash (transaction->gtrid));
     s_touch (transaction);
+    if (transaction->entry.parent[0])
+        list_append (&s.nested, &transaction->nested_link);
     list_remove (&entry->link);
     pthread_mutex_unlock (&transactions_lock);
 }
 
 /* --- silence, start and stop ---------------------------------------------------------------- */
 
-static void *s_roll_back_silent (void *arg)
+static void s_end_thread (transaction_t *self)
 {
-    transaction_t *self = arg;
-    bool is_orphan = self->fate == PROGRAM_IS_LOST;
-    if (is_orphan)
-        transaction_leave_to_agents (self);
-    else
-        transaction_give_up (self, TXC_ECONN, "the transaction had no request for 10 s");
-
     pthread_mutex_lock (&transactions_lock);
-    if (is_orphan)
-        self->fate = PROGRAM_IS_CLEARED;
     self->held = false;
     s_touch (self);
     pthread_cond_signal (&self->released);
     s.rolling_back--;
     pthread_cond_signal (&s.stop);
     pthread_mutex_unlock (&transactions_lock);
+}
+
+static void *s_roll_back_overdue (void *arg)
+{
+    transaction_time_out (arg);
+    s_end_thread (arg);
     return NULL;
 }
 
-/* A rollback can wait for seconds, and must not delay that of others: so it gets a thread. */
-static void s_start_rollback (transaction_t *self)
+static void *s_roll_back_silent (void *arg)
 {
-    static report_limit_t limit;
+    transaction_t *self = arg;
+    if (self->fate == PROGRAM_IS_LOST) {
+        transaction_leave_to_agents (self);
+        self->fate = PROGRAM_IS_CLEARED;
+    } else
+        transaction_give_up (self, TXC_ECONN, "the transaction had no request for 10 s");
+    s_end_thread (self);
+    return NULL;
+}
+
+/* A rollback can wait for seconds, and must not delay that of others: so it gets a thread, which holds the
+ * transaction.  False: the system has no thread now.  The caller holds the table's lock. */
+static bool s_start_thread (transaction_t *self, void *(*roll_back) (void *) )
+{
     pthread_t thread;
-    if (pthread_create (&thread, NULL, s_roll_back_silent, self) != 0)
-        return; /* at the next sweep */
+    if (pthread_create (&thread, NULL, roll_back, self) != 0)
+        return false;
 
     pthread_detach (thread);
     self->held = true;
     s.rolling_back++;
+    return true;
+}
+
+static void s_start_rollback (transaction_t *self)
+{
+    static report_limit_t limit;
+    if (!s_start_thread (self, s_roll_back_silent))
+        return; /* at the next sweep */
+
     if (self->fate == PROGRAM_IS_LOST)
         report_limited (&limit, REPORT_INFO, NULL, "%s has lost its program", self->gtrid);
     else
         report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
                         IDLE_MS / 1000);
+}
+
+bool transactions_keep_alive (const operation_t *operation)
+{
+    pthread_mutex_lock (&transactions_lock);
+    transaction_t *self = s_find_own (operation);
+    if (self)
+        s_touch (self);
+
+    /* The outcome no longer changes once `tx` is NULL.  The other facts belong to the holder. */
+    bool lives = self != NULL;
+    if (self && !self->tx)
+        lives = self->outcome == TXC_OK || self->outcome == TXC_PENDING;
+    else if (self && !self->held && !self->awaited && transaction_is_overdue (self))
+        lives = !s_start_thread (self, s_roll_back_overdue);
+    pthread_mutex_unlock (&transactions_lock);
+    return lives;
 }
 
 void transactions_lose_program (uint64_t principal, uint64_t program)
@@ -290,6 +335,7 @@ static void s_sweep (uint64_t idle_ms)
             continue;
         }
         hash_remove (&s.by_gtrid, &self->node);
+        list_remove (&self->nested_link);
         list_remove (link);
         list_append (&idle, link);
     }
@@ -328,10 +374,12 @@ static void s_note_children (void)
         const entry_t *entry = CONTAINER (link, entry_t, link);
         s_note_child (entry->parent, entry->principal);
     }
-    LIST_EACH (&s.by_use, link) {
-        const transaction_t *child = CONTAINER (link, transaction_t, link);
+    LIST_EACH (&s.nested, link) {
+        const transaction_t *child = CONTAINER (link, transaction_t, nested_link);
         if (child->tx)
             s_note_child (child->entry.parent, child->principal);
+        else
+            list_remove (link);
     }
 }
 
@@ -361,6 +409,7 @@ void transactions_start (const api_config_t *config)
     s.max_entries = config->max_connections / 2;
     hash_init (&s.by_gtrid);
     list_init (&s.by_use);
+    list_init (&s.nested);
     list_init (&s.entries);
 
     int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
@@ -466,13 +515,6 @@ void transactions_leave (entry_t *entry)
 }
 
 /* --- work that was not done --------------------------------------------------------------------- */
-
-/* The caller holds the table's lock.  NULL: the transaction is not known here, or is another client's. */
-static transaction_t *s_find_own (const operation_t *operation)
-{
-    transaction_t *self = s_find (operation->gtrid);
-    return self && self->principal == operation->caller->principal.id ? self : NULL;
-}
 
 bool transaction_request_begins (const operation_t *operation)
 {

@@ -390,6 +390,51 @@ def test_silence_rolls_back_but_a_long_statement_does_not(shop):
         refused(silent.commit(), 409, "transaction", state="rolled_back")
 
 
+def keep_alive(gate, *ids, **headers):
+    return request(gate, "POST", "/v1/keepalive", {"transactions": list(ids)}, **headers)
+
+
+def test_a_keepalive_lists_what_has_ended_and_waits_for_nothing(shop):
+    idle, busy, committed, rolled_back = (Tx(shop.gate) for _ in range(4))
+    ok(committed.commit())
+    ok(rolled_back.rollback())
+    sleeping = threads.submit(busy.sql, "bank_pg", "SELECT pg_sleep(50)")
+    poll(lambda: waiting(shop), 30, "the statement runs")
+
+    ids = [idle.id, busy.id, committed.id, rolled_back.id, "part-0", "no id"]
+    assert ok(keep_alive(shop.gate, *ids)) == {"ended": ids[3:]} and not sleeping.done()
+    refused(keep_alive(shop.gate, *[idle.id] * 1001), 400)
+    refused(keep_alive(shop.gate, idle.id, 5), 400)
+    refused(keep_alive(shop.gate, idle.id, Authorization="Bearer wrong"), 401)
+    ok(idle.commit())
+    ok(busy.rollback())
+    refused(sleeping.result(), 409)
+
+
+def test_a_keepalive_does_not_outlast_the_time_out(shop):
+    with moves(shop, 1, 0):
+        late = Tx(shop.gate, timeout=1).transfer(1)
+        poll(lambda: ok(keep_alive(shop.gate, late.id))["ended"], 30, "it has ended")
+        refused(late.commit(), 409, code="TXC_ETIMEDOUT", state="rolled_back")
+
+
+@pytest.mark.slow
+def test_only_its_own_key_keeps_a_transaction_alive(shop):
+    gate = Gateway(shop, name="keeper")
+    stranger = gate.new_key("client", "stranger", "--rm", "bank_pg")
+    gate.start()
+    kept, silent = Tx(gate), Tx(gate)
+
+    def one_has_ended():
+        assert ok(keep_alive(gate, kept.id)) == {"ended": []}
+        assert ok(keep_alive(gate, silent.id, Authorization=f"Bearer {stranger}")) == {"ended": [silent.id]}
+        return b"\ntxgate_open_transactions 1\n" in send(gate.port, "GET", "/metrics").body
+
+    poll(one_has_ended, 30, "txgate notices the silence")
+    assert (silent.state(), ok(kept.commit())["state"]) == ("rolled_back", "committed")
+    assert shop.processes["keeper"].stop() == 0
+
+
 def test_any_txgate_knows_how_it_ended(shop):
     """Also a transaction with one database, whose commit would otherwise leave no record."""
     first = Gateway(shop, name="first", keys=shop.gate).start()
