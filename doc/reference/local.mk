@@ -34,6 +34,7 @@ TXC_TX_REPORT_LINKS = doc/man/links/txc_run_report.3 doc/man/links/txc_tx_timing
 TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist_start.3 \
 	doc/man/links/txc_tx_commit_start.3 doc/man/links/txc_tx_rollback_start.3 doc/man/links/txc_tx_detach_start.3 \
 	doc/man/links/txc_client_two_phase_outcome.3 doc/man/links/txc_tx_connection_kind.3 doc/man/links/txc_tx_offer.3 \
+	doc/man/links/txc_sql_ending_command.3 \
 	doc/man/links/txc_tx_offer_end.3 doc/man/links/txc_client_settle.3 doc/man/links/txc_tx_share_outcome.3 \
 	doc/man/links/txc_tx_deciding_branch.3
 TXC_XOPEN_PG_LINKS = doc/man/links/txc_xopen_mysql.3

@@ -2,7 +2,6 @@
 #include "dialect/sql_tokens.h"
 
 #include <string.h>
-#include <strings.h>
 
 static bool s_is_digit (char c)
 {
@@ -105,7 +104,7 @@ static sql_token_t s_read (sql_token_t previous)
     if (*at == '\'' && previous.type == TOKEN_ESCAPED) /* a string can continue on the next line */
         return s_token (TOKEN_ESCAPED, at, s_skip_quoted (at, true));
     if (*at == '\'')
-        return s_token (TOKEN_STRING, at, s_skip_quoted (at, false));
+        return s_token (TOKEN_STRING, at, s_skip_quoted (at, previous.has_old_strings));
     if ((*at == 'E' || *at == 'e') && at[1] == '\'')
         return s_token (TOKEN_ESCAPED, at, s_skip_quoted (at + 1, true));
     if (s_is_letter (*at))
@@ -124,6 +123,7 @@ sql_token_t sql_next (sql_token_t previous)
     sql_token_t token = s_read (previous);
     token.is_mysql = previous.is_mysql;
     token.has_plain_backslashes = previous.has_plain_backslashes;
+    token.has_old_strings = previous.has_old_strings;
     return token;
 }
 
@@ -135,11 +135,25 @@ sql_token_t sql_first (const char *sql, bool is_mysql)
     return token;
 }
 
+/* strncasecmp follows the program's locale, in which I need not be the capital of i. */
+static char s_capital (char c)
+{
+    return c >= 'a' && c <= 'z' ? (char) (c - 'a' + 'A') : c;
+}
+
+static bool s_is_same_word (const char *one, const char *other, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (s_capital (one[i]) != s_capital (other[i]))
+            return false;
+    return true;
+}
+
 bool sql_is (sql_token_t token, const char *words)
 {
     while (token.type == TOKEN_WORD && *words) {
         size_t size = strcspn (words, " ");
-        if (size == token.size && strncasecmp (token.text, words, size) == 0)
+        if (size == token.size && s_is_same_word (token.text, words, size))
             return true;
         words += size;
         if (*words == ' ')

@@ -28,6 +28,7 @@ typedef struct sql_token {
     size_t size;
     bool is_mysql;
     bool has_plain_backslashes; /* MySQL's mode NO_BACKSLASH_ESCAPES */
+    bool has_old_strings;       /* PostgreSQL's standard_conforming_strings = off */
 } sql_token_t;
 
 /* Returns the first token that is no semicolon. */

@@ -8,7 +8,7 @@ EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 
 # For all public libraries.  contrib/abi says when the version must change.
 # nodelete: a thread can return into a library after dlclose: from DNS, or to end its transaction of <tx.h>.
-library_ldflags = $(AM_LDFLAGS) -version-info 4:0:1 -no-undefined -Wl,-z,nodelete
+library_ldflags = $(AM_LDFLAGS) -version-info 5:0:2 -no-undefined -Wl,-z,nodelete
 
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
@@ -28,7 +28,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
 	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
 	src/libtxcoord/enlist/script_step.c src/libtxcoord/enlist/offers.c src/dialect/group_name.h \
-	src/dialect/sql_tokens.c src/libtxcoord/savepoints.c src/libtxcoord/savepoints.h \
+	src/dialect/sql_tokens.c src/libtxcoord/savepoints.c src/libtxcoord/savepoints.h src/libtxcoord/sql_ends.c \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/begin.c \

@@ -169,6 +169,13 @@ int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
  * is not `recorded`. */
 int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t wait_ms);
 
+/* Finds the first statement in a text of PostgreSQL's SQL that would end the open transaction, so that a
+ * binding can refuse the text before it is sent.  Returns "COMMIT", "END", "ROLLBACK", "ABORT" or "PREPARE
+ * TRANSACTION", which is static, or NULL.  backslashes_escape is 1 if the server has reported that
+ * standard_conforming_strings is off.  The text ends at its first NUL, as it does for the server.  The time
+ * is linear.  Any thread may call this. */
+const char *txc_sql_ending_command (const char *sql, int backslashes_escape);
+
 /* --- settling: for a binding whose transactions must outlive the process that has the library ---
  *
  * A commit in one phase leaves no record.  Only the marker of its deciding branch tells the outcome. */
