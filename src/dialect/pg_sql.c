@@ -17,6 +17,7 @@
 
 #define S_COMMITTED  "pg_catalog.current_setting('txcoord.committed', true)"
 #define S_READ_ONLY  "default_transaction_read_only"
+#define S_SAVEPOINT  "txcoord_own"
 #define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
 
 enum { S_PIECE_SIZE = 256 };
@@ -47,6 +48,16 @@ static int s_setting_ms (uint64_t ms)
     return ms < INT_MAX ? (int) ms : INT_MAX;
 }
 
+bool pg_sql_has_savepoint (pg_sql_refusal_t refusal, const txc_connection_t *connection)
+{
+    return connection->is_unwatched && refusal != PG_SQL_STOPS_WRITES;
+}
+
+bool pg_sql_tests_access (pg_sql_refusal_t refusal, const txc_connection_t *connection)
+{
+    return connection->is_unwatched && refusal == PG_SQL_STOPS_WRITES;
+}
+
 void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
                    uint64_t idle_ms)
 {
@@ -54,14 +65,21 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     pg_sql_name (&branch->key, branch->proof, branch->login, name);
 
     /* A branch that keeps the order inserts a marker even if it only reads. */
+    bool tests_access = pg_sql_tests_access (branch->refusal, connection);
     const char *access = "";
     if (connection->read_only)
         access = branch->keeps_order ? " READ WRITE" : " READ ONLY";
 
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
-    pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation), access,
+    pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation), tests_access ? "" : access,
                 connection->deferrable ? "DEFERRABLE" : "NOT DEFERRABLE");
+
+    /* A subtransaction cannot lift READ ONLY.  This test costs much less than a query. */
+    if (tests_access) {
+        pg_sql_add (self, "SAVEPOINT " S_SAVEPOINT);
+        pg_sql_add (self, "SET TRANSACTION READ WRITE");
+    }
 
     /* The value from before the branch returns unless the branch commits or prepares. */
     if (branch->refusal == PG_SQL_STOPS_WRITES) {
@@ -69,6 +87,8 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
         pg_sql_add (self, "COMMIT AND CHAIN");
         pg_sql_allow_writes (self, branch);
     }
+    if (tests_access && access[0])
+        pg_sql_add (self, "SET TRANSACTION%s", access);
     pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
     if (idle_ms)
@@ -83,7 +103,29 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
         pg_sql_add (self,
                     "DECLARE txcoord_refusal NO SCROLL CURSOR WITH HOLD FOR SELECT txcoord.refuse_commit(%s)",
                     branch->refusal == PG_SQL_ENDS_SESSION ? "true" : "false");
-    pg_sql_add (self, "SHOW role");
+
+    if (pg_sql_has_savepoint (branch->refusal, connection)) {
+        pg_sql_add (self, "SAVEPOINT " S_SAVEPOINT);
+        pg_sql_add (self, "SELECT pg_catalog.current_setting('role'), pg_catalog.pg_backend_pid()");
+    } else
+        pg_sql_add (self, "SHOW role");
+}
+
+void pg_sql_roll_back_own (pg_sql_t *self)
+{
+    pg_sql_add (self, "ROLLBACK TO " S_SAVEPOINT);
+    pg_sql_add (self, "ROLLBACK");
+}
+
+/* A program can rename its session, but not give up the branch's lock. */
+void pg_sql_find_outside (pg_sql_t *self, uint32_t process)
+{
+    pg_sql_add (
+        self,
+        "SELECT 1 FROM pg_catalog.pg_stat_activity a WHERE a.pid = %" PRIu32
+        " AND a.datname = pg_catalog.current_database() AND NOT EXISTS (SELECT FROM pg_catalog.pg_locks l"
+        " WHERE l.pid = a.pid AND l.relation = pg_catalog.to_regclass('txcoord.enlisted'))",
+        process);
 }
 
 void pg_sql_allow_writes (pg_sql_t *self, const pg_sql_branch_t *branch)
@@ -218,7 +260,8 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
         " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num'),"
         " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_proc WHERE proname = 'refuse_commit'"
         " AND pronamespace = pg_catalog.to_regnamespace('txcoord')),"
-        " (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int,"
+        " CASE WHEN pg_catalog.current_setting('" S_READ_ONLY "') = 'on' THEN 0"
+        " ELSE (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int END,"
         " (NOT EXISTS (SELECT FROM pg_catalog.pg_roles r"
         " WHERE r.rolsuper AND pg_catalog.pg_has_role(login.oid, r.oid, 'MEMBER')))::int),"
         " session_user,"

@@ -132,7 +132,7 @@
 
 /* --- whole statements ---------------------------------------------------------------------------- */
 
-enum { PG_SQL_STATEMENTS = 11, PG_SQL_STATEMENT_SIZE = 2560 };
+enum { PG_SQL_STATEMENTS = 14, PG_SQL_STATEMENT_SIZE = 2560 };
 
 /* A list of statements.  Begin with n = 0; each function below appends to it. */
 typedef struct pg_sql {
@@ -185,9 +185,9 @@ enum {
     PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
     PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
     /* Numbers with spaces between them: the server's process id, the oid of the role that has logged in,
-     * server_version_num, 1 if the schema can refuse a COMMIT, 1 if RESET turns default_transaction_read_only
-     * off, and 1 if the session can take no superuser's role.  They share a value, because a binding passes
-     * only so many values on. */
+     * server_version_num, 1 if the schema can refuse a COMMIT, 1 if default_transaction_read_only is off and
+     * RESET leaves it so, and 1 if the session can take no superuser's role.  They share a value, because a
+     * binding passes only so many values on. */
     PG_CHECK_PROCESS,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
@@ -202,10 +202,30 @@ enum {
 #define PG_VERDICT_NO_SIGNAL "no signal" /* The agent lacks pg_signal_backend. */
 
 /* Begins the branch, takes its snapshot, and names its session for the agent.  The last statement
- * returns the role of SET ROLE, or "none".  idle_ms: the server ends the session if it is idle for this time
+ * returns a row.  idle_ms: the server ends the session if it is idle for this time
  * in the branch; 0: the session's own limit stays. */
 void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
                    uint64_t idle_ms);
+enum {
+    PG_BEGIN_ROLE,   /* of SET ROLE, or "none" */
+    PG_BEGIN_PROCESS /* only with pg_sql_has_savepoint: the server's process id */
+};
+
+/* True if the branch's work runs in a savepoint of the library.  Nothing stops the writes of such a session
+ * after the program's own ROLLBACK, and no binding sees them.  The savepoint keeps a failed branch
+ * recognizable. */
+bool pg_sql_has_savepoint (pg_sql_refusal_t refusal, const txc_connection_t *connection);
+
+/* True if pg_sql_begin first tests that the session is writable.  If it is not, the statements fail with
+ * SQLSTATE 25001 inside of a savepoint of the library, and have changed nothing. */
+bool pg_sql_tests_access (pg_sql_refusal_t refusal, const txc_connection_t *connection);
+
+/* Rolls a failed transaction back if it has one of these two savepoints.  Otherwise it fails. */
+void pg_sql_roll_back_own (pg_sql_t *self);
+
+/* Returns a row if the session with this process id lives, and is in no branch.  Another session can run it.
+ */
+void pg_sql_find_outside (pg_sql_t *self, uint32_t process);
 
 /* Ends the effect of PG_SQL_STOPS_WRITES.  Run it after each end of the branch but a commit or a prepare. */
 void pg_sql_allow_writes (pg_sql_t *self, const pg_sql_branch_t *branch);

@@ -15,6 +15,7 @@
  *   values.c        parameters and results
  *   budget.c        limits the memory of large results
  *   enlist.c        the steps on the program's own connections
+ *   strays.c        finds the connections that have left their branches, when no steps can ask them
  *   calls.c         the tickets and receipts of a transaction that calls other services
  *   response.c      the response with which a called service is about to answer its caller
  *
@@ -395,6 +396,20 @@ void response_announce (const response_t *self, txc_tx_t *tx);
 /* Adds "response_status" to an answer that tells how the part has ended. */
 answer_t response_add_status (const response_t *self, answer_t answer);
 
+/* --- strays.c */
+
+/* The sessions of PostgreSQL that could write after a ROLLBACK of the program. */
+typedef struct strays {
+    json_t *processes; /* their ids, by resource manager; NULL: there is none */
+} strays_t;
+
+/* Takes the reply to the step that has begun the branch of a connection without a pid. */
+void strays_note (strays_t *self, const txc_step_t *step);
+
+/* Rolls back as txc_tx_rollback does.  The result is TXC_HAZARD if one of the sessions has left its branch.
+ * No step that ends a branch may have been handed out. */
+int strays_roll_back (const strays_t *self, txc_client_t *client, txc_tx_t *tx);
+
 /* --- enlist.c */
 
 typedef enum binding_task { BINDING_IDLE, BINDING_ENLIST, BINDING_COMMIT, BINDING_ROLLBACK } binding_task_t;
@@ -403,7 +418,9 @@ typedef enum binding_task { BINDING_IDLE, BINDING_ENLIST, BINDING_COMMIT, BINDIN
  * running for a transaction, and its steps (txc_steps.h). */
 typedef struct binding {
     binding_task_t task;
-    char rm[RM_NAME_MAX + 1];            /* of BINDING_ENLIST */
+    char rm[RM_NAME_MAX + 1]; /* of BINDING_ENLIST */
+    bool lacks_pid;           /* that connection leads to PostgreSQL, and has no pid */
+    strays_t strays;
     txc_step_t *steps;                   /* the program has not replied to these; NULL: none */
     char round[24 + BQUAL_MAX];          /* the name under which they were handed out */
     char deciding_branch[BQUAL_MAX + 1]; /* of a commit in one phase that was handed out, in capitals */

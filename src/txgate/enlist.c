@@ -83,7 +83,7 @@ answer_t binding_read_connection (json_t *body, txc_connection_t *connection)
     const char *dialect, *session = NULL;
     json_int_t pid = 0;
     json_error_t error;
-    *connection = (txc_connection_t){0};
+    *connection = (txc_connection_t){.is_unwatched = true};
     if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?I s?b s?b}", "dialect", &dialect, "session",
                         &session, "pid", &pid, "read_only", &connection->read_only, "unjoined",
                         &connection->pipelines))
@@ -161,6 +161,8 @@ void binding_take_replies (binding_t *self, const json_t *done)
         json_t *reply = json_object_get (json_object_get (done, "replies"), step->rm);
         if (reply)
             binding_read_reply (reply, &step->reply); /* binding_check_done has accepted it */
+        if (self->task == BINDING_ENLIST && self->lacks_pid && step->is_last)
+            strays_note (&self->strays, step);
     }
     self->steps = NULL;
 }

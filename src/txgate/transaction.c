@@ -76,6 +76,7 @@ void transaction_drop_tx (transaction_t *self)
     txc_tx_t *tx = self->tx;
     self->tx = NULL;
     pthread_mutex_unlock (&transactions_lock);
+    json_decref (self->binding.strays.processes);
     self->binding = (binding_t){0};
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
@@ -178,7 +179,17 @@ answer_t transaction_abort (transaction_t *self, answer_t problem)
 {
     if (self->is_part) /* The receipt tells the caller the first reason. */
         txc_tx_set_rollback_only (self->tx, json_string_value (json_object_get (problem.body, "detail")));
-    return transaction_keep_rollback (self, txc_tx_rollback (self->tx), problem);
+
+    /* The steps of a rollback also end a branch, and a dead program has no sessions. */
+    bool may_have_strays = self->binding.strays.processes && self->binding.task != BINDING_ROLLBACK &&
+                           self->fate == PROGRAM_LIVES;
+    if (!may_have_strays)
+        return transaction_keep_rollback (self, txc_tx_rollback (self->tx), problem);
+
+    if (self->binding.task == BINDING_ENLIST)
+        binding_finish (&self->binding, self->tx);
+    int rc = strays_roll_back (&self->binding.strays, client_library (self->client), self->tx);
+    return transaction_keep_rollback (self, rc, problem);
 }
 
 void transaction_give_up (transaction_t *self, int code, const char *why)

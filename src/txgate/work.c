@@ -160,6 +160,7 @@ static answer_t s_enlist (transaction_t *self, const operation_t *operation,
         if (txc_tx_enlist_start (self->tx, rm, connection) != TXC_OK)
             return s_work_failed (self, NULL);
         self->binding.task = BINDING_ENLIST;
+        self->binding.lacks_pid = connection->dialect == TXC_DIALECT_POSTGRESQL && !connection->is_writable;
         if (connection->read_only)
             self->binding.has_read_only = true;
         copy_text (self->binding.rm, sizeof self->binding.rm, rm);

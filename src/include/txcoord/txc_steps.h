@@ -75,7 +75,10 @@ typedef struct txc_connection {
      * pooler is in between, the library then lets writes fail after the program has rolled the branch back.
      */
     int is_writable;
-    int reserved; /* must be 0 */
+    /* Only for PostgreSQL.  1: the binding sees neither the program's SQL nor the session's settings, so
+     * is_writable is only a guess.  The branch then begins with one or two more statements, by which the
+     * library finds out for itself. */
+    int is_unwatched;
 } txc_connection_t;
 
 enum { TXC_SQL_VALUES = 8, TXC_SQL_VALUE_SIZE = 96 };

@@ -28,7 +28,7 @@ static uint64_t s_digest (const pg_session_t *session)
     char facts[4 * SCRIPT_ROLE_SIZE];
     int size = snprintf (facts, sizeof facts, "%" PRIx64 " %" PRIx32 " %d%d%d%d%d%d %s%c%s",
                          session->checked_lock, session->login, session->has_idle_limit,
-                         session->is_deferrable, session->can_refuse_commit, session->resets_to_writable,
+                         session->is_deferrable, session->can_refuse_commit, session->is_writable,
                          session->is_direct, session->is_owner, session->owner, '\0', session->role);
     return digest64 (0, facts, (size_t) size) | UINT64_C (1) << 63;
 }
@@ -42,7 +42,7 @@ uint64_t txc_tx_connection_kind (txc_tx_t *tx, const char *rm)
         return 0;
 
     pg_session_t facts = one->script.pg;
-    facts.resets_to_writable = facts.resets_to_writable && one->script.connection.is_writable;
+    facts.is_writable = facts.is_writable && one->script.connection.is_writable;
     uint64_t kind = s_digest (&facts);
     session_cache_save_kind (tx->engine->session_cache, rm, kind, &facts);
     return kind;
@@ -88,7 +88,8 @@ const txc_step_t *txc_tx_offer (txc_tx_t *tx, const char *rm, uint64_t kind, int
                                    .read_only = read_only,
                                    .pipelines = true,
                                    .session = kind,
-                                   .is_writable = true};
+                                   .is_writable = true,
+                                   .is_unwatched = true};
     if (enlist_add (tx, rm, &connection) != TXC_OK)
         return NULL;
 

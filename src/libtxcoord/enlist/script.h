@@ -42,7 +42,7 @@ typedef struct pg_session {
     bool has_idle_limit;          /* the session has its own idle_in_transaction_session_timeout */
     bool is_deferrable;           /* its default_transaction_deferrable */
     bool can_refuse_commit;       /* The schema has txcoord.refuse_commit. */
-    bool resets_to_writable;      /* RESET turns its default_transaction_read_only off. */
+    bool is_writable;             /* Its default_transaction_read_only is off, also after RESET. */
     bool is_ordinary;             /* It can take no superuser's role. */
     uint8_t habit;                /* habit_t: whether the session's last branch has written */
     bool is_direct;               /* No pooler can pass the session on, so the library may set its role. */
@@ -98,6 +98,8 @@ typedef struct script {
     bool is_reusable;
     /* The session of PostgreSQL has kept the owner's role after the prepare, and needs its own one back. */
     bool must_restore_role;
+    /* A branch of PostgreSQL has failed to insert its marker, because it is READ ONLY. */
+    bool is_failed_reader;
 
     /* The script that runs, or has run last. */
     uint8_t op;          /* work_op_t, SCRIPT_BEGIN or SCRIPT_RESTORE */

@@ -19,6 +19,9 @@
  * then tells more: the branch sets it to its own name, and only a commit or a prepare makes
  * this value stay.  The server cannot tell whether later statements have committed, so
  * only the binding can prove that none has (txc_steps.h).
+ *
+ * A failed transaction answers no such test.  If the binding does not watch the connection, and nothing stops
+ * its writes, a savepoint tells whether the failed transaction is the branch.
  */
 #include "config.h"
 
@@ -44,6 +47,7 @@ typedef enum state {
     STEP_CHECK = 1, /* can the agent finish the branches of this session? */
     STEP_IDENTIFY,  /* asks for the database's identity, if the agent's lock is not held */
     STEP_BEGIN,
+    STEP_RETRACT, /* ends the beginning on a session that has become read-only since its check */
     STEP_GIVE_UP, /* ends a transaction that could not become the branch */
     STEP_MARK,    /* marks the branch if it has written */
     STEP_PREPARE,
@@ -52,6 +56,7 @@ typedef enum state {
     STEP_MARK_AND_COMMIT,
     STEP_END_READ_ONLY,
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
+    STEP_ROLL_BACK_FAILED,   /* does the same for a failed transaction, by the branch's savepoint */
     STEP_ROLL_BACK,          /* follows an error, and fails if the application has committed the branch */
     STEP_CLEAN_UP,      /* follows a branch that is known to be rolled back; done.status has the result */
     STEP_FIND_PREPARED, /* has the application only prepared the branch? */
@@ -107,9 +112,14 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_mark (sql, branch, PG_SQL_ONE_PHASE);
         pg_sql_add (sql, "COMMIT");
         break;
-    case STEP_END_READ_ONLY: /* The COMMIT rolls back if the branch has failed in s_prepare_failed. */
+    case STEP_END_READ_ONLY:
         pg_sql_add (sql, "COMMIT");
-        pg_sql_allow_writes (sql, branch);
+        if (self->is_failed_reader) /* The COMMIT has rolled back. */
+            pg_sql_allow_writes (sql, branch);
+        break;
+    case STEP_RETRACT:
+    case STEP_ROLL_BACK_FAILED:
+        pg_sql_roll_back_own (sql);
         break;
     case STEP_TEST_AND_ROLL_BACK:
         pg_sql_test_branch (sql, branch);
@@ -127,7 +137,6 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_allow_writes (sql, branch);
         break;
     case STEP_FIND_PREPARED:
-        pg_sql_allow_writes (sql, branch);
         pg_sql_find_prepared (sql, self->now_ms - self->began_ms + TRAVEL_MS);
         break;
     case STEP_TAKE_ROLE:
@@ -168,7 +177,7 @@ static pg_sql_refusal_t s_refusal (const script_t *self)
         return PG_SQL_COMMITS;
     if (!self->pg.is_direct)
         return PG_SQL_ENDS_SESSION;
-    return self->connection.is_writable && self->pg.resets_to_writable ? PG_SQL_STOPS_WRITES : PG_SQL_FAILS;
+    return self->connection.is_writable && self->pg.is_writable ? PG_SQL_STOPS_WRITES : PG_SQL_FAILS;
 }
 
 static void s_send (script_t *self, state_t state)
@@ -229,14 +238,20 @@ static bool s_is_lost (const txc_sql_reply_t *reply)
 
 /* --- beginning ----------------------------------------------------------------------------------- */
 
-/* Ends the script if the reply shows a transaction of which the driver has not told.  That transaction has
- * failed now.  It is the application's, so the script does not roll it back. */
+/* The connection has a transaction of which the driver has not told.  That transaction has failed now.  It is
+ * the application's, so the script does not roll it back. */
+static void s_end_busy (script_t *self)
+{
+    script_set_reason (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
+    script_end (self, WORK_ERROR);
+}
+
+/* Ends the script if the reply shows such a transaction. */
 static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
 {
     if (!s_has_state (reply, "25001") && !s_has_state (reply, "25P02"))
         return false;
-    script_set_reason (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
-    script_end (self, WORK_ERROR);
+    s_end_busy (self);
     return true;
 }
 
@@ -244,7 +259,7 @@ static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
 typedef struct process {
     uint64_t pid;
     uint32_t login, server_version;
-    bool can_refuse_commit, resets_to_writable, is_ordinary;
+    bool can_refuse_commit, is_writable, is_ordinary;
 } process_t;
 
 static process_t s_read_process (const txc_sql_reply_t *reply)
@@ -255,7 +270,7 @@ static process_t s_read_process (const txc_sql_reply_t *reply)
     process.login = (uint32_t) strtoul (next, &next, 10);
     process.server_version = (uint32_t) strtoul (next, &next, 10);
     process.can_refuse_commit = strtoul (next, &next, 10) != 0;
-    process.resets_to_writable = strtoul (next, &next, 10) != 0;
+    process.is_writable = strtoul (next, &next, 10) != 0;
     process.is_ordinary = strtoul (next, NULL, 10) != 0;
     return process;
 }
@@ -321,7 +336,7 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     process_t process = s_read_process (reply);
     self->pg.login = process.login;
     self->pg.can_refuse_commit = process.can_refuse_commit;
-    self->pg.resets_to_writable = process.resets_to_writable;
+    self->pg.is_writable = process.is_writable;
     self->pg.is_ordinary = process.is_ordinary;
 
     /* A pooler tells the driver another pid than that of the server's process. */
@@ -340,6 +355,10 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
 
 static void s_begun (script_t *self, const txc_sql_reply_t *reply)
 {
+    if (s_has_state (reply, "25001") && pg_sql_tests_access (s_refusal (self), &self->connection)) {
+        s_send (self, STEP_RETRACT);
+        return;
+    }
     if (s_refuse_busy (self, reply))
         return;
     if (!script_ok (reply)) {
@@ -350,8 +369,23 @@ static void s_begun (script_t *self, const txc_sql_reply_t *reply)
     }
 
     if (reply->n_values > 0)
-        s_keep_role (self, reply->values[0]);
+        s_keep_role (self, reply->values[PG_BEGIN_ROLE]);
     script_end (self, WORK_OK);
+}
+
+/* A transaction of the application gives the same error as a read-only session, but lacks the savepoint. */
+static void s_retracted (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (!script_ok (reply)) {
+        s_end_busy (self);
+        return;
+    }
+
+    /* The facts may be those of a whole kind, so no later branch must use them. */
+    self->pg.checked_lock = 0;
+    self->pg.is_writable = false;
+    self->pg.habit = HABIT_READS;
+    s_send (self, STEP_BEGIN);
 }
 
 /* The agent's database has txcoord.identity, so a database without this table is another one. */
@@ -437,14 +471,22 @@ void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
     }
 }
 
+/* Follows the error of a statement that tests the branch.  With 25P02, that test has not run. */
+static void s_roll_back_after (script_t *self, const txc_sql_reply_t *error)
+{
+    bool has_savepoint = pg_sql_has_savepoint (s_refusal (self), &self->connection);
+    s_send (self, has_savepoint && s_has_state (error, "25P02") ? STEP_ROLL_BACK_FAILED : STEP_ROLL_BACK);
+}
+
 static void s_tested (script_t *self, const txc_sql_reply_t *reply)
 {
     if (script_ok (reply)) {
         script_end_reusable (self, WORK_ROLLED_BACK);
         return;
     }
-    self->gone = pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_NOT_BRANCH;
-    s_send (self, STEP_ROLL_BACK);
+    bool lacks_savepoint = s_has_state (reply, "3B001");
+    self->gone = lacks_savepoint || pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_NOT_BRANCH;
+    s_roll_back_after (self, reply);
 }
 
 static void s_rolled_back (script_t *self, const txc_sql_reply_t *reply)
@@ -519,7 +561,7 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
         else
             script_set_reason (self, TXC_EBRANCH, reply, NULL);
     }
-    s_send (self, STEP_ROLL_BACK);
+    s_roll_back_after (self, reply);
 }
 
 /* --- finishing a prepared branch ----------------------------------------------------------------- */
@@ -676,6 +718,7 @@ static void s_prepare_failed (script_t *self, const txc_sql_reply_t *reply)
     if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_READ_ONLY) {
         /* A READ ONLY transaction cannot insert a marker.  It has failed now, but had nothing to commit. */
         self->pg.habit = HABIT_READS;
+        self->is_failed_reader = true;
         script_end (self, WORK_READ_ONLY);
     } else
         s_end_failed (self, reply);
@@ -763,6 +806,9 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_BEGIN:
         s_begun (self, reply);
         break;
+    case STEP_RETRACT:
+        s_retracted (self, reply);
+        break;
     case STEP_GIVE_UP:
         self->is_reusable = script_ok (reply);
         script_end (self, WORK_ERROR);
@@ -784,6 +830,7 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
         s_ended_reader (self, reply);
         break;
     case STEP_TEST_AND_ROLL_BACK:
+    case STEP_ROLL_BACK_FAILED:
         s_tested (self, reply);
         break;
     case STEP_ROLL_BACK:

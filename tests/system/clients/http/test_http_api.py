@@ -420,7 +420,7 @@ def test_a_keepalive_does_not_outlast_the_time_out(shop):
 
 @pytest.mark.slow
 def test_only_its_own_key_keeps_a_transaction_alive(shop):
-    gate = Gateway(shop, name="keeper")
+    gate = Gateway(shop, name="keeper", keys=shop.gate)
     stranger = gate.new_key("client", "stranger", "--rm", "bank_pg")
     gate.start()
     kept, silent = Tx(gate), Tx(gate)

@@ -4,6 +4,7 @@
 --rounds says how many transactions get random requests (default: 150).
 """
 import contextlib
+import itertools
 import random
 import re
 import signal
@@ -15,6 +16,7 @@ import pytest
 from cluster import Cluster, balances, poll
 from enlisted import accounts
 from keys import Keyed
+from pooler import Pooler
 from shop import Gateway, Shop, send
 from test_http_api import BANKS, Tx, moves, ok, refused, request, threads
 
@@ -482,6 +484,111 @@ def test_with_its_pid_a_session_is_as_before_after_each_transaction(shop, name):
                 assert sorted(ok(getattr(own, end)())["reusable"]) == sorted(BANKS)
             state = execute(connection, "SELECT current_user, current_setting('transaction_read_only')")
             assert state == ["app", "off"]
+
+
+WRITE = "UPDATE acct SET bal = bal - 5 WHERE id = 8"
+ACCESS = {"bank_pg": "SELECT current_setting('transaction_read_only')::bool", "bank_my": "SELECT @@tx_read_only"}
+
+
+def set_default(connection, rm, access):
+    return execute(connection, f"SET SESSION {'CHARACTERISTICS AS ' * (rm == 'bank_pg')}TRANSACTION {access}")
+
+
+@pytest.mark.parametrize("name", [{}, {"session": "read-only"}, {"session": "reader", "read_only": True}])
+@pytest.mark.parametrize("rm", BANKS)
+def test_a_read_only_session_stays_so_and_its_branches_write_nothing(shop, rm, name):
+    """With a name, txgate remembers the check from the first transaction, in which the session was writable."""
+    with contextlib.closing(connect(shop, rm)) as connection:
+        pid = {"pid": connection.info.backend_pid} if rm == "bank_pg" else {}
+        for access, end in itertools.product(("READ WRITE", "READ ONLY"), ("commit", "rollback", "write")):
+            set_default(connection, rm, access)
+            writes = end == "write" and access == "READ WRITE" and "read_only" not in name
+            with Own(shop) as own:
+                own.connections[rm] = connection
+                ok(own.operate("PUT", f"/connections/{rm}", dialect=DIALECTS[rm], **pid, **name))
+                assert ("error" not in reply(connection, [WRITE if end == "write" else "SELECT 1"])) == \
+                    (writes or end != "write")
+                assert ok(own.commit() if end == "commit" else own.rollback())["reusable"] == [rm]
+            assert execute(connection, ACCESS[rm]) == [access == "READ ONLY"]
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+@pytest.mark.parametrize("sql", ["SELECT 1", WRITE])
+def test_a_default_that_the_branch_sets_lasts_as_after_a_local_transaction(shop, sql, end):
+    connection = connect(shop, "bank_pg")
+    with Own(shop).transfer(8, rms=["bank_my"]) as own:
+        ok(own.enlist("bank_pg", connection, pid=connection.info.backend_pid))
+        own.sql("bank_pg", sql, "SET default_transaction_read_only = on")
+        ok(getattr(own, end)())
+        assert own.sql("bank_pg", ACCESS["bank_pg"]) == [end == "commit"]
+
+
+def test_with_its_pid_a_begin_also_leaves_an_open_transaction_alone(shop):
+    with contextlib.closing(connect(shop, "bank_pg")) as connection:
+        body = {"dialect": "postgresql", "pid": connection.info.backend_pid, "session": "left open"}
+        with Own(shop) as first, Own(shop) as second:
+            first.connections["bank_pg"] = second.connections["bank_pg"] = connection
+            ok(first.operate("PUT", "/connections/bank_pg", **body))
+            ok(first.commit())
+            execute(connection, "BEGIN", WRITE)
+            refused(second.operate("PUT", "/connections/bank_pg", **body), 409, code="TXC_EPROTO", reusable=[])
+        assert reply(connection, [WRITE])["sqlstate"] == "25P02"
+
+
+@pytest.fixture(scope="module", params=["direct", "pooler"])
+def open_without_pid(shop, request):
+    if request.param == "direct":
+        yield lambda: connect(shop, "bank_pg")
+        return
+
+    def through_pooler():
+        connection = psycopg2.connect(pooler.conninfo("app"))
+        connection.autocommit = True
+        return connection
+
+    pooler = Pooler(shop, "transaction", 2)
+    yield through_pooler
+    pooler.process.stop()
+
+
+def end_of(own, end):
+    if end == "delete" and own.tx.rollback().status == 204:
+        return "rolled_back"
+    return (own.rollback() if end == "rollback" else own.commit()).body["state"]
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback", "delete"])
+@pytest.mark.parametrize("then", [[], ["BEGIN"], ["BEGIN", "SELECT 1 / 0"]], ids=["idle", "begun", "failed"])
+def test_a_write_after_the_programs_rollback_is_not_called_rolled_back(shop, open_without_pid, then, end):
+    with Own(shop).transfer(8, rms=["bank_my"]) as own:
+        ok(own.enlist("bank_pg", open_without_pid()))
+        reply(own.connections["bank_pg"], ["ROLLBACK", WRITE, *then])
+        assert end_of(own, end) == "hazard"
+
+
+@pytest.mark.slow
+def test_silence_does_not_hide_a_write_after_the_programs_rollback(shop, open_without_pid):
+    gate = Gateway(shop, name="silent", keys=shop.gate).start()
+    with Own(shop, gate) as stray, Own(shop, gate) as proper:
+        for own in proper, stray:
+            ok(own.enlist("bank_pg", open_without_pid()))
+        stray.sql("bank_pg", "ROLLBACK", WRITE)
+        poll(lambda: b"\ntxgate_open_transactions 0\n" in send(gate.port, "GET", "/metrics").body, 30, "both end")
+        refused(stray.commit(), 500, state="hazard")
+        refused(proper.commit(), 409, "transaction", state="rolled_back")
+    assert shop.processes["silent"].stop() == 0
+
+
+@pytest.mark.parametrize("event, end", [("renames", "delete"),
+                                        *itertools.product(("fails", "closes"), ("commit", "rollback", "delete"))])
+def test_a_proper_program_without_a_pid_is_rolled_back(shop, open_without_pid, event, end):
+    with moves(shop, 8, 0), Own(shop).transfer(8, rms=["bank_my"]) as own:
+        ok(own.enlist("bank_pg", open_without_pid()))
+        reply(own.connections["bank_pg"], [WRITE, "SET LOCAL application_name = 'shop'" if event == "renames" else
+                                           "SELECT 1 / 0"])
+        if event == "closes":
+            own.connections["bank_pg"].close()
+        assert end_of(own, end) == "rolled_back"
 
 
 @pytest.mark.parametrize("sqlstate, state", [("TXC04", "rolled_back"), ("TXC03", "hazard")])

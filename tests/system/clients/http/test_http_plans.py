@@ -67,7 +67,7 @@ class Program:
         answer = self.operate("PUT", f"/connections/{rm}", dialect=DIALECTS[rm], session=self.session, unjoined=True,
                               **pid)
         if answer.status < 300:
-            self.kinds[rm] = answer.body["kind"]
+            self.kinds[rm] = answer.body.get("kind", "0")
         return answer
 
     def transfer(self, rms=BANKS, **options):
@@ -335,3 +335,15 @@ def test_a_waiting_program_does_not_delay_the_stop_of_txgate(shop):
         refused(request(gate, "PUT", "/v1/programs/no.name", {}), 400)
         shop.processes.pop("stopping").stop(20)
         assert connection.getresponse().status == 503
+
+
+def test_a_plan_leaves_a_session_read_only_that_has_become_so(shop, program):
+    program.sql("bank_pg", "SET default_transaction_read_only = on")
+    for has_plan in True, False:
+        program.begin()
+        assert ("bank_pg" in program.plans) == has_plan
+        ok(program.enlist("bank_pg"))
+        assert program.sql("bank_pg", "SHOW transaction_read_only") == ["on"]
+        ok(program.commit())
+        program.report()
+        assert program.sql("bank_pg", "SHOW transaction_read_only") == ["on"]
