@@ -7,7 +7,8 @@ import type { Cluster } from "./cluster.ts";
 import { RefusedError } from "./errors.ts";
 import type { JoiningPool, Loan } from "./pool.ts";
 import { noteCodes, type Reply, textOf } from "./protocol.ts";
-import { Lease, Share } from "./share.ts";
+import { Share } from "./share.ts";
+import type { Dialect } from "./tokens.ts";
 import type { Transaction } from "./transaction.ts";
 
 const KIND_TIME = 30_000; // After that, txgate must check the session again.
@@ -49,15 +50,19 @@ export class Branch {
 
   constructor(transaction: Transaction, pool: JoiningPool, loan: Loan) {
     this.pool = pool;
-    this.share = new Share(this, transaction);
     this.#transaction = transaction;
+    this.share = new Share(this, transaction);
     this.#loan = loan;
     this.#connection = (loan.connection as EventEmitter).on("error", this.#onError);
     this.#session = sessions.getOrInsertComputed(loan.connection, () => ({ name: randomUUID() }));
   }
 
+  get dialect(): Dialect {
+    return this.pool.driver.dialect;
+  }
+
   newHandle(): object {
-    return this.pool.driver.handle(this.#connection, new Lease(this.share));
+    return this.pool.driver.handle(this.#connection, this.share.lend());
   }
 
   /** Returns the body of the request that makes the connection a branch. */
@@ -82,8 +87,8 @@ export class Branch {
 
   // --- statements of txcoord
 
-  /** Returns the first row.  Only one statement runs at a time. */
-  run(sql: string, onWarning = ignore): Promise<unknown[] | undefined> {
+  /** Only one statement runs at a time. */
+  run(sql: string, onWarning?: () => void): Promise<unknown[][]> {
     return new Promise((resolve, reject) => {
       if (this.#loss) return reject(this.#loss);
       this.#interrupt = reject;
@@ -103,7 +108,7 @@ export class Branch {
     try {
       for (const sql of joins ? [statements.join("; ")] : statements) {
         this.#preparedName = /(?:XA PREPARE|PREPARE TRANSACTION) ([^;]+)/.exec(sql)?.[1] ?? this.#preparedName;
-        reply.values = (await this.run(sql, () => (reply.warned = true))) ?? reply.values;
+        reply.values = (await this.run(sql, () => (reply.warned = true)))[0] ?? reply.values;
       }
       return reply;
     } catch (error) {
@@ -124,7 +129,7 @@ export class Branch {
       // XA RECOVER needs a privilege in MySQL.  XA START needs none, and fails while a branch has the same name.
       const isPostgres = driver.dialect === "postgresql";
       const sql = isPostgres ? `SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = ${name}` : `XA START ${name}`;
-      return !(await driver.run(loan.connection, sql, ignore));
+      return (await driver.run(loan.connection, sql)).length === 0;
     } finally {
       this.pool.discard(loan);
     }
@@ -142,7 +147,9 @@ export class Branch {
   }
 
   checkStay(): void {
-    if (this.hasLeft || !this.#loan || !this.pool.driver.hasLeft(this.#connection)) return;
+    // MariaDB and MySQL refuse each statement that would end a branch.
+    if (this.hasLeft || !this.#loan || this.dialect === "mariadb") return;
+    if (this.pool.driver.isInTransaction(this.#connection)) return;
     this.hasLeft = this.#mustWarn = true;
     this.#transaction.fail(new RefusedError(HAS_LEFT));
   }
@@ -158,7 +165,7 @@ export class Branch {
 
   release(): void {
     const loan = this.#loan;
-    if (!loan) return;
+    if (!loan || this.share.isSpoiled) return this.discard();
     this.#loan = undefined;
     this.#loss = RELEASED;
     this.#connection.off("error", this.#onError);

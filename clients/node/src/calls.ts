@@ -36,7 +36,7 @@ export class Calls {
   /** Throws if the program must get an error in place of the response.  The status is 0 if none has arrived. */
   async end(name: number, method: string, status: number, receipt: string | undefined): Promise<void> {
     this.hasHazard ||= !receipt && status >= 200 && status < 300 && method !== "GET" && method !== "HEAD";
-    if (receipt && this.#transaction.isWorking) this.#transaction.conversation.hasPrepared = true;
+    if (receipt && this.#transaction.isWorking) this.#transaction.conversation!.hasPrepared = true;
     const answer = await this.#transaction.put(`/responses/${name}`, { status, receipt }, true);
     if (receipt) this.#unanswered--;
     if (isError(answer)) throw new CallError(answer.detail!, detailsOf(answer));

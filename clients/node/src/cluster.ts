@@ -2,6 +2,7 @@
 // The gateways of one cluster, and the requests that any of them can answer.
 import { randomUUID } from "node:crypto";
 
+import { Entrance } from "./entrance.ts";
 import { RolledBackError } from "./errors.ts";
 import { asSilence, Gateway, type Limit, pause } from "./gateway.ts";
 import { type Request, Silence } from "./link.ts";
@@ -30,6 +31,9 @@ export interface Begun {
 export class Cluster {
   /** The latest kind of connection in each resource manager, for which a begin asks for a plan. */
   readonly kinds = new Map<string, string>();
+  readonly entrance = new Entrance();
+  /** Tells why the latest request that any gateway can answer has failed, until one is settled. */
+  silence: string | undefined;
 
   readonly #key: string;
   readonly #program = randomUUID(); // With this name, txgate finds the transactions of a process that has died.
@@ -81,9 +85,11 @@ export class Cluster {
         const isOlder = answer.status === 400 && !!answer.detail?.includes(UNKNOWN_MEMBER);
         if (isOlder) answer.detail = `txgate is older than this package, so upgrade txgate: ${answer.detail}`;
         const isRefused = isOlder || [401, 403, 421].includes(answer.status);
+        this.silence = undefined;
         if (isRefused ? refusers.add(gateway).size === this.#listed.length : settles(answer))
           return { answer, gateway };
       }
+      if (!limit.signal?.aborted && performance.now() < limit.until) this.silence = reasonOf(answer);
       if (limit.signal?.aborted || performance.now() >= limit.until) return { answer, gateway };
 
       gateway.failedAt = performance.now();

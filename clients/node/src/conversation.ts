@@ -6,7 +6,6 @@ import { type Gateway, type Limit, pathOf, pause } from "./gateway.ts";
 import { type Request, Silence } from "./link.ts";
 import { type Answer, isError, type Plan, type Reply, type Round, textOf } from "./protocol.ts";
 
-const KEEP_ALIVE_INTERVAL = 3000; // txgate rolls back after 10 s without a request.
 const ABANDON_TIME = 3000;
 const MAX_DELAYS = 2; // of a commit, before the other gateways are asked
 
@@ -26,7 +25,6 @@ export class Conversation {
   readonly #attempt: number;
   readonly #branches: ReadonlyMap<string, Branch>;
   readonly #onLoss: () => void;
-  readonly #keepAlive: NodeJS.Timeout;
   readonly #prepareFrom: number;
   readonly #kinds: ReadonlyMap<string, string>;
 
@@ -55,13 +53,11 @@ export class Conversation {
     this.#kinds = kinds;
     this.#plans = new Map(Object.entries(answer.plans ?? {}));
     this.#prepareFrom = answer.prepare_from ?? Infinity;
-    this.#keepAlive = setInterval(() => void this.#askForState(), KEEP_ALIVE_INTERVAL);
-    home.attach(this.#loseHome);
+    home.attach(this.id, { onLoss: this.#loseHome, onRollback: onLoss });
   }
 
   close(): void {
-    clearInterval(this.#keepAlive);
-    this.#home.detach(this.#loseHome);
+    this.#home.detach(this.id);
   }
 
   /** True until both have happened: something is prepared, and a gateway may have got the request to commit it. */
@@ -73,12 +69,6 @@ export class Conversation {
     this.#isHomeLost = true;
     this.#onLoss();
   };
-
-  async #askForState(): Promise<void> {
-    const limit = { until: performance.now() + KEEP_ALIVE_INTERVAL };
-    const answer = await this.#home.send({ method: "GET", path: pathOf(this.id) }, limit).catch(() => undefined);
-    if (answer?.state === "rolled_back") this.#onLoss();
-  }
 
   // --- plans
 
@@ -128,7 +118,8 @@ export class Conversation {
 
   #request(method: string, path: string, body: object): Request {
     const members = { ...body, ran: this.#ran, done: this.#done };
-    return { method, path: pathOf(this.id) + path, body: members, attempt: this.#attempt };
+    const isIdle = this.#branches.size === 0 && !this.hasPrepared && path === "/rollback";
+    return { method, path: pathOf(this.id) + path, body: members, attempt: this.#attempt, isIdle };
   }
 
   async #askHome(request: Request, limit: Limit): Promise<Answer | Silence> {

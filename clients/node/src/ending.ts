@@ -20,7 +20,7 @@ async function conclude(transaction: Transaction, limit: Limit, ask: () => Promi
   const timer = setTimeout(() => transaction.discardAll(), limit.until - performance.now()); // A step may hang.
   const answer = await ask();
   clearTimeout(timer);
-  transaction.conversation.close();
+  transaction.conversation!.close();
   transaction.release(answer instanceof Silence ? undefined : answer);
   return answer;
 }
@@ -36,6 +36,7 @@ export function errorOf(id: string, answer: Answer | Silence): TxcoordError {
 /** Returns when all databases show the commit.  Throws a RolledBackError, an UnknownError or a MixedError. */
 export async function commit(transaction: Transaction): Promise<void> {
   const { conversation, id } = transaction;
+  if (!conversation) return; // The work has used no database.
   const limit = limitOf(timeoutOf(transaction.options));
   let answer = await conclude(transaction, limit, async () => {
     await conversation.prepareByPlans();
@@ -81,7 +82,7 @@ async function awaitDatabases({ id, branches }: Transaction, pending: string[], 
 /** Prepares the part of a called service.  txgate rolls it back instead if the response fails the call. */
 export async function prepare(part: Transaction, response: object): Promise<Answer | Silence> {
   const limit = limitOf(timeoutOf(part.options));
-  return conclude(part, limit, () => part.conversation.operate("POST", "/commit", { response }, limit));
+  return conclude(part, limit, () => part.conversation!.operate("POST", "/commit", { response }, limit));
 }
 
 /**
@@ -91,12 +92,17 @@ export async function prepare(part: Transaction, response: object): Promise<Answ
 export function requestRollback(transaction: Transaction, response?: object): Promise<Answer | Silence> {
   const limit = limitOf(ROLLBACK_TIME);
   const body = { cause: replyOf(transaction.failure), response };
-  return conclude(transaction, limit, () => transaction.conversation.operate("POST", "/rollback", body, limit));
+  return conclude(transaction, limit, () => transaction.conversation!.operate("POST", "/rollback", body, limit));
 }
 
 /** Rolls back, and returns true if another try can succeed.  Throws a MixedError if a part may have committed. */
 export async function rollBack(transaction: Transaction): Promise<boolean> {
   const { conversation, id, failure } = transaction;
+  const own = codesOf(failure) ? undefined : causesOf(failure).find((cause) => cause instanceof TxcoordError);
+  if (!conversation) {
+    transaction.release();
+    return own?.retryable ?? false;
+  }
   const answer = await requestRollback(transaction);
 
   const isLost = answer instanceof Silence;
@@ -105,7 +111,6 @@ export async function rollBack(transaction: Transaction): Promise<boolean> {
   if (transaction.branches.values().some((branch) => branch.hasLeft)) throw new MixedError(id, HAS_LEFT, "TXC_HAZARD");
   if (isLost && transaction.calls.lacksReceipt) return false;
 
-  const own = causesOf(failure).find((cause) => cause instanceof TxcoordError);
   if (own) return own.retryable;
 
   // txgate takes a closed connection for a temporary fault, also one that was closed because of the program's error.

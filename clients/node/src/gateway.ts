@@ -10,6 +10,8 @@ const PROBE_DELAY = 500; // without an answer to a request
 const PROBE_TIME = 1000;
 const PROBE_TICKS = 10;
 const REQUEST_TIME = 15_000; // A request that waits for longer may be lost, and is repeated.
+const KEEP_ALIVE_INTERVAL = 3000; // txgate rolls back after 10 s without a request.
+const KEEP_ALIVE_SIZE = 1000; // transactions in one request
 const REPORT_DELAY = 20;
 const REPORT_TIME = 1000;
 const PRESENCE_PAUSE = 1000; // after an error
@@ -29,6 +31,13 @@ export interface Report {
   done: Round;
 }
 
+export interface Attachment {
+  /** The gateway is lost. */
+  onLoss(): void;
+  /** The gateway has rolled the transaction back, or has forgotten it. */
+  onRollback(): void;
+}
+
 export function pathOf(id: string): string {
   return `/v1/transactions/${encodeURIComponent(id)}`;
 }
@@ -41,7 +50,8 @@ export class Gateway {
   readonly #link: Link;
   readonly #program: string;
   readonly #exchanges = new Set<Exchange>();
-  readonly #transactions = new Set<() => void>(); // their handlers for the loss of the gateway
+  readonly #transactions = new Map<string, Attachment>(); // by their ids
+  #keepAlive: NodeJS.Timeout | undefined;
   #probe: Promise<boolean> | undefined;
   #usedAt = 0;
   #isPresent = false;
@@ -91,7 +101,7 @@ export class Gateway {
 
       if (!isAlive) {
         this.failedAt = performance.now();
-        for (const onLoss of this.#transactions) onLoss();
+        for (const { onLoss } of this.#transactions.values()) onLoss();
         for (const exchange of this.#exchanges) exchange.cancel("the gateway does not answer");
       }
       return isAlive;
@@ -100,14 +110,29 @@ export class Gateway {
 
   // --- open transactions
 
-  attach(onLoss: () => void): void {
-    this.#transactions.add(onLoss);
+  attach(id: string, attachment: Attachment): void {
+    this.#transactions.set(id, attachment);
+    this.#keepAlive ??= unscoped(() => setInterval(() => this.#keepAllAlive(), KEEP_ALIVE_INTERVAL));
     if (!this.#isPresent) void unscoped(() => this.#stayPresent());
   }
 
-  detach(onLoss: () => void): void {
-    this.#transactions.delete(onLoss);
+  detach(id: string): void {
+    this.#transactions.delete(id);
     this.#usedAt = performance.now();
+    if (this.#transactions.size > 0) return;
+    clearInterval(this.#keepAlive);
+    this.#keepAlive = undefined;
+  }
+
+  #keepAllAlive(): void {
+    const limit = { until: performance.now() + KEEP_ALIVE_INTERVAL };
+    for (const ids = [...this.#transactions.keys()]; ids.length > 0;) {
+      const body = { transactions: ids.splice(0, KEEP_ALIVE_SIZE) };
+      this.send({ method: "POST", path: "/v1/keepalive", body }, limit).then(
+        ({ ended = [] }) => ended.forEach((id) => this.#transactions.get(id)?.onRollback()),
+        () => {},
+      );
+    }
   }
 
   /** Keeps a request waiting.  Its connection closes when this process dies, and txgate then frees the locks. */
@@ -118,7 +143,7 @@ export class Gateway {
 
     do {
       const sentAt = performance.now();
-      const answer = await this.#link.send(request, agent, true).answer.catch(() => undefined);
+      const answer = await this.#link.send(request, agent).answer.catch(() => undefined);
       if (answer && !isError(answer)) continue;
 
       // If the gateway lives, a proxy has closed the request.  Each repetition would roll transactions back again.

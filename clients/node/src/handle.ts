@@ -2,7 +2,7 @@
 // The stand-in that a program gets in place of the connection of a branch.
 import { EventEmitter } from "node:events";
 
-import type { Lease } from "./share.ts";
+import type { Lease } from "./lease.ts";
 
 /** These events belong to the branch, which handles the loss of its connection itself. */
 const PRIVATE_EVENTS = new Set<string | symbol>(["error", "end", "newListener", "removeListener"]);

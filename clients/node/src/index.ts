@@ -15,7 +15,7 @@ export { joining } from "./joining.ts";
 export { join, mayJoin, type Middleware } from "./middleware.ts";
 export type { Isolation, Options } from "./options.ts";
 export { resolve, run, type Attempt } from "./run.ts";
-export { alone } from "./scope.ts";
+export { alone, bind } from "./scope.ts";
 
 // A process can load this package twice: as a dependency of two packages, or when a framework reloads its modules and
 // keeps its pools.  A pool of one copy would not see the transactions of the other, so all copies use the first one.

@@ -10,6 +10,7 @@ import { urlToHttpOptions } from "node:url";
 import { RolledBackError } from "./errors.ts";
 import { type Answer, textOf } from "./protocol.ts";
 
+const FEW_CONNECTIONS = 8;
 const IDLE_TIME = 8_000; // txgate may close an idle connection after 10 s.
 
 /** A request has got no answer of txgate. */
@@ -31,6 +32,8 @@ export interface Request {
   attempt?: number;
   /** A repetition would lose its turn in txgate's queue. */
   mayQueue?: boolean;
+  /** Its transaction holds nothing.  Thousands of these can come at once, so they share a few connections. */
+  isIdle?: boolean;
 }
 
 export interface Exchange {
@@ -50,7 +53,7 @@ function readPem(file: string): string {
   const descriptor = openSync(file, "r");
   let size = 0;
   try {
-    for (let got; (got = readSync(descriptor, bytes, size, bytes.length - size, null)) > 0; ) size += got;
+    for (let got; (got = readSync(descriptor, bytes, size, bytes.length - size, null)) > 0;) size += got;
   } finally {
     closeSync(descriptor);
   }
@@ -96,6 +99,7 @@ export class Link {
   readonly #module: typeof http | typeof https;
   readonly #tls: https.AgentOptions;
   readonly #agent: http.Agent;
+  readonly #narrowAgent: http.Agent;
 
   /** Throws a TypeError if the key must not be sent to this URL. */
   constructor(url: string, key: string) {
@@ -119,6 +123,7 @@ export class Link {
     this.#module = isPlain ? http : https;
     this.#tls = isPlain ? {} : { ...trustedAuthorities(), rejectUnauthorized: true };
     this.#agent = this.newAgent({ keepAlive: true, timeout: IDLE_TIME });
+    this.#narrowAgent = this.newAgent({ keepAlive: true, timeout: IDLE_TIME, maxSockets: FEW_CONNECTIONS });
   }
 
   /** Returns a pool of connections apart from the usual one. */
@@ -127,7 +132,8 @@ export class Link {
   }
 
   /** Sends a request once.  A request in the background does not keep the process alive. */
-  send({ method, path, body, attempt }: Request, agent = this.#agent, isInBackground = false): Exchange {
+  send({ method, path, body, attempt, isIdle }: Request, backgroundAgent?: http.Agent): Exchange {
+    const agent = backgroundAgent ?? (isIdle ? this.#narrowAgent : this.#agent);
     const text = body ? JSON.stringify(body) : "";
     const headers = [...this.#headers, "Content-Length", String(Buffer.byteLength(text))];
     if (attempt) headers.push("Txcoord-Try", String(attempt));
@@ -160,7 +166,7 @@ export class Link {
         else fail(new Error(`the answer has the status ${response.statusCode}, and is not one of txgate`));
       });
     });
-    if (isInBackground) request.on("socket", (socket) => socket.unref());
+    if (backgroundAgent) request.on("socket", (socket) => socket.unref());
     request.end(text);
 
     return { answer: promise, cancel: (reason) => void request.destroy(new Error(reason)) };

@@ -10,7 +10,8 @@ import { checkOptions, type Options, timeoutOf } from "./options.ts";
 import { type Answer, codesOf, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
 import { HeldResponse, sendError } from "./response.ts";
 import { busyParts, checkIsolation } from "./run.ts";
-import { bindEvents, within } from "./scope.ts";
+import { carryScope, within } from "./scope.ts";
+import { followRequests, noteCall } from "./serving.ts";
 import { Transaction } from "./transaction.ts";
 
 const UNAVAILABLE = 503;
@@ -40,6 +41,7 @@ export function join(options: JoinOptions = {}): Middleware {
 /** Is like `join`, but also serves a request without a ticket, outside of any transaction. */
 export function mayJoin(options: JoinOptions = {}): Middleware {
   checkOptions(options);
+  followRequests();
   return (request, response, next) => {
     const ticket = request.headers[TICKET_HEADER];
     const part = parts.get(request);
@@ -67,19 +69,24 @@ async function serve(
   response.once("close", () => caller.abort(new Error("the caller has closed its connection")));
   const limit = { until: performance.now() + timeoutOf(options), signal: caller.signal };
 
-  let part: Transaction | Answer;
+  let part: Transaction | undefined;
   try {
-    part = await Transaction.begin(
-      { cluster: Cluster.of(options), options, limit, attempt: 0, parent: undefined },
+    part = new Transaction(
+      { cluster: Cluster.of(options), options, limit, attempt: 0, rank: performance.now(), parent: undefined },
       ticket,
     );
+    await part.begin();
   } catch (error) {
-    return sendError(response, UNAVAILABLE, textOf(error));
+    return sendError(
+      response,
+      part?.begun?.response_status ?? UNAVAILABLE,
+      part?.begun ? reasonOf(part.begun) : textOf(error),
+    );
   }
-  if (!(part instanceof Transaction)) return sendError(response, part.response_status ?? UNAVAILABLE, reasonOf(part));
 
   parts.set(request, part);
   const held = new HeldResponse(response);
+  noteCall(handlerEnd(part, held, limit.until));
   const { answer, reason } = await handle(part, request, response, held, next);
 
   const ending = answer instanceof Silence ? undefined : answer;
@@ -87,6 +94,14 @@ async function serve(
   const status = ending?.response_status ?? UNAVAILABLE;
   if (held.hasEnded && status === held.status) held.send(headers);
   else held.replace(status, `the call has failed: ${reason}`, headers);
+}
+
+/** Returns true when the handler has answered in time.  One that its caller has given up may still be at work. */
+async function handlerEnd(part: Transaction, held: HeldResponse, until: number): Promise<boolean> {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const timer = setTimeout(resolve, until - performance.now(), false).unref();
+  void held.ended.then(() => resolve(part.isWorking && held.status < 500));
+  return promise.finally(() => clearTimeout(timer));
 }
 
 /** Runs the handler, and then prepares its part or rolls it back. */
@@ -98,8 +113,8 @@ async function handle(
   next: () => unknown,
 ): Promise<{ answer: Answer | Silence; reason: string }> {
   const result = await part.perform(async () => {
-    bindEvents(request); // A parser of bodies would otherwise go on in the context of the socket.
-    bindEvents(response);
+    carryScope(request); // A parser of bodies would otherwise go on in the context of the socket.
+    carryScope(response);
     await Promise.race([held.ended, Promise.try(next).then(() => held.ended)]);
     if (busyParts.has(part)) throw new RefusedError("the handler has answered while its run() was at work");
   });

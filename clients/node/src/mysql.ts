@@ -7,10 +7,11 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 
+import { intercept, isExempt, patchClass } from "./guard.ts";
 import { leaseOf, standIn } from "./handle.ts";
+import type { Deliver, Lease, Statement } from "./lease.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
 import { bindEvents, unscoped } from "./scope.ts";
-import type { Lease, Statement } from "./share.ts";
 
 type Callback<Value = unknown> = (error: Error | null, value?: Value, fields?: unknown) => void;
 
@@ -30,6 +31,7 @@ interface Connection extends EventEmitter {
   release(): void;
   destroy(): void;
   stream: Socket;
+  serverStatus: number;
 }
 
 export interface MysqlPool extends EventEmitter {
@@ -37,6 +39,8 @@ export interface MysqlPool extends EventEmitter {
   releaseConnection(connection: Connection): void;
   config: { connectionLimit: number };
 }
+
+const IN_TRANSACTION = 1; // a flag of the server's status
 
 const NO_ROWS = {
   fieldCount: 0,
@@ -55,22 +59,26 @@ function asText(field: { string(encoding: string): string | null }): string | nu
   return field.string("utf8");
 }
 
+function textOf(command: Command): string {
+  return command.sql ?? command.statement?.query ?? "";
+}
+
 /** The last command gives the result.  In `execute`, one that prepares the statement goes before it. */
 function statementOf(connection: Connection, commands: Command[]): Statement {
   const last = commands.at(-1)!;
   const inContext = AsyncLocalStorage.snapshot();
   const emit = last.emit.bind(last);
   const isStream = !last.onResult;
-  let done: ((error?: unknown) => void) | undefined;
+  let done = (_: unknown, deliver?: Deliver) => deliver?.();
   let hasResult = false;
   let isReadingAhead = false;
 
   /** Returns false if the program already has a result. */
-  const settle = (error?: unknown) => {
+  const settle = (error?: unknown, deliver?: Deliver) => {
     if (hasResult) return false;
     hasResult = true;
     if (isReadingAhead) Reflect.deleteProperty(connection, "pause");
-    done?.(error);
+    done(error, deliver);
     return true;
   };
 
@@ -78,8 +86,13 @@ function statementOf(connection: Connection, commands: Command[]): Statement {
     const { onResult } = command;
     if (!onResult) continue;
     command.onResult = (error, value, fields) => {
-      const isFinal = command === last || (error && !isStream);
-      if (!isFinal || settle(error)) inContext(() => onResult.call(command, error, value, fields));
+      const deliver: Deliver = (replacement) =>
+        inContext(() =>
+          replacement ? onResult.call(command, replacement) : onResult.call(command, error, value, fields),
+        );
+      // After an error of the first command, its callback must stop the second one at once.
+      if (command === last) settle(error, deliver);
+      else if (!error || isStream || settle(error)) deliver();
     };
   }
   last.emit = (event: string, ...values: unknown[]) => {
@@ -94,7 +107,7 @@ function statementOf(connection: Connection, commands: Command[]): Statement {
     last.emit("end");
   };
   const statement: Statement = {
-    text: last.sql ?? last.statement?.query ?? "",
+    text: textOf(last),
     send(onDone) {
       done = onDone;
       for (const command of commands) connection.addCommand(command);
@@ -130,8 +143,8 @@ function handle(connection: Connection, lease: Lease): Connection {
       lease.submit(statementOf(connection, commands));
       return result;
     };
-  const release = (callback?: unknown) => {
-    lease.release();
+  const release = (discards: boolean) => (callback?: unknown) => {
+    lease.release(discards);
     if (typeof callback === "function") process.nextTick(callback);
   };
   const refuse =
@@ -160,10 +173,10 @@ function handle(connection: Connection, lease: Lease): Connection {
     resume: () => connection.resume(),
     changeUser: refuse("changeUser()"),
     reset: refuse("reset()"),
-    release,
-    destroy: release,
-    close: release,
-    end: release,
+    release: release(false),
+    end: release(false),
+    destroy: release(true),
+    close: release(true),
   });
   return self;
 }
@@ -176,7 +189,7 @@ export const mysql: Driver<Connection> = {
       const options = { sql, rowsAsArray: true, nestTables: false, namedPlaceholders: false, typeCast: asText };
       connection.query(options, (error: Error | null, rows: unknown) => {
         if (error) reject(error);
-        else resolve(Array.isArray(rows) ? (rows[0] as unknown[] | undefined) : undefined);
+        else resolve(Array.isArray(rows) ? (rows as unknown[][]) : []);
       });
     }),
 
@@ -187,27 +200,38 @@ export const mysql: Driver<Connection> = {
 
   isTimeout: (error) => (error as { code?: string }).code === "PROTOCOL_SEQUENCE_TIMEOUT",
   pidOf: () => undefined,
-  hasLeft: () => false, // The server refuses each statement that would end a branch.
+  isInTransaction: (connection) => (connection.serverStatus & IN_TRANSACTION) !== 0,
   cut: (connection) => void connection.stream.destroy(),
   handle,
 
-  guard(connection, refusal) {
-    const addCommand = connection.addCommand.bind(connection);
-    connection.addCommand = (command) => {
-      const error = command.sql !== undefined || command.statement ? refusal() : undefined;
-      if (error) {
-        statementOf(connection, [command]).fail(error);
-        return command;
-      }
-      if (command.onResult) command.onResult = AsyncLocalStorage.bind(command.onResult);
-      else bindEvents(command);
-      return addCommand(command);
-    };
+  guard({ connection, pool }) {
+    patchClass<Connection["addCommand"]>(connection, "addCommand", (addCommand) => {
+      return function (this: Connection, command) {
+        if (isExempt(this)) return addCommand.call(this, command);
+        const takeOver = intercept(mysql, this, textOf(command));
+        if (takeOver) takeOver(statementOf(this, [command]));
+        else if (command.onResult) command.onResult = AsyncLocalStorage.bind(command.onResult);
+        else if (textOf(command)) bindEvents(command);
+        return takeOver ? command : addCommand.call(this, command);
+      };
+    });
+
+    // A pool does not show the class of its connections before it has one.
+    patchClass<MysqlPool["getConnection"]>(pool, "getConnection", (getConnection) => {
+      return function (this: MysqlPool, callback) {
+        const guarded: Callback<Connection> = (error, taken) => {
+          mysql.guard({ connection: taken });
+          callback(error, taken);
+        };
+        getConnection.call(this, AsyncLocalStorage.bind(guarded));
+      };
+    });
   },
 };
 
 /** Changes a pool in place.  Its methods `query` and `execute` call `getConnection`, and so need no change. */
 export function joinMysqlPool(rm: string, pool: MysqlPool): void {
+  mysql.guard({ pool });
   const getConnection = pool.getConnection.bind(pool);
   const take = () =>
     new Promise<Connection>((resolve, reject) => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The options of a transaction.
+import type { Dialect } from "./tokens.ts";
 
 export type Isolation = "read committed" | "repeatable read" | "serializable";
 
@@ -45,6 +46,16 @@ const MAX_TIMEOUT = 2 ** 31 - 1; // A longer timer would fire at once.
 /** Returns a number that is higher for a stronger level.  No supported database has a default below read committed. */
 export function strengthOf(level: string | undefined): number {
   return LEVELS.indexOf(level?.toLowerCase().replace("-", " ") ?? "read committed");
+}
+
+/**
+ * True if a transaction at `level` has the guarantees of the level `asked`.  The two lower levels promise fresh rows,
+ * which a snapshot does not give.  MariaDB and MySQL use none in a serializable transaction.
+ */
+export function includesLevel(level: string | undefined, asked: string, dialect: Dialect): boolean {
+  const [has, wants, stable] = [level, asked, "repeatable read"].map(strengthOf) as [number, number, number];
+  const isFresh = has < stable || (has > stable && dialect === "mariadb");
+  return wants < stable ? isFresh && has >= wants : has >= wants;
 }
 
 export function timeoutOf(options: Options): number {

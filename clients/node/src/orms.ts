@@ -11,12 +11,20 @@ interface InsertOptions {
   transaction?: object | undefined;
 }
 
+/** The module pg or mysql2. */
+interface DriverModule {
+  Client?: { prototype: object };
+  Connection: { prototype: object };
+  Pool?: { prototype: object };
+}
+
 export interface Sequelize {
   getDialect(): string;
   options: { native?: boolean };
   getQueryInterface(): { insert(instance: unknown, table: unknown, values: unknown, options?: InsertOptions): unknown };
   transaction(options: InsertOptions, work: (transaction: object) => unknown): unknown;
   connectionManager: {
+    lib: DriverModule;
     config: { pool: { max: number } };
     getConnection(options?: object): Promise<object>;
     releaseConnection(connection: object): void;
@@ -26,6 +34,7 @@ export interface Sequelize {
 
 export interface KnexClient {
   driverName: string;
+  driver: DriverModule;
   pool?: { max?: number };
   acquireConnection(): Promise<object>;
   releaseConnection(connection: object): Promise<void>;
@@ -36,6 +45,10 @@ function driverFor(name: string, drivers: Record<string, Driver>): Driver {
   throw new TypeError(
     `txcoord: the dialect ${JSON.stringify(name)} cannot join: use ${Object.keys(drivers).join(" or ")}`,
   );
+}
+
+function guardModule(driver: Driver, { Client, Connection, Pool }: DriverModule): void {
+  driver.guard({ connection: (Client ?? Connection).prototype, pool: Pool?.prototype });
 }
 
 /**
@@ -58,6 +71,7 @@ export function joinSequelize(rm: string, sequelize: Sequelize): void {
   if (driver === pg) avoidTemporaryFunctions(sequelize);
 
   const manager = sequelize.connectionManager;
+  guardModule(driver, manager.lib);
   const get = manager.getConnection.bind(manager);
   const release = manager.releaseConnection.bind(manager);
   const destroy = manager.destroyConnection.bind(manager);
@@ -81,12 +95,13 @@ export function joinSequelize(rm: string, sequelize: Sequelize): void {
   };
   manager.destroyConnection = async (connection) => {
     const lease = leaseOf(connection);
-    return lease ? lease.release() : unscoped(() => destroy(connection));
+    return lease ? lease.release(true) : unscoped(() => destroy(connection));
   };
 }
 
 export function joinKnex(rm: string, client: KnexClient): void {
   const driver = driverFor(client.driverName, { pg, mysql2: mysql });
+  guardModule(driver, client.driver);
   const acquire = client.acquireConnection.bind(client);
   const release = client.releaseConnection.bind(client);
   const joining = new JoiningPool(rm, driver, {
@@ -101,6 +116,7 @@ export function joinKnex(rm: string, client: KnexClient): void {
   client.acquireConnection = () => joining.lease() ?? unscoped(acquire).then((own) => joining.lendOutside(own));
   client.releaseConnection = async (connection) => {
     const lease = leaseOf(connection);
-    return lease ? lease.release() : unscoped(() => release(connection));
+    const isDisposed = Boolean((connection as { __knex__disposed?: unknown }).__knex__disposed);
+    return lease ? lease.release(isDisposed) : unscoped(() => release(connection));
   };
 }

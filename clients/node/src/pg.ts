@@ -3,11 +3,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
+import { Readable, Writable } from "node:stream";
 
+import { intercept, isExempt, patchClass } from "./guard.ts";
 import { standIn } from "./handle.ts";
+import type { Deliver, Input, Statement } from "./lease.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
 import { bindEvents, unscoped } from "./scope.ts";
-import type { Statement } from "./share.ts";
 
 type Callback<Value = unknown> = (error: Error | null | undefined, value?: Value, release?: () => void) => void;
 
@@ -21,6 +23,7 @@ interface Client extends EventEmitter {
 
 export interface PgPool extends EventEmitter {
   connect(callback?: Callback<Client>): Promise<Client> | undefined;
+  Client: { prototype: object };
   options: { max: number };
   totalCount: number;
 }
@@ -40,6 +43,7 @@ interface Submittable extends EventEmitter {
 interface Config {
   text?: string;
   name?: string;
+  values?: unknown[];
   callback?: Callback;
 }
 
@@ -74,6 +78,36 @@ function addReadAhead(cursor: Submittable): () => void {
   };
 }
 
+/** Returns a function that lets COPY TO fill the stream's buffer without a limit. */
+function addCopyAhead(stream: Readable): () => void {
+  return () => {
+    if (Object.hasOwn(stream, "push")) return;
+    const push = stream.push.bind(stream);
+    stream.push = (chunk) => (push(chunk), true);
+    stream._read(0);
+  };
+}
+
+/** Watches the stream of COPY FROM. */
+function inputOf(stream: Writable): Input {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  let usedAt = 0;
+  const input = {
+    hasStarted: false,
+    started: promise,
+    idleTime: () => (stream.writableLength > 0 || stream.writableEnded ? 0 : performance.now() - usedAt),
+  };
+  for (const name of ["write", "end", "destroy"] as const) {
+    const method = stream[name].bind(stream) as (...parameters: unknown[]) => never;
+    stream[name] = (...parameters: unknown[]) => {
+      [input.hasStarted, usedAt] = [true, performance.now()];
+      resolve();
+      return method(...parameters);
+    };
+  }
+  return input;
+}
+
 function submittableStatement(client: Client, query: Submittable, callback: Callback | undefined): Statement {
   const cursor = query.cursor ?? query;
   const [handleError, handleReady] = [query.handleError.bind(query), query.handleReadyForQuery.bind(query)];
@@ -106,11 +140,14 @@ function submittableStatement(client: Client, query: Submittable, callback: Call
     succeed: () => query.handleReadyForQuery(client.connection),
   };
   if (cursor.read && cursor.handlePortalSuspended) statement.readAhead = addReadAhead(cursor);
+  else if (query instanceof Writable) statement.input = inputOf(query);
+  else if (query instanceof Readable) statement.readAhead = addCopyAhead(query);
   return statement;
 }
 
 function textOf(client: Client, config: string | Config): string {
   if (typeof config === "string") return config;
+  if (isSubmittable(config)) return (config.cursor ?? config).text ?? "";
   if (!config.name) return config.text ?? "";
   const texts = preparedTexts.getOrInsertComputed(client, () => new Map());
   if (config.text) texts.set(config.name, config.text);
@@ -128,13 +165,12 @@ function statementOf(client: Client, [config, second, third]: unknown[]): [State
   let callback: Callback | undefined = own
     ? AsyncLocalStorage.bind(own)
     : (error, value) => (error ? result!.reject(error) : result!.resolve(value));
-  let done: ((error?: unknown) => void) | undefined;
+  let done = (_: unknown, deliver: Deliver) => deliver();
   const answer: Callback = (error, value) => {
     const waiting = callback;
     if (!waiting) return;
     callback = undefined;
-    done?.(error);
-    waiting(error, value);
+    done(error, (replacement) => (replacement ? waiting(replacement) : waiting(error, value)));
   };
 
   // The statement may wait, and the program may meanwhile reuse its object.  pg would also write the callback into it.
@@ -144,6 +180,7 @@ function statementOf(client: Client, [config, second, third]: unknown[]): [State
       : Object.create(Object.getPrototypeOf(config) as object, Object.getOwnPropertyDescriptors(config));
   const statement: Statement = {
     text: textOf(client, config as string | Config),
+    parameters: Array.isArray(second) ? second : (config as Config).values,
     send(onDone) {
       done = onDone;
       client.query(copy, typeof second === "function" ? undefined : second, answer);
@@ -159,12 +196,12 @@ export const pg: Driver<Client> = {
 
   run: (client, text, onWarning) =>
     new Promise((resolve, reject) => {
-      const onNotice = ({ routine }: { routine?: string }) => routine === "SyncRepWaitForLSN" && onWarning();
+      const onNotice = ({ routine }: { routine?: string }) => routine === "SyncRepWaitForLSN" && onWarning?.();
       client.on("notice", onNotice);
       client.query({ text, rowMode: "array", types: AS_TEXT }, (error: Error | null, results: unknown) => {
         client.off("notice", onNotice);
         if (error) reject(error);
-        else resolve(([results].flat() as { rows: unknown[][] }[]).findLast(({ rows }) => rows.length > 0)?.rows[0]);
+        else resolve(([results].flat() as { rows: unknown[][] }[]).findLast(({ rows }) => rows.length > 0)?.rows ?? []);
       });
     }),
 
@@ -175,7 +212,7 @@ export const pg: Driver<Client> = {
 
   isTimeout: (error) => (error as Error).message === "Query read timeout",
   pidOf: (client) => client.processID,
-  hasLeft: (client) => client.getTransactionStatus() === "I",
+  isInTransaction: (client) => client.getTransactionStatus() !== "I",
   cut: (client) => void client.connection.stream.destroy(),
 
   handle: (client, lease) =>
@@ -185,22 +222,32 @@ export const pg: Driver<Client> = {
         lease.submit(statement);
         return result;
       },
-      release: () => lease.release(),
+      release(error?: unknown) {
+        if (lease.isReleased && !lease.isDiscarded) throw new Error("txcoord: this client has already been released");
+        lease.release(Boolean(error));
+      },
       end(callback?: () => void) {
-        lease.release();
+        lease.release(true);
         return callback ? process.nextTick(callback) : Promise.resolve();
       },
     }),
 
-  guard(client, refusal) {
-    const query = client.query.bind(client);
-    client.query = (...parameters) => {
-      const error = refusal();
-      if (!error) return query(...parameters.map(bindCallback));
-      const [statement, result] = statementOf(client, parameters);
-      process.nextTick(() => statement.fail(error));
-      return result;
-    };
+  guard({ connection, pool }) {
+    patchClass<Client["query"]>(connection, "query", (query) => {
+      return function (this: Client, ...parameters) {
+        if (isExempt(this) || !parameters[0]) return query.apply(this, parameters);
+        const takeOver = intercept(pg, this, textOf(this, parameters[0]));
+        if (!takeOver) return query.apply(this, parameters.map(bindCallback));
+        const [statement, result] = statementOf(this, parameters);
+        takeOver(statement);
+        return result;
+      };
+    });
+    patchClass<PgPool["connect"]>(pool, "connect", (connect) => {
+      return function (this: PgPool, callback) {
+        return connect.call(this, callback && AsyncLocalStorage.bind(callback));
+      };
+    });
   },
 };
 
@@ -210,6 +257,7 @@ function bindCallback(parameter: unknown): unknown {
 
 /** Changes a pool in place.  Its method `query` calls `connect`, and so needs no change. */
 export function joinPgPool(rm: string, pool: PgPool): void {
+  pg.guard({ connection: pool.Client.prototype, pool });
   const connect = pool.connect.bind(pool);
   const joining = new JoiningPool(rm, pg, {
     size: () => pool.options.max,

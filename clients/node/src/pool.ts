@@ -1,30 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 // A pool whose statements run in the transaction of their context, apart from the interfaces of the drivers.
-import { RefusedError } from "./errors.ts";
+import type { EventEmitter } from "node:events";
+
+import { noteConnection, notePool } from "./identity.ts";
+import type { Lease } from "./lease.ts";
+import { followListeners } from "./listeners.ts";
 import type { Codes } from "./protocol.ts";
 import { Quota } from "./quota.ts";
-import { currentScope, endedError, unscoped } from "./scope.ts";
-import type { Lease } from "./share.ts";
-import type { Dialect } from "./sql.ts";
+import { currentScope, unscoped } from "./scope.ts";
+import type { Dialect } from "./tokens.ts";
 
 /** What this package needs of a driver.  `Connection` is the driver's own type. */
 export interface Driver<Connection extends object = object> {
   readonly dialect: Dialect;
-  /** Runs SQL of txcoord, and returns the first row of the last result that has one. */
-  run(connection: Connection, sql: string, onWarning: () => void): Promise<unknown[] | undefined>;
+  /** Runs SQL of txcoord, and returns the rows of the last result that has any. */
+  run(connection: Connection, sql: string, onWarning?: () => void): Promise<unknown[][]>;
   /** Returns undefined if the error does not come from the server. */
   codesOf(error: unknown): Codes | undefined;
   /** Returns true if the driver has stopped waiting for a statement, which the server may still carry out. */
   isTimeout(error: unknown): boolean;
   pidOf(connection: Connection): number | undefined;
-  /** Returns true if the driver has seen the end of the session's transaction. */
-  hasLeft(connection: Connection): boolean;
+  /** Tells what the server's last answer has shown. */
+  isInTransaction(connection: Connection): boolean;
   /** Closes the socket, even if a statement is running. */
   cut(connection: Connection): void;
   /** Returns a stand-in for the connection, whose statements go to the lease. */
   handle(connection: Connection, lease: Lease): Connection;
-  /** Makes the connection ask `refusal` before each statement, and keep the context of its callbacks. */
-  guard(connection: Connection, refusal: () => Error | undefined): void;
+  /** Puts the guard into the classes of these objects or prototypes, and lets their callbacks keep their context. */
+  guard(classes: { connection?: object | undefined; pool?: object | undefined }): void;
 }
 
 export interface Loan {
@@ -41,8 +44,12 @@ export interface Source {
   size(): number;
 }
 
-const guarded = new WeakSet<object>();
-const lentOutside = new WeakSet<object>();
+const uses = new WeakMap<object, "branch" | "outside">();
+
+/** Tells for what a joining pool has last given out this connection. */
+export function useOf(connection: object): "branch" | "outside" | undefined {
+  return uses.get(connection);
+}
 
 export class JoiningPool {
   readonly rm: string;
@@ -58,6 +65,8 @@ export class JoiningPool {
     this.driver = driver;
     this.quota = new Quota(() => source.size());
     this.#source = source;
+    notePool(this);
+    followListeners();
   }
 
   /** Returns a stand-in for the connection of the present transaction, or undefined if the context has none. */
@@ -69,21 +78,7 @@ export class JoiningPool {
 
   /** Prepares a connection for a user outside of any transaction, who must not take it into one. */
   lendOutside<Connection extends object>(connection: Connection): Connection {
-    lentOutside.add(connection);
-    if (guarded.has(connection)) return connection;
-
-    guarded.add(connection);
-    this.driver.guard(connection, () => {
-      const { transaction } = currentScope();
-      if (!transaction || !lentOutside.has(connection)) return undefined;
-      if (!transaction.isWorking) return endedError();
-      return transaction.fail(
-        new RefusedError(
-          `this connection to ${this.rm} was taken outside of the transaction, ` +
-            "and would commit by itself: take it inside, or use it in alone()",
-        ),
-      );
-    });
+    uses.set(connection, "outside");
     return connection;
   }
 
@@ -91,10 +86,23 @@ export class JoiningPool {
   async borrow(): Promise<Loan> {
     for (;;) {
       const loan = await unscoped(() => this.#source.borrow());
-      lentOutside.delete(loan.connection);
-      if (this.#generations.getOrInsert(loan.connection, this.#generation) === this.#generation) return loan;
+      const { connection } = loan;
+      uses.set(connection, "branch");
+      if (!this.#generations.has(connection)) {
+        this.#generations.set(connection, this.#generation);
+        await this.#greet(connection as EventEmitter);
+      }
+      if (this.#generations.get(connection) === this.#generation) return loan;
       this.discard(loan);
     }
+  }
+
+  /** A connection that is lost here fails the branch's first step, too. */
+  async #greet(connection: EventEmitter): Promise<void> {
+    const ignore = () => {};
+    connection.on("error", ignore);
+    await noteConnection(this, connection);
+    connection.off("error", ignore);
   }
 
   release(loan: Loan): void {

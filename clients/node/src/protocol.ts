@@ -39,6 +39,7 @@ export interface Answer {
   last?: boolean;
 
   state?: string;
+  ended?: string[];
   pending?: string[];
   reusable?: string[];
   ticket?: string;

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the program's work in global transactions, until one commits or fails for good.
-import { Cluster, reasonOf } from "./cluster.ts";
+import { Cluster } from "./cluster.ts";
 import { commit, errorOf, rollBack } from "./ending.ts";
 import { MixedError, RefusedError, RolledBackError } from "./errors.ts";
 import { pathOf, pause } from "./gateway.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, strengthOf, timeoutOf } from "./options.ts";
-import { detailsOf, isError } from "./protocol.ts";
+import { isError } from "./protocol.ts";
+import { Quota } from "./quota.ts";
 import { currentScope, endedError } from "./scope.ts";
+import { judgeAlone, mayCommitAlone } from "./serving.ts";
 import { type Setting, Transaction } from "./transaction.ts";
 
 const MAX_ATTEMPTS = 10;
@@ -26,9 +28,15 @@ type Outcome<Value> = { value: Value } | { error: unknown; retryable: boolean; p
 /** These parts of called services have a run() at work. */
 export const busyParts = new WeakSet<Transaction>();
 
+/** The function has read the id of a try that has not begun, and must start again. */
+class EarlyId extends RolledBackError {}
+
 function attemptOf(transaction: Transaction): Attempt {
   return {
-    id: transaction.id,
+    get id() {
+      if (transaction.conversation) return transaction.id;
+      throw transaction.fail(new EarlyId("this try has no id yet, so run() calls its function again"));
+    },
     get signal() {
       return transaction.signal;
     },
@@ -48,42 +56,54 @@ function attemptOf(transaction: Transaction): Attempt {
 export async function run<Value>(work: Work<Value>, options: Options = {}): Promise<Value> {
   if (typeof work !== "function") throw new TypeError("txcoord: run() needs a function, such as async () => { ... }");
   checkOptions(options);
-  const { transaction, parent } = currentScope();
-  if (transaction) return runInside(transaction, work, options);
+  const scope = currentScope();
+  if (scope.transaction) return runInside(scope.transaction, work, options);
 
   const cluster = Cluster.of(options);
   const limit = { until: performance.now() + timeoutOf(options), signal: options.signal };
-  for (let attempt = 1; ; attempt++) {
+  const rank = performance.now();
+  const objection = options.readOnly || mayCommitAlone(scope, true) ? undefined : await judgeAlone(scope, true);
+  if (objection) throw objection();
+
+  let needsId = work.length > 0;
+  for (let attempt = 1; ;) {
     options.signal?.throwIfAborted();
-    const setting = { cluster, options, limit, attempt, parent: parent?.isWorking ? parent : undefined };
-    const outcome = await tryOnce(setting, work);
+    const parent = scope.parent?.isWorking ? scope.parent : undefined;
+    const outcome = await tryOnce({ cluster, options, limit, attempt, rank, parent }, work, needsId);
     if ("value" in outcome) return outcome.value;
+    if (outcome.error instanceof EarlyId) {
+      needsId = true;
+      continue;
+    }
     if (!outcome.retryable || attempt === MAX_ATTEMPTS) throw outcome.error;
 
-    if (!(await pause(attempt, limit, outcome.pause))) {
+    if (!(await pause(attempt++, limit, outcome.pause))) {
       options.signal?.throwIfAborted();
       throw outcome.error;
     }
   }
 }
 
-async function tryOnce<Value>(setting: Setting, work: Work<Value>): Promise<Outcome<Value>> {
-  const transaction = await Transaction.begin(setting);
-  if (!(transaction instanceof Transaction)) {
-    const error = new RolledBackError(reasonOf(transaction), detailsOf(transaction));
-    return { error, retryable: error.retryable, pause: transaction.pause_ms };
-  }
+async function tryOnce<Value>(setting: Setting, work: Work<Value>, needsId: boolean): Promise<Outcome<Value>> {
+  const transaction = new Transaction(setting);
+  // In a crowd, the try will probably wait for a connection, which is free only if it has not begun.
+  const beginsFirst = needsId || !(Quota.isContested || setting.cluster.entrance.isFull);
+  const call = () => work(attemptOf(transaction));
+  const outcome = await conduct(transaction, beginsFirst ? () => transaction.begin().then(call) : call);
 
-  const outcome = await conduct(transaction, work);
   // Only the transaction's own gateway knows of its calls, and that gateway may have failed or restarted.
   if ("error" in outcome && transaction.calls.hasHazard && !(outcome.error instanceof MixedError)) {
     throw new MixedError(transaction.id, "a called service has reported success without a receipt", "TXC_HAZARD");
   }
-  return { ...outcome, pause: transaction.conversation.pause };
+  if (transaction.failure instanceof EarlyId) return { error: transaction.failure, retryable: true };
+  return { ...outcome, pause: transaction.conversation?.pause ?? transaction.begun?.pause_ms };
 }
 
-async function conduct<Value>(transaction: Transaction, work: Work<Value>): Promise<Outcome<Value>> {
-  const result = await transaction.perform(() => work(attemptOf(transaction)));
+async function conduct<Value>(
+  transaction: Transaction,
+  work: () => Value | PromiseLike<Value>,
+): Promise<Outcome<Value>> {
+  const result = await transaction.perform(work);
   if ("error" in result) {
     const retryable = await rollBack(transaction);
     return { error: result.error, retryable: retryable && !result.isInterruption };

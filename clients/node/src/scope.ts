@@ -5,17 +5,35 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { RefusedError } from "./errors.ts";
 import type { Transaction } from "./transaction.ts";
 
-interface Scope {
+export interface Scope {
   /** Statements on joining pools, and calls of other services, belong to this transaction. */
   transaction?: Transaction;
   /** This transaction may wait for those that begin in the scope. */
   parent?: Transaction | undefined;
+  /** The program has said that this work commits by itself. */
+  isAlone?: true;
+  /** The work serves a request of HTTP that has not joined a transaction. */
+  request?: { hasTicket: boolean; isOpen: boolean };
+}
+
+interface Emitter {
+  emit(...event: never[]): boolean;
 }
 
 const storage = new AsyncLocalStorage<Scope>({ defaultValue: {} });
+const scopesOfEmitters = new WeakMap<Emitter, Scope>();
 
 export function currentScope(): Scope {
   return storage.getStore() ?? {};
+}
+
+export function inScope<T>(scope: Scope, work: () => T): T {
+  return storage.run(scope, work);
+}
+
+/** Gives the rest of the present callback this scope. */
+export function enter(scope: Scope): void {
+  storage.enterWith(scope);
 }
 
 export function within<T>(transaction: Transaction, work: () => T): T {
@@ -28,17 +46,32 @@ export function unscoped<T>(work: () => T): T {
 }
 
 /** Starts a lazy query of Knex or Drizzle at once.  It would otherwise run in the scope of the code that awaits it. */
-export function started<T>(result: T): T | Promise<unknown> {
+export function started<T>(result: T): Started<T> {
   const isLazy = typeof (result as PromiseLike<unknown> | undefined)?.then === "function";
-  return isLazy ? Promise.resolve(result) : result;
+  return (isLazy ? Promise.resolve(result) : result) as Started<T>;
 }
+
+type Started<T> = T extends PromiseLike<infer Value> ? Promise<Value> : T;
 
 /**
  * Calls `work` outside of the present transaction.  Its statements commit by themselves, and stay if the transaction
  * rolls back, as an audit row must.  They do not see the transaction's changes, and must not need its rows.
  */
-export function alone<T>(work: () => T): T extends PromiseLike<infer Value> ? Promise<Value> : T {
-  return storage.run({ parent: currentScope().parent }, () => started(work())) as never;
+export function alone<T>(work: () => T): Started<T> {
+  return storage.run({ parent: currentScope().parent, isAlone: true }, () => started(work()));
+}
+
+/**
+ * Returns a function that calls `work` in the present transaction, or outside of any if there is none.  Hand it to a
+ * queue or to a library with callbacks, which would otherwise call `work` in the context of other code.
+ */
+export function bind<This, Parameters extends unknown[], T>(
+  work: (this: This, ...parameters: Parameters) => T,
+): (this: This, ...parameters: Parameters) => Started<T> {
+  const scope = currentScope();
+  return function (...parameters) {
+    return storage.run(scope, () => started(work.apply(this, parameters)));
+  };
 }
 
 export function endedError(): RefusedError {
@@ -49,6 +82,15 @@ export function endedError(): RefusedError {
 }
 
 /** Lets all listeners of an emitter run in the present context, and not in that of the socket behind it. */
-export function bindEvents(emitter: { emit(...event: never[]): boolean }): void {
+export function bindEvents(emitter: Emitter): void {
   emitter.emit = AsyncLocalStorage.bind(emitter.emit.bind(emitter));
+}
+
+/** Is like `bindEvents` for a request or a response.  It carries only the scope, which a later call replaces. */
+export function carryScope(emitter: Emitter, scope = currentScope()): void {
+  if (!scopesOfEmitters.has(emitter)) {
+    const emit = emitter.emit.bind(emitter);
+    emitter.emit = (...event) => storage.run(scopesOfEmitters.get(emitter)!, emit, ...event);
+  }
+  scopesOfEmitters.set(emitter, scope);
 }

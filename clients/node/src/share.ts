@@ -1,128 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets code that was written for a pool use the one connection of a branch.
+// Lets the leases of a branch take turns on its one connection.
 //
-// Each connection that the program takes is a lease.  The statements of all leases take turns.  A transaction of a
-// lease is a savepoint, and the other leases wait while it is open, so that its rollback undoes only its own work.
-// If the savepoint's owner stays idle, it probably waits for one of them.  They then go ahead, and if they write, the
-// savepoint can no longer roll back.
+// While a lease has a transaction of its own, the others wait, so that its rollback undoes only its own work.  If that
+// lease stays idle, it probably waits for one of the others, and they go ahead.
 import type { Branch } from "./branch.ts";
 import { RefusedError } from "./errors.ts";
-import { strengthOf } from "./options.ts";
+import { Interpreter } from "./interpreter.ts";
+import { type Job, Lease, type Statement } from "./lease.ts";
+import { useOf } from "./leftovers.ts";
+import { Line } from "./line.ts";
 import { currentScope, endedError } from "./scope.ts";
-import { changesRows, type Meaning, meaningOf, type Modes } from "./sql.ts";
+import { meaningOf } from "./sql.ts";
 import type { Transaction } from "./transaction.ts";
 
-const SAVEPOINT_PATIENCE = 1000;
+const PATIENCE = 1000;
+const DATA_PATIENCE = 5000; // with a stream that has the connection, and gives it no data
 
-// The error numbers of MariaDB and MySQL.
-const CHANGED_ROW = 1020;
-const LOCK_TIME_OUT = 1205;
-const DEADLOCK = 1213;
-
-const COUNT_WRITES = {
-  postgresql:
-    "SELECT sum(n_tup_ins + n_tup_upd + n_tup_del) FROM pg_catalog.pg_stat_xact_all_tables " +
-    "WHERE pg_catalog.current_setting('track_counts')::bool",
-  mariadb: "SHOW SESSION STATUS WHERE Variable_name = ",
-};
-const SHOW_LEVEL = {
-  postgresql: "SHOW transaction_isolation",
-  mariadb: "SHOW SESSION VARIABLES WHERE Variable_name IN ('tx_isolation', 'transaction_isolation')",
-};
-
-/** A statement of the program, in the form of its driver. */
-export interface Statement {
-  readonly text: string;
-  /** Gives the statement to the driver.  `done` is called before the program gets the result. */
-  send(done: (error?: unknown) => void): void;
-  /** Gives the program an error, unless it already has a result. */
-  fail(error: Error): void;
-  /** Gives the program an empty result, in place of the database.  `command` is PostgreSQL's tag. */
-  succeed(command: string): void;
-  /** Only a stream has this method.  It reads the remaining rows into memory, and so frees the connection. */
-  readAhead?(): void;
-}
-
-interface Savepoint {
-  lease: Lease;
-  name: string;
-  /** The other leases no longer wait for this savepoint. */
-  isPassed: boolean;
-  /** Another lease has written since it was set. */
-  isMixed: boolean;
-}
-
-interface Job {
-  lease: Lease;
-  statement: Statement;
-  /** The program has its result, but the connection may still be needed. */
-  isAnswered: boolean;
-}
-
-export class Lease {
-  savepoint: Savepoint | undefined;
-  /** After a transaction of its own, a further COMMIT or ROLLBACK is a habit, and does not mean the global one. */
-  hasBegun = false;
-  isReadOnly = false;
-  isReleased = false;
-
-  readonly #share: Share;
-  readonly #cleanUps: (() => void)[] = [];
-
-  constructor(share: Share) {
-    this.#share = share;
-  }
-
-  /** True while a statement of this lease has the connection. */
-  get isRunning(): boolean {
-    return this.#share.isRunning(this);
-  }
-
-  submit(statement: Statement): void {
-    this.#share.submit(this, statement);
-  }
-
-  /** Returns an error for something that a connection must not do in a transaction, which then rolls back. */
-  refuse(what: string): Error {
-    return this.#share.refuse(`${what} is not possible in a global transaction`);
-  }
-
-  release(): void {
-    this.isReleased = true;
-    this.cleanUp();
-    this.#share.checkRelease(this);
-  }
-
-  onEnd(cleanUp: () => void): void {
-    this.#cleanUps.push(cleanUp);
-    this.#share.listeners.add(this);
-  }
-
-  cleanUp(): void {
-    for (const cleanUp of this.#cleanUps.splice(0)) cleanUp();
-  }
-}
+/** Rolls back the transaction of a lease that the program has discarded.  Nobody waits for the result. */
+const LAST_ROLLBACK: Statement = { text: "ROLLBACK", send() {}, fail() {}, succeed() {} };
 
 export class Share {
-  /** These leases listen to events of the connection. */
-  readonly listeners = new Set<Lease>();
-
   readonly #branch: Branch;
   readonly #transaction: Transaction;
-  readonly #queue: Job[] = [];
-  readonly #open: Savepoint[] = [];
+  readonly #interpreter: Interpreter;
+  readonly #leases = new Set<Lease>(); // that have not left
+  readonly #line = new Line<Lease>(); // The first job of each wants the connection.
+  #jobs = 0;
   #running: Job | undefined;
   #idle: Promise<void> | undefined; // ends with the running job
+  #favourite: Lease | undefined; // It may ask for the values that its last statement has left.
   #patience: NodeJS.Timeout | undefined;
-  #begun = 0;
+  #hasDiscard = false;
 
   constructor(branch: Branch, transaction: Transaction) {
     this.#branch = branch;
     this.#transaction = transaction;
+    this.#interpreter = new Interpreter(branch, transaction);
+  }
+
+  /** True if the session must not return to its pool.  A failure may have kept the program from resetting it. */
+  get isSpoiled(): boolean {
+    const isUnfinished = this.#transaction.failure !== undefined || this.#leases.size > 0;
+    return this.#hasDiscard || (isUnfinished && this.#interpreter.settings.hasChangedSession);
   }
 
   refuse(reason: string): Error {
     return this.#transaction.fail(new RefusedError(reason));
+  }
+
+  // --- leases
+
+  lend(): Lease {
+    const lease = new Lease(this, this.#interpreter.settings.newView());
+    this.#leases.add(lease);
+    return lease;
   }
 
   submit(lease: Lease, statement: Statement): void {
@@ -136,267 +67,172 @@ export class Share {
       );
       return queueMicrotask(() => statement.fail(error));
     }
-    const job = { lease, statement, isAnswered: false };
-    if (!this.#transaction.isWorking) return queueMicrotask(() => this.#turnDown(job, endedError()));
+    if (!this.#transaction.isWorking) return queueMicrotask(() => this.#turnDown(statement, endedError()));
 
-    this.#queue.push(job);
-    this.#running?.statement.readAhead?.();
-    this.next();
+    this.#leases.add(lease); // The drivers let a program go on with a connection that it has released.
+    this.#add(lease, statement);
+    void statement.input?.started.then(() => this.#lineUp(lease));
+  }
+
+  #add(lease: Lease, statement: Statement): void {
+    const use = useOf(statement.text, this.#branch.dialect);
+    lease.jobs.push({ lease, statement, use, rank: ++this.#jobs, isAnswered: statement === LAST_ROLLBACK });
+    this.#lineUp(lease);
   }
 
   isRunning(lease: Lease): boolean {
     return this.#running?.lease === lease && !this.#running.isAnswered;
   }
 
-  checkRelease(lease: Lease): void {
-    if (!lease.isReleased || !lease.savepoint || this.#running?.lease === lease) return;
-    if (this.#queue.some((job) => job.lease === lease)) return;
-    this.refuse(
-      "a connection was released with an open transaction: send BEGIN and COMMIT on one connection, " +
-        "and not on the pool",
-    );
+  release(lease: Lease, discards: boolean): void {
+    lease.isReleased = true;
+    lease.isDiscarded ||= discards;
+    this.#hasDiscard ||= discards;
+    if (discards && this.#running?.lease === lease) this.readAhead();
+    this.#settle(lease);
   }
+
+  /** Lets a lease leave that the program has given back, once its statements have ended. */
+  #settle(lease: Lease): void {
+    if (!lease.isReleased || lease.jobs.length > 0 || this.#running?.lease === lease) return;
+
+    if (!lease.transaction || this.#transaction.failure) {
+      if (this.#leases.delete(lease)) this.#interpreter.dismiss(lease);
+    } else if (!lease.isDiscarded) {
+      this.refuse(
+        "a connection was released with an open transaction: send BEGIN and COMMIT on one connection, " +
+          "and not on the pool",
+      );
+    } else if (this.#transaction.isWorking || this.#idle) {
+      this.#add(lease, LAST_ROLLBACK);
+    }
+  }
+
+  // --- the end
 
   /** Ends the program's use.  Returns an error if some of its work is unfinished. */
   close(): Error | undefined {
     const running = this.#running;
-    const isBusy = this.#queue.length > 0 || (running && !running.isAnswered && !running.statement.readAhead);
-    clearTimeout(this.#patience);
-    for (const job of this.#queue.splice(0)) this.#turnDown(job, endedError());
-    for (const lease of this.listeners) lease.cleanUp();
+    let isBusy = running !== undefined && !running.isAnswered && !running.statement.readAhead;
+    let hasOpen = false;
+    for (const lease of this.#leases) {
+      lease.cleanUp();
+      hasOpen ||= lease.transaction !== undefined && !lease.isDiscarded;
+      if (lease.jobs[0]?.statement === LAST_ROLLBACK) continue;
+      isBusy ||= lease.jobs.length > 0;
+      this.#line.delete(lease);
+      for (const { statement } of lease.jobs.splice(0)) this.#turnDown(statement, endedError());
+    }
+    this.#stopPatience();
+    this.next();
 
     if (isBusy) return new RefusedError("a statement was still running: await it, or start it in alone()");
-    if (this.#open.length > 0) return new RefusedError("a transaction of the program is still open");
-    return undefined;
+    return hasOpen ? new RefusedError("a transaction of the program is still open") : undefined;
+  }
+
+  /** Returns an error if the branch cannot commit, although the connection is free. */
+  checkEnd(): Error | undefined {
+    return this.#interpreter.checkEnd();
   }
 
   /** Returns undefined if the connection is free. */
   whenIdle(): Promise<void> | undefined {
-    return this.#running && this.#idle;
+    return this.#idle?.then(() => this.whenIdle());
   }
 
   readAhead(): void {
-    this.#running?.statement.readAhead?.();
+    if (this.#running?.isSent) this.#running.statement.readAhead?.();
   }
 
   /** Fails the running statement, because its connection is gone. */
   interrupt(error: Error): void {
-    this.#running?.statement.fail(error);
+    if (this.#running?.isSent) this.#running.statement.fail(error);
   }
 
   // --- taking turns
 
-  next(): void {
-    if (this.#running || this.#queue.length === 0) return;
-
-    const top = this.#open.at(-1);
-    const isExclusive = top && !top.isPassed && !this.#transaction.failure;
-    const at = isExclusive ? this.#queue.findIndex((job) => job.lease === top.lease) : 0;
-    if (top && at < 0) {
-      this.#patience ??= setTimeout(() => {
-        top.isPassed = true;
-        this.next();
-      }, SAVEPOINT_PATIENCE);
-      return;
-    }
-
-    clearTimeout(this.#patience);
-    this.#patience = undefined;
-    const job = (this.#running = this.#queue.splice(at, 1)[0]!);
-    this.#idle = this.#perform(job);
+  /** A statement that takes a stream waits for its first data, which may have to come over this very connection. */
+  #readyJobOf(lease: Lease | undefined): Job | undefined {
+    const job = lease?.jobs[0];
+    return job?.statement.input?.hasStarted === false ? undefined : job;
   }
 
-  async #perform(job: Job): Promise<void> {
-    try {
-      const { failure } = this.#transaction;
-      if (failure) await Promise.resolve().then(() => this.#turnDown(job, failure));
-      else await this.#dispatch(job, meaningOf(job.statement.text, this.#dialect));
-    } catch (error) {
-      job.isAnswered = true;
-      job.statement.fail(error as Error);
-    }
-
-    this.#running = undefined;
-    this.checkRelease(job.lease);
+  #lineUp(lease: Lease): void {
+    const job = this.#readyJobOf(lease);
+    if (job) this.#line.set(lease, job.rank);
     this.next();
   }
 
+  /** Starts the next statement, if it can. */
+  next(): void {
+    if (this.#line.size === 0) return;
+    if (this.#running) return this.#hurry(this.#running);
+
+    const holder = this.#transaction.isWorking && !this.#transaction.failure ? this.#interpreter.holder : undefined;
+    const isFollowedUp = this.#readyJobOf(this.#favourite)?.use.reads.length;
+    const job = this.#readyJobOf(holder ?? (isFollowedUp ? this.#favourite : this.#line.first));
+    if (!job) return this.#afterPatience(() => (holder!.transaction!.isPassed = true));
+
+    this.#stopPatience();
+    this.#line.delete(job.lease);
+    this.#running = job.lease.jobs.shift()!;
+    this.#idle = this.#perform(job);
+    this.#lineUp(job.lease);
+  }
+
+  /** A stream can hold the connection for as long as the program likes, and the program may wait for a statement. */
+  #hurry({ statement: { input }, isSent }: Job): void {
+    this.readAhead();
+    if (!input || !isSent) return;
+    this.#afterPatience(() => {
+      if (input.idleTime() < DATA_PATIENCE) return;
+      const reason = "COPY FROM waits for data, while another statement waits for its connection: read the data first";
+      this.#branch.discard(this.refuse(reason));
+    });
+  }
+
+  #afterPatience(act: () => void): void {
+    this.#patience ??= setTimeout(() => {
+      this.#patience = undefined;
+      act();
+      this.next();
+    }, PATIENCE);
+  }
+
+  #stopPatience(): void {
+    clearTimeout(this.#patience);
+    this.#patience = undefined;
+  }
+
+  async #perform(job: Job): Promise<void> {
+    const { lease, statement } = job;
+    let answer: () => void;
+    try {
+      const { failure } = this.#transaction;
+      if (failure) answer = await Promise.resolve(() => this.#turnDown(statement, failure));
+      else answer = await this.#interpreter.perform(job);
+    } catch (error) {
+      answer = () => (job.deliver ? job.deliver(error as Error) : statement.fail(error as Error));
+    }
+
+    queueMicrotask(answer); // An exception of the program's callback must stay an uncaught exception.
+    this.#stopPatience();
+    this.#running = undefined;
+    this.#settle(lease);
+    if (this.#running) return;
+    this.#idle = undefined;
+
+    // The lease gets a moment to ask for the values that its statement has left.
+    this.#favourite = job.use.reads.length === 0 && !lease.isReleased ? lease : undefined;
+    const hasRival = this.#line.size > 0 && lease.jobs.length === 0 && this.#transaction.isWorking;
+    if (this.#favourite && hasRival) setImmediate(() => this.next());
+    else this.next();
+  }
+
   /** A ROLLBACK succeeds in a transaction that rolls back.  Otherwise its error would hide the first one. */
-  #turnDown({ statement }: Job, error: Error): void {
-    const isRollback = meaningOf(statement.text, this.#dialect).kind === "rollback";
+  #turnDown(statement: Statement, error: Error): void {
+    const isRollback = meaningOf(statement.text, this.#branch.dialect).kind === "ROLLBACK";
     if (isRollback && this.#transaction.failure) statement.succeed("ROLLBACK");
     else statement.fail(error);
-  }
-
-  get #dialect() {
-    return this.#branch.pool.driver.dialect;
-  }
-
-  async #dispatch(job: Job, meaning: Meaning): Promise<void> {
-    switch (meaning.kind) {
-      case "plain":
-        return this.#sendWork(job);
-      case "savepoint":
-        return this.#sendSavepoint(job, meaning.rollsBack);
-      case "refused":
-        throw this.refuse(`the program's own ${meaning.name} is refused: let run() end the transaction`);
-      case "modes":
-        await this.#setModes(job.lease, meaning.modes);
-        break;
-      case "begin":
-        await this.#begin(job.lease, meaning.modes);
-        break;
-      case "commit":
-      case "rollback":
-        await this.#end(job.lease, meaning.kind);
-    }
-    job.isAnswered = true;
-    job.statement.succeed(meaning.kind === "modes" ? "SET" : meaning.kind.toUpperCase());
-  }
-
-  // --- the program's statements
-
-  /** Returns true if the statement has succeeded. */
-  async #send(job: Job): Promise<boolean> {
-    const error = await new Promise((resolve) => {
-      job.statement.send((result) => {
-        job.isAnswered = true;
-        if (result) this.#transaction.lastError = this.#branch.note(result);
-        resolve(result);
-      });
-      if (this.#queue.length > 0 || !this.#transaction.isWorking) job.statement.readAhead?.();
-    });
-
-    if (!error) this.#branch.checkStay();
-    else if (this.#branch.pool.driver.isTimeout(error)) this.#branch.discard(this.#transaction.fail(error as Error));
-    else if (await this.#hasEndedBranch(error)) this.#transaction.fail(error as Error);
-    return !error;
-  }
-
-  /** After some errors, InnoDB has rolled the whole transaction back, and has dropped its savepoints. */
-  async #hasEndedBranch(error: unknown): Promise<boolean> {
-    const number = this.#branch.pool.driver.codesOf(error)?.number;
-    if (number !== LOCK_TIME_OUT) return number === DEADLOCK || number === CHANGED_ROW;
-    return (await this.#ask("SELECT @@innodb_rollback_on_timeout + 0")) !== "0";
-  }
-
-  async #sendWork(job: Job): Promise<void> {
-    if (job.lease.isReadOnly && changesRows(job.statement.text, this.#dialect)) {
-      throw this.refuse("a read-only transaction must not change rows");
-    }
-    const others = this.#open.filter((savepoint) => savepoint.lease !== job.lease && !savepoint.isMixed);
-    const before = others.length > 0 ? await this.#countWrites() : NaN;
-    await this.#send(job);
-    if (others.length === 0 || before === (await this.#countWrites())) return;
-    for (const savepoint of others) savepoint.isMixed = true;
-  }
-
-  /** Returns the number of rows that the session has written, or NaN. */
-  async #countWrites(): Promise<number> {
-    if (this.#dialect === "postgresql") return Number(await this.#ask(COUNT_WRITES.postgresql));
-    let sum = 0;
-    for (const name of ["write", "update", "delete"]) {
-      sum += Number(await this.#ask(`${COUNT_WRITES.mariadb}'Handler_${name}'`));
-    }
-    return sum;
-  }
-
-  /** Returns the last column of a query's first row, or undefined. */
-  async #ask(sql: string): Promise<string | undefined> {
-    const row = await this.#branch.run(sql).catch(() => undefined);
-    return (row?.at(-1) as string | number | null | undefined)?.toString();
-  }
-
-  /** txgate refuses a rollback that would keep the work of a call.  It must learn only of savepoints that exist. */
-  async #sendSavepoint(job: Job, rollsBack: boolean): Promise<void> {
-    const { rm } = this.#branch.pool;
-    if (rollsBack) {
-      this.#checkRollback(job.lease);
-      await this.#transaction.calls.noteSavepoints(rm, job.statement.text, true);
-      await this.#send(job);
-    } else if (await this.#send(job)) {
-      await this.#transaction.calls.noteSavepoints(rm, job.statement.text, false);
-    }
-  }
-
-  // --- the program's transactions
-
-  async #setModes(lease: Lease, { isolation, isReadOnly }: Modes): Promise<void> {
-    lease.hasBegun = true;
-    lease.isReadOnly ||= isReadOnly;
-    const promised = this.#transaction.isolation;
-    if (strengthOf(isolation) <= strengthOf(promised)) return;
-    if (!promised && strengthOf(isolation) <= strengthOf(await this.#ask(SHOW_LEVEL[this.#dialect]))) return;
-    throw this.refuse(
-      `the global transaction has already begun: give run() the option { isolation: ` +
-        `"${isolation?.toLowerCase()}" }`,
-    );
-  }
-
-  async #begin(lease: Lease, modes: Modes): Promise<void> {
-    await this.#setModes(lease, modes);
-    if (lease.savepoint && this.#dialect === "postgresql") return; // The server would only warn.
-    if (lease.savepoint) await this.#end(lease, "commit"); // MariaDB and MySQL commit before they begin again.
-
-    const name = `txcoord_${++this.#begun}`;
-    await this.#runOwn(`SAVEPOINT ${name}`);
-    lease.savepoint = { lease, name, isPassed: false, isMixed: false };
-    this.#open.push(lease.savepoint);
-  }
-
-  async #end(lease: Lease, kind: "commit" | "rollback"): Promise<void> {
-    const { savepoint } = lease;
-    lease.isReadOnly = false;
-    if (!savepoint && lease.hasBegun) return;
-    if (!savepoint) {
-      throw this.refuse(
-        `the program's own ${kind.toUpperCase()} has no BEGIN on its connection: remove that ` +
-          "statement, and let run() end the transaction",
-      );
-    }
-
-    try {
-      if (kind === "rollback") await this.#rollBack(savepoint);
-      else if (savepoint === this.#open.at(-1)) await this.#commit(savepoint); // A release removes later ones, too.
-    } finally {
-      lease.savepoint = undefined;
-      this.#open.splice(this.#open.indexOf(savepoint), 1);
-    }
-  }
-
-  /** A commit that fails rolls back, as that of a failed transaction does in PostgreSQL. */
-  async #commit(savepoint: Savepoint): Promise<void> {
-    try {
-      await this.#runOwn(`RELEASE SAVEPOINT ${savepoint.name}`);
-    } catch (error) {
-      await this.#rollBack(savepoint);
-      throw error;
-    }
-  }
-
-  async #rollBack({ lease, name }: Savepoint): Promise<void> {
-    try {
-      this.#checkRollback(lease);
-      await this.#transaction.calls.noteSavepoints(this.#branch.pool.rm, `ROLLBACK TO SAVEPOINT ${name}`, true);
-      await this.#branch.run(`ROLLBACK TO SAVEPOINT ${name}`);
-      await this.#runOwn(`RELEASE SAVEPOINT ${name}`);
-    } catch (error) {
-      // The work that the program has given up must not commit.
-      throw this.#transaction.fail(error as Error);
-    }
-  }
-
-  #checkRollback(lease: Lease): void {
-    if (lease.savepoint?.isMixed || this.#open.at(-1) !== lease.savepoint) {
-      throw this.refuse(
-        "a rollback would also undo what other code has done on this pool since the BEGIN: do that " +
-          "work inside of the transaction, or after its end",
-      );
-    }
-  }
-
-  async #runOwn(sql: string): Promise<void> {
-    await this.#branch.run(sql);
-    await this.#transaction.calls.noteSavepoints(this.#branch.pool.rm, sql, false);
   }
 }

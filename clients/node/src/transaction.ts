@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Branch, NO_CONNECTION } from "./branch.ts";
 import { Calls } from "./calls.ts";
-import type { Begun, Cluster } from "./cluster.ts";
+import { type Cluster, reasonOf } from "./cluster.ts";
 import { Conversation } from "./conversation.ts";
 import { RefusedError, RolledBackError, TimeoutError } from "./errors.ts";
 import type { Limit } from "./gateway.ts";
@@ -12,7 +12,7 @@ import { Silence } from "./link.ts";
 import { type Options, timeoutOf } from "./options.ts";
 import type { JoiningPool } from "./pool.ts";
 import { type Answer, causesOf, detailsOf, isError, noteCodes } from "./protocol.ts";
-import { type Holder, Quota } from "./quota.ts";
+import { type Claim, type Holder, Quota } from "./quota.ts";
 import { endedError, started, within } from "./scope.ts";
 
 const GRACE = 100; // for a running statement of failed work, before its connection is closed
@@ -24,6 +24,8 @@ export interface Setting {
   options: Options;
   limit: Limit;
   attempt: number;
+  /** The place of its run in each line.  A lower number goes first. */
+  rank: number;
   parent: Transaction | undefined;
 }
 
@@ -40,63 +42,62 @@ function noteConnectError(pool: JoiningPool, error: unknown): void {
   }
 }
 
+/**
+ * A transaction begins at txgate only when it needs to: when it has a connection, calls a service, or must know its id.
+ * Until then it costs no request, however long it waits.
+ */
 export class Transaction implements Holder {
-  /** For the part of a called service, this is the id of its caller's transaction. */
-  readonly id: string;
+  readonly setting: Setting;
   readonly isPart: boolean;
-  readonly isolation: string | undefined;
-  readonly options: Options;
-  readonly parent: Transaction | undefined;
-  readonly conversation: Conversation;
   readonly calls = new Calls(this);
   readonly branches = new Map<string, Branch>();
   readonly quotas = new Set<Quota>();
+  readonly claims = new Set<Claim>();
 
+  /** Is undefined until the transaction has begun. */
+  conversation: Conversation | undefined;
+  /** txgate's answer to the begin. */
+  begun: Answer | undefined;
   isWorking = true;
   /** After this error, the transaction can only roll back. */
   failure: Error | undefined;
   /** The latest error of a statement, which may explain the status of a called service. */
   lastError: unknown;
 
-  readonly #cluster: Cluster;
-  readonly #limit: Limit;
+  readonly #ticket: string | undefined;
   readonly #enlistments = new Map<string, { pool: JoiningPool; branch: Promise<Branch> }>();
+  readonly #workEnded = Promise.withResolvers<void>();
+  #beginning: Promise<Conversation> | undefined;
   #waiting = 0; // requests for a connection, and calls
   #isSealed = false; // No statement of the program runs any more, so nothing can change the result.
   #controller: AbortController | undefined;
 
-  /** Begins a transaction, or with a ticket a part of another one.  Returns txgate's answer if that is a refusal. */
-  static async begin(setting: Setting, ticket?: string): Promise<Transaction | Answer> {
-    const { cluster, options, parent } = setting;
-    const kinds = new Map(cluster.kinds);
-    const shared = {
-      isolation: options.isolation,
-      recorded: options.recorded ?? false,
-      parent: parent?.conversation.id,
-    };
-    const own = ticket
-      ? { ticket }
-      : {
-          name: options.name,
-          traceparent: options.traceparent,
-          independent_calls: options.independentCalls,
-          plans: cluster.wishes(options.readOnly),
-        };
-    const begun = await cluster.begin({ ...shared, ...own }, setting.attempt, setting.limit);
-    return isError(begun.answer) ? begun.answer : new Transaction(setting, begun, kinds);
+  /** With a ticket, it is a part of another transaction. */
+  constructor(setting: Setting, ticket?: string) {
+    this.setting = setting;
+    this.isPart = ticket !== undefined;
+    this.#ticket = ticket;
   }
 
-  private constructor({ cluster, options, limit, attempt, parent }: Setting, begun: Begun, kinds: Map<string, string>) {
-    this.id = begun.answer.gtrid ?? begun.answer.id!;
-    this.isPart = begun.answer.gtrid !== undefined;
-    this.isolation = begun.answer.isolation ?? options.isolation;
-    this.options = options;
-    this.parent = parent;
-    this.#cluster = cluster;
-    this.#limit = limit;
-    this.conversation = new Conversation(cluster, begun, kinds, attempt, this.branches, () => {
-      if (this.isWorking) this.discardAll(this.fail(this.lossError()));
-    });
+  /** For the part of a called service, this is the id of its caller's transaction. */
+  get id(): string {
+    return this.begun?.gtrid ?? this.begun?.id ?? "";
+  }
+
+  get options(): Options {
+    return this.setting.options;
+  }
+
+  get isolation(): string | undefined {
+    return this.begun?.isolation ?? this.options.isolation;
+  }
+
+  get parent(): Transaction | undefined {
+    return this.setting.parent;
+  }
+
+  get rank(): number {
+    return this.setting.rank;
   }
 
   get canRetry(): boolean {
@@ -138,10 +139,51 @@ export class Transaction implements Holder {
     if (this.failure) throw this.failure;
   }
 
+  /** Begins at txgate, unless that has happened.  Other transactions may wait for one that goes past the entrance. */
+  async begin(hasConnection = false): Promise<Conversation> {
+    const { entrance } = this.setting.cluster;
+    const send = () => (this.#beginning ??= this.#sendBegin());
+    if (this.#beginning || hasConnection || this.isPart || this.parent) return send();
+    return entrance.pass(this.rank, this.#workEnded.promise, send);
+  }
+
+  async #sendBegin(): Promise<Conversation> {
+    this.#checkOpen();
+    const { cluster, options, attempt, limit } = this.setting;
+    const kinds = new Map(cluster.kinds);
+    const shared = {
+      isolation: options.isolation,
+      recorded: options.recorded ?? false,
+      parent: this.parent?.conversation?.id,
+    };
+    const own = this.isPart
+      ? { ticket: this.#ticket }
+      : {
+          name: options.name,
+          traceparent: options.traceparent,
+          independent_calls: options.independentCalls,
+          plans: cluster.wishes(options.readOnly),
+        };
+    const begun = await cluster.begin({ ...shared, ...own }, attempt, limit).catch((error: Error) => {
+      throw this.fail(error);
+    });
+    this.begun = begun.answer;
+    if (isError(begun.answer)) throw this.fail(new RolledBackError(reasonOf(begun.answer), detailsOf(begun.answer)));
+
+    const conversation = new Conversation(cluster, begun, kinds, attempt, this.branches, () => {
+      if (this.isWorking) this.discardAll(this.fail(this.lossError()));
+    });
+    if (this.isWorking) return (this.conversation = conversation);
+    conversation.close();
+    conversation.abandon();
+    throw endedError();
+  }
+
   /** Sends a request of the work.  A refusal is thrown, unless `mayGoOn` is true and the transaction stays active. */
   async put(path: string, body: object, mayGoOn = false): Promise<Answer> {
     this.#checkOpen();
-    const answer = await this.conversation.operate("PUT", path, body, this.#limit);
+    const conversation = this.conversation ?? (await this.begin());
+    const answer = await conversation.operate("PUT", path, body, this.setting.limit);
     if (answer instanceof Silence) throw this.fail(this.lossError());
     if (!isError(answer) || (mayGoOn && answer.state === "active")) return answer;
     throw this.fail(new RolledBackError(answer.detail!, detailsOf(answer)));
@@ -175,17 +217,26 @@ export class Transaction implements Holder {
   }
 
   async #enlist(pool: JoiningPool): Promise<Branch> {
-    await pool.quota.admit(this);
-    const loan = await pool.borrow().catch((error: unknown) => {
+    const wait = pool.quota.admit(this);
+    if (wait) await (this.conversation && !this.isPart ? this.setting.cluster.entrance.during(wait) : wait);
+    const loan = await pool.borrow().catch(async (error: unknown) => {
       noteConnectError(pool, error);
+      await this.begin(); // Only txgate can judge this error.
       throw error;
     });
-    if (!this.isWorking || this.failure) pool.release(loan);
-    this.#checkOpen();
+
+    let conversation;
+    try {
+      conversation = this.conversation ?? (await this.begin(true));
+      this.#checkOpen();
+    } catch (error) {
+      pool.release(loan);
+      throw error;
+    }
 
     const branch = new Branch(this, pool, loan);
     this.branches.set(pool.rm, branch);
-    if (!(await this.conversation.beginByPlan(branch))) await this.#askForBranch(branch);
+    if (!(await conversation.beginByPlan(branch))) await this.#askForBranch(branch);
     branch.hasBegun = true;
     return branch;
   }
@@ -196,8 +247,8 @@ export class Transaction implements Holder {
     try {
       const { kind } = await this.put(`/connections/${encodeURIComponent(pool.rm)}`, body);
       if (kind === undefined) return;
-      branch.setKind(this.#cluster, kind);
-      this.#cluster.noteKind(pool.rm, kind);
+      branch.setKind(this.setting.cluster, kind);
+      this.setting.cluster.noteKind(pool.rm, kind);
     } catch (error) {
       if (branch.hasRunStep && (error as RolledBackError).retryable) pool.renew();
       throw error;
@@ -208,7 +259,7 @@ export class Transaction implements Holder {
 
   /** Calls work in the transaction, and takes the connections back.  Only a result with a value may commit. */
   async perform<Value>(work: () => Value | PromiseLike<Value>): Promise<Result<Value>> {
-    const { signal, until } = this.#limit;
+    const { signal, until } = this.setting.limit;
     const { promise, resolve } = Promise.withResolvers<Result<Value>>();
     const abort = () => resolve({ error: signal?.reason, isInterruption: true });
     const timer = setTimeout(
@@ -240,9 +291,13 @@ export class Transaction implements Holder {
   }
 
   #timeoutError(): TimeoutError {
+    const { silence } = this.setting.cluster;
+    let wait =
+      this.#enlistments.size > this.branches.size ? ".  It was still waiting for a connection of its pool" : "";
+    if (!this.conversation && silence) wait = `.  No gateway has begun the transaction: ${silence}`;
     return new TimeoutError(
       `the transaction is rolled back, because it has taken longer than its timeout of ` +
-        `${timeoutOf(this.options)} ms`,
+        `${timeoutOf(this.options)} ms${wait}`,
       { code: "TXC_ETIMEDOUT" },
     );
   }
@@ -250,6 +305,7 @@ export class Transaction implements Holder {
   /** Returns an error if some work is unfinished. */
   #closeShares(): Error | undefined {
     this.isWorking = false;
+    this.#workEnded.resolve();
     let unfinished: Error | undefined;
     if (this.#waiting > 0) {
       unfinished = new RefusedError("a statement or a call was still waiting: await it, or start it in alone()");
@@ -273,10 +329,14 @@ export class Transaction implements Holder {
       share.readAhead();
       const idle = share.whenIdle();
       if (!idle) continue;
-      const timer = setTimeout(() => this.discardAll(this.#timeoutError()), this.#limit.until - performance.now());
+      const timer = setTimeout(
+        () => this.discardAll(this.#timeoutError()),
+        this.setting.limit.until - performance.now(),
+      );
       await idle;
       clearTimeout(timer);
     }
+    for (const { share } of this.branches.values()) this.failure ??= share.checkEnd();
     return this.failure && { error: this.failure };
   }
 

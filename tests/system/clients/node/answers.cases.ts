@@ -47,7 +47,7 @@ class Dice {
 async function play(job: Job, db: Database, steps: Step[], session?: Session): Promise<number[]> {
   const succeeds = (sql: string, on: Pick<Session, "query"> = session ?? db) =>
     on.query(sql).then(
-      () => true,
+      (result) => sql !== "COMMIT" || (result as { command?: string }).command !== "ROLLBACK",
       () => false,
     );
   const rows = [];

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the tests of this directory share.  test_node.py sets the environment.
 import assert from "node:assert/strict";
-import { after } from "node:test";
+import { once } from "node:events";
+import http from "node:http";
+import type { AddressInfo } from "node:net";
+import { after, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import mysql from "mysql2/promise";
@@ -61,6 +64,14 @@ export async function until(what: string, holds: () => Promise<boolean> | boolea
   for (const deadline = Date.now() + 60_000; !(await holds()); await sleep(10)) {
     assert.ok(Date.now() < deadline, `it does not happen that ${what}`);
   }
+}
+
+/** Serves requests until the end of the test, and returns the URL. */
+export async function listen(t: TestContext, served: http.RequestListener | http.Server): Promise<string> {
+  const server = served instanceof http.Server ? served : http.createServer(served);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 export async function endSession(db: Database): Promise<void> {

@@ -93,7 +93,7 @@ for (const db of both) {
     await job.has([]);
   });
 
-  test(`${db.name}: only a stronger isolation level is refused`, async () => {
+  test(`${db.name}: a level is refused unless the branch has its guarantees`, async () => {
     const at = (level: string) =>
       local(
         db,
@@ -101,7 +101,11 @@ for (const db of both) {
         `SET TRANSACTION ISOLATION LEVEL ${level}`,
         "START TRANSACTION",
       );
-    await run(() => at("READ UNCOMMITTED").then(() => at("READ COMMITTED")));
+    await run(() => at("READ UNCOMMITTED").then(() => at("READ COMMITTED")), { isolation: "read committed" });
+    await assert.rejects(
+      run(() => at("READ COMMITTED"), { isolation: "repeatable read" }),
+      isRefusal(/isolation: "read committed"/),
+    );
     await run(() => at("REPEATABLE READ").then(() => at("SERIALIZABLE")), { isolation: "serializable" });
     await assert.rejects(
       run(() => at("SERIALIZABLE")),
@@ -129,18 +133,3 @@ for (const db of both) {
     await job.hasIn(db, [2]);
   });
 }
-
-test("pg: the commit of a failed local transaction fails, and the global one goes on", async () => {
-  const job = new Job();
-  await run(async () => {
-    await assert.rejects(
-      local(both[0], async (session) => {
-        await session.query(job.insert(1));
-        await session.query("SELECT 1 / 0").catch(ignore);
-      }),
-      { code: "25P02" },
-    );
-    await job.write(both, 2);
-  });
-  await job.has([2]);
-});

@@ -1,25 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is special about calls in Node.js.  tests/system/clients/propagation has the cases for all languages.
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import http from "node:http";
-import type { AddressInfo } from "node:net";
+import type http from "node:http";
 import { Readable } from "node:stream";
-import { test, type TestContext } from "node:test";
+import { test } from "node:test";
 
 import express from "express";
 import { fetchFor, join, mayJoin, MixedError, run } from "txcoord";
 
-import { ignore, isPlanned, isRefusal, Job, newPools, planned } from "./bank.ts";
+import { ignore, isPlanned, isRefusal, Job, listen, newPools, planned } from "./bank.ts";
 
 const [inPg, inMy] = newPools().both;
-
-async function listen(t: TestContext, listener: http.RequestListener): Promise<string> {
-  const server = http.createServer(listener);
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close().closeAllConnections());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
 
 function joined(handler: http.RequestListener, middleware = join()): http.RequestListener {
   return (request, response) => middleware(request, response, () => handler(request, response));

@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The pools of Node.js keep the contract, and serve a burst.  --rounds says how many random programs run."""
+import itertools
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import burst
+import nodejs
+import random_programs
+from contract import Adapter
+from pool_cases import CASES
+from texts import ENDS
+
+HERE = Path(__file__).parent
+
+
+@pytest.fixture(scope="module")
+def adapter(cluster, tmp_path_factory):
+    command = nodejs.command(tmp_path_factory.mktemp("node"), HERE / "adapter.ts")
+    with Adapter(cluster, command, shares=True) as adapter:
+        yield adapter
+
+
+@pytest.fixture(scope="module")
+def transfers(tmp_path_factory):
+    return nodejs.command(tmp_path_factory.mktemp("node"), HERE / "burst.ts")
+
+
+def test_the_scanner_passes_the_table_of_texts(tmp_path):
+    script = """const { meaningOf } = require("./node_modules/txcoord/clients/node/dist/sql.js");
+        const ends = ({ kind, name }) => /^(COMMIT|END|ROLLBACK|ABORT|PREPARE TRANSACTION)( among|$)/.test(name ?? kind);
+        JSON.stringify(JSON.parse(process.argv[1]).map((text) => ends(meaningOf(text, "postgresql"))))"""
+    found = subprocess.check_output(["node", "--input-type=commonjs", "--print", script, json.dumps(next(zip(*ENDS)))],
+                                    cwd=nodejs.project(tmp_path))
+    assert [text for (text, end), ends in zip(ENDS, json.loads(found), strict=True) if ends != bool(end)] == []
+
+
+def test_the_table_of_cases(adapter):
+    adapter.check(itertools.chain(*CASES.values()))
+
+
+@pytest.mark.hunt(minutes=4, rounds=5000)
+def test_random_programs(adapter, rng, rounds, record_property):
+    record_property("line", f"Node.js: {random_programs.check(adapter, rng, rounds or 120)}")
+
+
+def test_a_burst_commits(cluster, transfers):
+    burst.check_all_commit(cluster, transfers, 1500)
+
+
+@pytest.mark.slow
+def test_a_large_burst(cluster, transfers, record_property):
+    record_property("line", f"Node.js: {burst.measure(cluster, transfers)}")
+    report = burst.check_late_ones_fail_clearly(cluster, transfers, 80_000, 20, ["longer than its timeout"])
+    record_property("line", f"Node.js: 80000 at once: {report}")
