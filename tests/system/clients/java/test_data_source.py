@@ -12,7 +12,7 @@ from former_primary import former_mariadb, former_postgres
 from pooler import Pooler
 
 CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest", "GuardTest", "IsolationTest", "ServersTest",
-           "CallsTest"]
+           "CallsTest", "HandlesTest"]
 
 
 def test_pools_of_postgresql_and_mariadb(tmp_path):

@@ -233,6 +233,39 @@ class CallsTest extends JdbcFixture {
         assertThrows(RollbackException.class, tm::commit);
     }
 
+    @ParameterizedTest
+    @CsvSource({"PG, unnamed", "PG, prepared", "MY, named", "MY, batch"})
+    void aServicesSavepointUndoesOnlyItsOwnWork(Db db, String way) throws Exception {
+        interface Service {
+            Executable with(String helper);
+        }
+        Service service = helper -> () -> {
+            try (Connection connection = db.source.getConnection()) {
+                connection.setAutoCommit(false);
+                Executable rollback = setSavepoint(way, connection);
+                query(connection, ADD);
+                db.run(helper);
+                rollback.execute();
+                query(connection, ADD);
+                connection.commit();
+            }
+        };
+        assertFails("another connection", service.with("SELECT added()"));
+        tm.begin();
+        assertEquals(200, call(service.with(READ)));
+        tm.commit();
+        assertEquals(1, db.balance());
+    }
+
+    @Test
+    void aServiceDoesNotGetASnapshotInPlaceOfFreshRows() throws Exception {
+        TransactionOptions fresh = new TransactionOptions(Isolation.READ_COMMITTED, false, false);
+        assertFails("set this level in the pool", () -> inTransaction(fresh, () -> Db.MY.run(ADD)));
+        tm.begin();
+        assertEquals(200, call(() -> inTransaction(fresh, () -> Db.PG.run(ADD))));
+        tm.commit();
+    }
+
     private static Executable setSavepoint(String way, Connection connection) throws SQLException {
         if (way.equals("manager")) return tm.setSavepoint()::rollback;
         if (way.equals("named") || way.equals("unnamed")) {

@@ -85,18 +85,16 @@ class DataSourceTest extends JdbcFixture {
         Connection connection = db.source.getConnection();
         PreparedStatement statement = connection.prepareStatement("SELECT 1");
         DatabaseMetaData metaData = connection.getMetaData();
+        connection.setAutoCommit(false);
+        assertFalse(connection.getAutoCommit());
+        connection.setTransactionIsolation(connection.getTransactionIsolation());
         for (Connection way : List.of(connection, statement.getConnection(), connection.unwrap(Connection.class),
                 statement.executeQuery().getStatement().getConnection(), metaData.getConnection())) {
             assertRefused("2D000", way::commit);
             assertRefused("2D000", () -> way.setAutoCommit(true));
         }
-        connection.setAutoCommit(false);
-        assertFalse(connection.getAutoCommit());
-        connection.setTransactionIsolation(connection.getTransactionIsolation());
-        assertRefused("25001", () -> connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE));
+        assertThrows(RollbackException.class, tm::commit);
         assertBalances(0, 0);
-        tm.commit();
-        assertBalances(1, 1);
     }
 
     @Test
@@ -505,7 +503,7 @@ class DataSourceTest extends JdbcFixture {
         Db.PG.run(ADD);
         if (!alone) Db.MY.run(ADD);
         try (Connection connection = Db.PG.source.getConnection()) {
-            connection.unwrap(PGConnection.class).getCopyAPI().copyIn("COPY acct FROM STDIN");
+            connection.unwrap(PGConnection.class).getCopyAPI().copyIn("COPY acct FROM STDIN").flushCopy();
         }
         Transaction tx = tm.suspend();
         assertTimeoutPreemptively(Duration.ofSeconds(20), () -> {

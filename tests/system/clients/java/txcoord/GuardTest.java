@@ -64,19 +64,20 @@ class GuardTest extends JdbcFixture {
     }
 
     @Test
-    void theDriversInterfaceCopiesButDoesNotCommit() throws Exception {
+    void theDriversInterfaceCopiesOnlyInItsTransaction() throws Exception {
         beginAndAdd();
         BaseConnection driver;
         try (Connection connection = Db.PG.source.getConnection()) {
             driver = connection.unwrap(BaseConnection.class);
         }
-        assertRefused("2D000", driver::commit);
         var copied = new java.io.StringWriter();
-        new org.postgresql.copy.CopyManager(driver).copyOut("COPY (SELECT 7) TO STDOUT", copied);
+        var copies = new org.postgresql.copy.CopyManager(driver);
+        copies.copyOut("COPY (SELECT 7) TO STDOUT", copied);
         assertEquals("7\n", copied.toString());
         tm.commit();
         assertBalances(1, 1);
         assertRefused("25000", driver::createStatement);
+        assertRefused("25000", () -> copies.copyIn("COPY acct FROM STDIN", new java.io.StringReader("5000\t0\n")));
     }
 
     @ParameterizedTest

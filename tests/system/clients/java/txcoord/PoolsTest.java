@@ -3,7 +3,9 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.List;
 import java.util.Properties;
 import javax.sql.DataSource;
 import javax.transaction.RollbackException;
@@ -60,6 +62,30 @@ class PoolsTest extends JdbcFixture {
             return null;
         }).get();
         assertBalances(0, 0);
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void theNextUserNeverGetsADiscardedOrAbortedSession(Pool pool) throws Exception {
+        use(pool);
+        for (Db db : Db.values()) {
+            for (String way : List.of("outside", "discard", "abort")) {
+                if (!way.equals("outside")) tm.begin();
+                Connection connection = db.source.getConnection();
+                long session = query(connection, db.session);
+                query(connection, ADD);
+                if (way.equals("abort")) {
+                    connection.abort(Runnable::run);
+                    Exception failure = assertSays("aborted", assertThrows(RollbackException.class, tm::commit));
+                    assertFalse(TxcTransactionManager.isRetryable(failure));
+                } else {
+                    TxcTransactionManager.discard(connection);
+                }
+                if (way.equals("discard")) tm.commit();
+                assertNotEquals(session, db.run(db.session));
+            }
+        }
+        assertBalances(2, 2);
     }
 
     @ParameterizedTest

@@ -13,8 +13,10 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import txcoord.TransactionOptions.Isolation;
@@ -43,6 +45,8 @@ final class ConnectionHandle {
 
     final Connection proxy;
     private final TxcTransactionManager manager;
+    /** The connection of the pool or of the driver. */
+    private final Connection connection;
     /** Null outside of a transaction. Otherwise, its lock guards the set of statements. */
     private final HeldConnection held;
     private final Set<Statement> statements = Collections.newSetFromMap(new IdentityHashMap<>(4));
@@ -52,25 +56,50 @@ final class ConnectionHandle {
     private final boolean isOfReplica;
     /** Null unless the handle belongs to a called service. */
     private final JoinedCall call;
-    /** In a called service, the program can run JDBC's own transactions outside of the manager's. */
+    /** The program's view. Only a called service can commit JDBC's own transactions, outside of the manager's. */
     private boolean autoCommit, hasUncommittedStatement;
+    private final OwnSavepoints savepoints;
+    /** The program has made this handle read-only, which cannot apply to a branch that others write in. */
+    private boolean isReadOnly;
+    private boolean hasChangedSession;
 
     /** The type is the interface of the proxy. */
     ConnectionHandle(TxcTransactionManager manager, Connection connection, Class<? extends Connection> type,
             HeldConnection held, boolean isOfReplica) {
         this.isOfReplica = isOfReplica;
         this.manager = manager;
+        this.connection = connection;
         this.held = held;
         call = held == null ? null : held.tx.joined();
+        savepoints = call == null ? null : new OwnSavepoints();
         readOnly = held == null && !isOfReplica ? new ReadOnlyGuard(connection) : null;
         autoCommit = held != null && held.hadAutoCommit;
         proxy = (Connection) wrap(type, connection, null, null);
+    }
+
+    /** See {@link TxcTransactionManager#discard}. */
+    static void discard(Connection connection) throws SQLException {
+        if (!connection.isWrapperFor(ConnectionHandle.class)) {
+            throw new SQLException("this connection is not from a data source of txcoord: ask its own pool");
+        }
+        ConnectionHandle handle = connection.unwrap(ConnectionHandle.class);
+        if (handle.held == null) {
+            HeldConnection.discard(handle.connection);
+        } else {
+            handle.held.session.noteDiscard();
+        }
+        if (handle.hasUncommittedStatement) {
+            handle.held.stop(Libtxcoord.refusal("the program has discarded a connection without autocommit, whose work "
+                    + "is a part of " + handle.held.tx + ", which rolls back", null));
+        }
+        connection.close();
     }
 
     /** Closes a handle of a transaction. The connection stays with the transaction. */
     void close() {
         closed = true;
         held.handles.remove(this);
+        if (hasChangedSession && held.tx.isOver()) held.session.noteRefusal();
         for (Statement statement : statements) {
             try {
                 statement.close();
@@ -81,7 +110,7 @@ final class ConnectionHandle {
         statements.clear();
 
         try {
-            if (!hasUncommittedStatement || held.tx.isOver() || !writes().hasWritten(this)) return;
+            if (call == null || !hasUncommittedStatement || held.tx.isOver() || !writes().hasWritten(this)) return;
             call.refuse("the service has closed a connection without a commit of its changes");
         } catch (SQLException e) {
             held.tx.setRollbackOnly(e);
@@ -90,6 +119,11 @@ final class ConnectionHandle {
 
     private WriteWatch writes() {
         return ((JdbcBranch) held).writes;
+    }
+
+    /** Puts a further object of the driver behind this handle's checks. */
+    <T> T guard(Class<T> type, T target) {
+        return type.cast(wrap(type, target, null, null));
     }
 
     private Object wrap(Class<?> type, Object target, Object parent, String sql) {
@@ -126,12 +160,16 @@ final class ConnectionHandle {
                 case "hashCode": return System.identityHashCode(self);
                 case "toString": return target.toString();
                 case "isClosed": return closed || (Boolean) forward(self, method, args);
-                case "cancel", "abort": return closed ? null : forward(self, method, args);
+                case "cancel": return closed ? null : forward(self, method, args);
+                case "abort": return held == null ? forward(self, method, args) : abort();
                 default: break;
             }
             if (name.equals("unwrap") && ((Class<?>) args[0]).isInstance(self)) return self;
-            if (name.equals("isWrapperFor") && args[0] == TxcTransactionManager.class) return true;
-            if (name.equals("unwrap") && args[0] == TxcTransactionManager.class) return manager;
+            if (name.equals("unwrap") || name.equals("isWrapperFor")) {
+                Object own = args[0] == TxcTransactionManager.class ? manager
+                        : args[0] == ConnectionHandle.class ? ConnectionHandle.this : null;
+                if (own != null) return name.equals("unwrap") ? own : true;
+            }
             if (runsStatement(name)) checkStatement();
             if (held == null) return invokeOutside(self, method, args);
 
@@ -213,43 +251,101 @@ final class ConnectionHandle {
             if (self == proxy) {
                 refuseTransactionControl(name, args);
                 if (name.equals("getAutoCommit")) return false;
+                if (name.equals("setAutoCommit") && call == null) autoCommit = false;
                 if (name.equals("setAutoCommit") || name.equals("setTransactionIsolation")) return null;
-                if (name.equals("setReadOnly") && (held.tx.options.readOnly() || call != null)) return null;
-                if (name.equals("setReadOnly") && held.tx.confinement != null) return null;
+                if (name.equals("setReadOnly") && (held.tx.options.readOnly() || held.tx.confinement != null)) {
+                    return null;
+                }
+                if (name.equals("setReadOnly") && held instanceof JdbcBranch && (call != null || !held.isReadOnly())) {
+                    isReadOnly = (Boolean) args[0];
+                    return null;
+                }
+                if (name.equals("isReadOnly") && isReadOnly) return true;
                 if (name.equals("getTransactionIsolation")) return held.level();
                 Object driver = name.equals("unwrap") ? held.guardedDriver((Class<?>) args[0]) : null;
                 if (driver != null) return driver;
             }
             boolean runs = runsStatement(name);
-            if (runs || TAKING_SQL.contains(name)) {
-                held.admit(args != null && args[0] instanceof String sql ? sql : null);
-            } else if (OF_SAVEPOINTS.contains(name)) {
-                held.admit(null);
-            }
+            String text = (runs || TAKING_SQL.contains(name)) && args != null && args[0] instanceof String sql
+                    ? sql : null;
+            if (runs || text != null || OF_SAVEPOINTS.contains(name)) held.admit(text);
+            if (name.equals("next")) held.admitNextRow((ResultSet) target);
+            if (SessionWatch.mayChange(name, text)) noteChangeOfSession(text);
+
             try {
-                if (runs) held.requireLevel(requiredLevel());
-                if (held instanceof MariaDbBranch branch && OF_SAVEPOINTS.contains(name)) {
-                    return branch.runSavepointMethod(name, args == null ? null : args[0]);
-                }
-                return runs && call != null ? runInCall(self, method, args) : forward(self, method, args);
+                if (runs) requireLevels();
+                hasUncommittedStatement |= runs && isInOwnTransaction();
+                if (runs && isReadOnly) return runReadOnly(self, method, args);
+                boolean isShared = call != null && (runs || OF_SAVEPOINTS.contains(name));
+                return isShared ? runBesideOthers(self, method, args) : run(self, method, args);
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);
+                // The program would commit the work that it wanted to undo.
+                if (name.equals("rollback")) held.tx.setRollbackOnly(explained);
                 throw explained;
             }
+        }
+
+        private Object run(Object self, Method method, Object[] args) throws Exception {
+            String name = method.getName();
+            if (held instanceof MariaDbBranch branch && OF_SAVEPOINTS.contains(name)) {
+                return branch.runSavepointMethod(name, args == null ? null : args[0]);
+            }
+            return call != null && runsStatement(name) ? runInCall(self, method, args) : forward(self, method, args);
+        }
+
+        /** Only a transaction makes the server refuse writes. Otherwise the mode is a hint, and a count must do. */
+        private Object runReadOnly(Object self, Method method, Object[] args) throws Exception {
+            boolean asksServer = isInOwnTransaction() && !method.getName().equals("startCopy");
+            JdbcBranch branch = (JdbcBranch) held;
+            long before = asksServer ? branch.countWrites(true) : 0;
+            Object result = call != null ? runBesideOthers(self, method, args) : run(self, method, args);
+            if (!WriteWatch.showsWrite(target, result) && !(asksServer && branch.countWrites(true) > before)) {
+                return result;
+            }
+            throw held.stop(Libtxcoord.refusal("a read-only connection has written, so " + held.tx + " rolls back: "
+                    + "make the connection writable first", null));
+        }
+
+        /** Keeps the savepoints of a called service's handles from undoing each other's work. */
+        private Object runBesideOthers(Object self, Method method, Object[] args) throws Exception {
+            boolean isOfJdbc = isInOwnTransaction();
+            List<OwnSavepoints> others = new ArrayList<>(0);
+            for (ConnectionHandle other : held.handles) {
+                boolean isOwner = other == ConnectionHandle.this && isOfJdbc;
+                if (!isOwner && other.savepoints.canBeOvertaken()) others.add(other.savepoints);
+            }
+            if (!isOfJdbc && others.isEmpty()) return run(self, method, args);
+
+            String sql = textOf(method.getName(), args);
+            OwnSavepoints.Use use = OwnSavepoints.useOf(method.getName(), sql);
+            if (use == OwnSavepoints.Use.ROLLBACK && savepoints.mayBeOvertaken(sql != null ? sql : args[0])) {
+                throw call.refuse("a called service has one connection, so this rollback to a savepoint would also "
+                        + "undo the work of another connection: do that work before the savepoint, or after it");
+            }
+
+            JdbcBranch branch = (JdbcBranch) held;
+            boolean counts = use == OwnSavepoints.Use.NONE && !others.isEmpty();
+            long before = counts ? branch.countWrites(true) : 0;
+            Object result = run(self, method, args);
+            if (!counts || method.getName().equals("startCopy") || branch.countWrites(true) > before) {
+                others.forEach(OwnSavepoints::overtake);
+            }
+            if (use == OwnSavepoints.Use.SET && isOfJdbc) savepoints.add(sql != null ? sql : result);
+            return result;
         }
 
         /** A refusal comes after the statement has run in the branch, and undoes it together with the call. */
         private Object runInCall(Object self, Method method, Object[] args) throws Exception {
             TxcTransaction own = call.outermost();
-            boolean isOfJdbc = own == null && !autoCommit;
+            boolean isOfJdbc = isInOwnTransaction();
             boolean counts = COUNTING.contains(method.getName());
             // A count misses the writes of a routine. That is good enough only where writes are allowed.
             boolean mayWrite = own != null && own == manager.current() && !own.options.readOnly();
             call.checkInner(writes());
             writes().beforeStatement(isOfJdbc ? ConnectionHandle.this : own,
                     counts && mayWrite && !(target instanceof CallableStatement));
-            hasUncommittedStatement |= isOfJdbc;
 
             Object result = forward(self, method, args);
             if (counts && !(result instanceof Number count && count.longValue() <= 0)) writes().noteWrite();
@@ -265,6 +361,9 @@ final class ConnectionHandle {
             if (type == Connection.class) return proxy;
             if (type == Statement.class && parent instanceof Statement) return parent;
             Object result = invokeTarget(method, args);
+            if (self == proxy && held != null && result != null) {
+                result = held.guardResult(ConnectionHandle.this, result);
+            }
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
             if (result == null || !type.isInterface() || !WRAPPED.contains(type)) return result;
@@ -283,21 +382,58 @@ final class ConnectionHandle {
         }
     }
 
+    /** True if the plain pool would run a statement in a transaction of this handle. */
+    private boolean isInOwnTransaction() {
+        return !autoCommit && (call == null || call.outermost() == null);
+    }
+
+    /** A server takes the modes of a session only for its next transactions, but the program expects them at once. */
+    private void noteChangeOfSession(String sql) throws SQLException {
+        hasChangedSession = true;
+        held.session.noteChange();
+        if (sql == null || !(held instanceof JdbcBranch)) return;
+
+        SessionWatch.readOnlyOf(sql).ifPresent(mode -> isReadOnly = mode);
+        Isolation asked = SessionWatch.levelOf(sql);
+        if (asked != Isolation.DEFAULT) refuseOtherLevel(asked.inJdbc);
+    }
+
+    private void refuseOtherLevel(int asked) throws SQLException {
+        if (held.honours(asked)) return;
+        throw held.stop(new SQLException(held.tx + " has begun with another isolation level, and rolls back: "
+                + (call == null ? TxcTransaction.ASK_AT_BEGIN : "set this level in the pool"), "25001"));
+    }
+
+    /** The session ends at once, and with it the work of all handles. */
+    private Object abort() throws SQLException {
+        if (closed) return null;
+        held.stop(Libtxcoord.refusal("the program has aborted the connection of " + held.tx + " to " + held.rm
+                + ": to end the session after the transaction, call the manager's discard", null));
+        held.session.retire();
+        HeldConnection.abort(held.connection);
+        return null;
+    }
+
     /** Returns the error for a handle that is closed, or whose transaction is over. */
     private SQLException refusalOfUse() {
         return held.tx.isOver() ? held.tx.over() : Libtxcoord.closedByProgram();
     }
 
-    /** pgjdbc's own interface also has execSQLQuery and execSQLUpdate. */
+    /** pgjdbc's own interfaces also have execSQLQuery, execSQLUpdate and startCopy. */
     private static boolean runsStatement(String name) {
-        return name.startsWith("exec") || ROW_CHANGES.contains(name);
+        return name.startsWith("exec") || name.equals("startCopy") || ROW_CHANGES.contains(name);
     }
 
     /** In a called service, both the thread's own transaction and the whole call can require a level. */
-    private Isolation requiredLevel() {
+    private void requireLevels() throws SQLException {
+        held.requireLevel(held.tx.requiredLevel);
         TxcTransaction own = call == null ? null : manager.current();
-        Isolation level = held.tx.requiredLevel;
-        return own != null && own.requiredLevel.compareTo(level) > 0 ? own.requiredLevel : level;
+        if (own == null) return;
+
+        held.requireLevel(own.requiredLevel);
+        // Without a ticket, the transaction would have just this level, and no stronger one.
+        Isolation asked = own.options.isolation();
+        if (asked != Isolation.DEFAULT && !held.honours(asked.inJdbc)) throw held.tx.refuseLevel(asked);
     }
 
     private void checkSavepoint(String verb, Object savepoint) throws SQLException {
@@ -330,6 +466,7 @@ final class ConnectionHandle {
             autoCommit = (Boolean) args[0];
         }
         hasUncommittedStatement = false;
+        savepoints.clear();
         writes().forget(this);
         return true;
     }
@@ -364,16 +501,11 @@ final class ConnectionHandle {
             case "setAutoCommit" -> (Boolean) args[0];
             default -> false;
         };
+        // A program that ignores one of these exceptions must not commit as if the call had succeeded.
         if (refused) {
-            SQLException e = new SQLException(name + " is not allowed on a connection of " + held.tx
-                    + ": end the transaction with its manager", "2D000");
-            // A program that ignores this exception must not commit the work that it wanted to undo.
-            if (name.equals("rollback")) held.tx.setRollbackOnly(e);
-            throw e;
+            throw held.stop(new SQLException(name + " is not allowed on a connection of " + held.tx
+                    + ", which rolls back: end the transaction with its manager", "2D000"));
         }
-        if (name.equals("setTransactionIsolation") && (Integer) args[0] > held.level()) {
-            throw new SQLException("the transaction has begun with a weaker isolation level: "
-                    + TxcTransaction.ASK_AT_BEGIN, "25001");
-        }
+        if (name.equals("setTransactionIsolation")) refuseOtherLevel((Integer) args[0]);
     }
 }

@@ -158,6 +158,11 @@ final class EnlistingDataSource implements DataSource {
     private void enlist(TxcTransaction tx, Access access) throws SQLException {
         takeGlobalShare(tx);
         Connection connection = pool.getConnection();
+        if (tx.isOver()) { // The connection is untouched, and a long queue must not close one for each late waiter.
+            connection.close();
+            throw tx.over();
+        }
+
         JdbcBranch branch;
         try {
             boolean wasReadOnly = access == Access.WRITABLE && connection.isReadOnly();

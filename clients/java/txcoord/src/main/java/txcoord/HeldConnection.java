@@ -2,6 +2,7 @@
 package txcoord;
 
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
@@ -23,7 +24,7 @@ abstract class HeldConnection {
             "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
     /** Error numbers of MariaDB and MySQL. The drivers of PostgreSQL have none. */
     private static final int CHANGED_ROW = 1020, LOCK_TIME_OUT = 1205, DEADLOCK = 1213, READ_ONLY_SERVER = 1290,
-            LATE_SET_TRANSACTION = 1568;
+            IN_XA_BRANCH = 1399, LATE_SET_TRANSACTION = 1568;
 
     final TxcTransaction tx;
     final String rm;
@@ -34,16 +35,15 @@ abstract class HeldConnection {
     final List<ConnectionHandle> handles = new ArrayList<>();
     /** The mode in which the pool has given the connection. */
     final boolean hadAutoCommit;
+    final SessionWatch session = new SessionWatch();
     /** The pool has given the connection as read-only, and the program has made it writable. */
     boolean wasReadOnly;
     /** The statement that the program is executing, or null. */
     volatile Statement running;
     /** Why the connection takes no more statements of the program, or null. */
-    private SQLException stopped;
-    /** The server has refused a write. A former primary would do that again, to the connection's next user. */
-    private boolean isOnReadOnlyServer;
-    /** The connection is known to have at least this level. */
-    private Isolation provenLevel = Isolation.DEFAULT;
+    private volatile SQLException stopped;
+    /** The level of the transaction as a constant of JDBC, once it was needed. */
+    private int level = Connection.TRANSACTION_NONE;
 
     HeldConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
         hadAutoCommit = connection.getAutoCommit();
@@ -64,19 +64,37 @@ abstract class HeldConnection {
 
     /** Returns the level of the transaction, as a constant of JDBC. */
     final int level() throws SQLException {
-        return ownLevel() == Isolation.DEFAULT ? connection.getTransactionIsolation() : ownLevel().inJdbc;
+        if (level != Connection.TRANSACTION_NONE) return level;
+        level = ownLevel() == Isolation.DEFAULT ? connection.getTransactionIsolation() : ownLevel().inJdbc;
+        return level;
+    }
+
+    private boolean isPostgres() throws SQLException {
+        return connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
+    }
+
+    /**
+     * True if the transaction has all guarantees of this level of JDBC. READ COMMITTED promises fresh rows, which a
+     * snapshot lacks. MariaDB and MySQL have no snapshot at SERIALIZABLE, and PostgreSQL has no READ UNCOMMITTED.
+     */
+    final boolean honours(int wanted) throws SQLException {
+        boolean wantsFreshRows = wanted <= Connection.TRANSACTION_READ_COMMITTED;
+        return wanted == level() || switch (level()) {
+            case Connection.TRANSACTION_READ_UNCOMMITTED -> wantsFreshRows && isPostgres();
+            case Connection.TRANSACTION_READ_COMMITTED -> wantsFreshRows;
+            case Connection.TRANSACTION_SERIALIZABLE -> !wantsFreshRows || !isPostgres();
+            default -> false;
+        };
     }
 
     /** Leaves the transaction only a rollback, unless the connection has this level or a stronger one. */
     final void requireLevel(Isolation wanted) throws SQLException {
-        if (wanted.compareTo(provenLevel) <= 0) return;
+        if (wanted == Isolation.DEFAULT) return;
         tx.refuseUnlessAcross(wanted);
         lock.lock();
         try {
-            boolean isPostgres = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
-            Isolation weakest = isPostgres ? Isolation.READ_COMMITTED : Isolation.READ_UNCOMMITTED;
+            Isolation weakest = isPostgres() ? Isolation.READ_COMMITTED : Isolation.READ_UNCOMMITTED;
             if (wanted.compareTo(weakest) > 0 && level() < wanted.inJdbc) throw tx.refuseLevel(wanted);
-            provenLevel = wanted;
         } finally {
             lock.unlock();
         }
@@ -84,6 +102,10 @@ abstract class HeldConnection {
 
     /** Refuses a statement that could not be a part of the transaction. The text is null if it is not new. */
     void admit(String sql) throws SQLException {
+        if (stopped == null && session.hasDiscardedSettings()) {
+            throw stop(Libtxcoord.refusal("the program has discarded a connection whose settings it had changed, but "
+                    + tx + " has no other one for " + rm + ": discard it after the last statement", null));
+        }
         if (stopped == null) return;
         // The program's try-with-resources cannot suppress an exception in favour of itself.
         String text = stopped.getMessage(), state = stopped.getSQLState();
@@ -91,6 +113,9 @@ abstract class HeldConnection {
                 ? new SQLTransactionRollbackException(text, state, stopped.getErrorCode(), stopped)
                 : new SQLException(text, state, stopped.getErrorCode(), stopped);
     }
+
+    /** Does the same for the next row of a result. */
+    void admitNextRow(ResultSet rows) throws SQLException {}
 
     /** Gives all later statements this reason, and leaves the transaction only a rollback. Returns the reason. */
     final SQLException stop(SQLException reason) {
@@ -102,6 +127,11 @@ abstract class HeldConnection {
     /** Returns the driver's connection behind a guard, for unwrap. Null: no guard can have this type. */
     Object guardedDriver(Class<?> type) {
         return null;
+    }
+
+    /** Returns the result of a call of the handle's connection, behind a guard if it can run statements. */
+    Object guardResult(ConnectionHandle handle, Object result) throws SQLException {
+        return result;
     }
 
     /** Takes note of a failed call, and returns the exception that the program gets for it. */
@@ -119,13 +149,20 @@ abstract class HeldConnection {
             return stop(failure);
         }
 
+        // A program that ignores this error would commit the work that its ROLLBACK was meant to undo.
+        if (number == IN_XA_BRANCH && !tx.isLocal()) {
+            return stop(new SQLException("a statement that ends a transaction, such as COMMIT, ROLLBACK or DDL, is "
+                    + "refused inside of the global transaction " + tx + ", which rolls back: remove that statement, "
+                    + "or run it outside", "2D000", number));
+        }
+
         if (tx.confinement != null && ReadOnlyGuard.isRefusal(failure)) {
             return stop(tx.confinement.refuseWrite(failure));
         }
         if ("25006".equals(state) && isReadOnly()) {
             Libtxcoord.markLasting(failure, "the transaction is read-only, so another try would fail, too");
         } else if ("25006".equals(state) || number == READ_ONLY_SERVER) {
-            isOnReadOnlyServer = true;
+            session.retire(); // A former primary would also refuse the writes of the connection's next user.
         }
 
         boolean isLate = "25001".equals(state) && String.valueOf(failure.getMessage()).contains("SET TRANSACTION");
@@ -171,7 +208,8 @@ abstract class HeldConnection {
             // If another thread has ended the transaction, the program does not know it yet. It may still use objects
             // of the driver that no handle guards, such as a Blob, and these must not reach the connection's next user.
             boolean endedFromOutside = tx.manager.current() != tx;
-            if (reusable && !endedFromOutside && !isOnReadOnlyServer) {
+            if (stopped != null || tx.hasTimedOut()) session.noteRefusal();
+            if (reusable && !endedFromOutside && !session.isRetired()) {
                 restore();
                 if (wasReadOnly) connection.setReadOnly(true);
                 connection.close();

@@ -100,7 +100,7 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
             Reply reply = execute(step);
             hasAnswered = !connection.isClosed();
             return reply;
-        } catch (SQLException | RuntimeException e) {
+        } catch (SQLException | RuntimeException | Error e) {
             SQLException failure = e instanceof SQLException own ? own : new SQLException(e);
             if (!Libtxcoord.isRetryable(failure) && !connection.isClosed()) unknownFailure = failure;
             throw e;

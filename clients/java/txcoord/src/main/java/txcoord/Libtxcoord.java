@@ -112,6 +112,7 @@ final class Libtxcoord {
         int txc_tx_detach(MemorySegment tx, MemorySegment receipt);
         int txc_tx_has_ended(MemorySegment tx);
         int txc_tx_must_discard(MemorySegment tx, String rm);
+        MemorySegment txc_sql_ending_command(String sql, int backslashesEscape);
     }
 
     /** A txc_client_t. No thread may use it during or after {@link #destroy}. */
@@ -120,8 +121,12 @@ final class Libtxcoord {
         private final Poller poller;
 
         Client(String endpoints) throws SQLException {
-            client = C.txc_client_new_sized(endpoints, null, 0);
-            if (client == null) throw exception(C.txc_last_error());
+            try (Arena arena = Arena.ofConfined()) {
+                // A transaction that waits for its pool is open, too, so only the memory limits max_transactions.
+                MemorySegment options = arena.allocateFrom(JAVA_INT, 0, Integer.MAX_VALUE);
+                client = C.txc_client_new_sized(endpoints, options, options.byteSize());
+                if (client == null) throw exception(C.txc_last_error());
+            }
             poller = new Poller(C.txc_client_fd(client), () -> C.txc_client_ready(client));
         }
 
@@ -425,6 +430,14 @@ final class Libtxcoord {
 
     static int responseStatus(int status, int code) {
         return C.txc_response_status(status, code);
+    }
+
+    /** Returns the first command in a text of PostgreSQL that would end the transaction, or null. */
+    static String endingCommand(String sql, boolean backslashesEscape) {
+        // Most texts have one statement, whose first letter settles the question.
+        if (sql.isEmpty() || "SIUDWsiudw".indexOf(sql.charAt(0)) >= 0 && sql.indexOf(';') < 0) return null;
+        MemorySegment command = C.txc_sql_ending_command(sql, backslashesEscape ? 1 : 0);
+        return command == null ? null : string(command);
     }
 
     static SQLException closedByProgram() {

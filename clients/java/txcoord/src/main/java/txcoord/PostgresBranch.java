@@ -11,10 +11,10 @@ import java.sql.Statement;
 import java.util.List;
 import java.util.Objects;
 import javax.sql.DataSource;
+import org.postgresql.copy.CopyManager;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.QueryExecutor;
 import org.postgresql.core.TransactionState;
-import org.postgresql.core.v3.QueryExecutorImpl;
 import org.postgresql.jdbc.PreferQueryMode;
 import org.postgresql.util.PSQLException;
 import org.postgresql.util.PSQLWarning;
@@ -31,7 +31,6 @@ import org.postgresql.util.ServerErrorMessage;
  * There the server refuses a COMMIT, and the driver's status shows the end.
  */
 final class PostgresBranch extends JdbcBranch {
-    private static final java.lang.reflect.Field COPY_LOCK = findCopyLock();
     private static final Method SET_QUERY_MODE = findSetQueryMode();
 
     private static final String HAS_LEFT = "txcoord: the program has ended its transaction on the driver's own "
@@ -40,6 +39,7 @@ final class PostgresBranch extends JdbcBranch {
     /** The library bypasses the pool, which would close the connection after some harmless errors. */
     private final BaseConnection driver;
     private final Facts facts;
+    private final PostgresCopies copies;
     /** The branch has begun, and the library has run no step since. */
     private boolean isWithProgram;
     /** The driver has been seen without a transaction in that time. */
@@ -54,6 +54,7 @@ final class PostgresBranch extends JdbcBranch {
                     + "use pgjdbc, load it with the same class loader as txcoord, and let the pool allow unwrap()");
         }
         driver = connection.unwrap(BaseConnection.class);
+        copies = new PostgresCopies(driver.getQueryExecutor());
         if (!isIdle()) endPoolsTransaction();
         int rest = Objects.hash(System.identityHashCode(driver), driver.getParameterStatus("session_authorization"));
         long session = (long) driver.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
@@ -98,16 +99,42 @@ final class PostgresBranch extends JdbcBranch {
     void admit(String sql) throws SQLException {
         if (hasLeftBranch()) stop(new SQLException(HAS_LEFT, "2D000"));
         super.admit(sql);
-        String ending = sql == null ? null : PostgresText.findEnd(sql);
+        freeConnection();
+        String ending = sql == null ? null : Libtxcoord.endingCommand(sql, !driver.getStandardConformingStrings());
         if (ending == null) return;
         throw stop(new SQLException("the program's own " + ending + " is refused inside of the global transaction " + tx
                 + ", which rolls back: remove that statement, and let the manager end the transaction", "2D000"));
+    }
+
+    private void freeConnection() throws SQLException {
+        try {
+            copies.makeRoom();
+        } catch (SQLException e) {
+            throw stop(e);
+        }
+    }
+
+    /** The driver fetches from the server when the rows of its last fetch are used up. */
+    @Override
+    void admitNextRow(ResultSet rows) throws SQLException {
+        if (unwrapped == null || rows.getFetchSize() == 0) return; // A COPY needs unwrap.
+        if (rows.getRow() > 0 && rows.getRow() % rows.getFetchSize() == 0) freeConnection();
+    }
+
+    @Override
+    Object guardResult(ConnectionHandle handle, Object result) throws SQLException {
+        return switch (result) {
+            case CopyManager _ -> new CopyManager((BaseConnection) handle.proxy);
+            case QueryExecutor executor -> copies.watch(handle.guard(QueryExecutor.class, executor));
+            default -> result;
+        };
     }
 
     /** A transaction gets its id with its first write. After a failed statement it cannot write, nor answer. */
     @Override
     long countWrites(boolean isUsed) throws SQLException {
         if (!isUsed || driver.getTransactionState() == TransactionState.FAILED) return 0;
+        freeConnection();
         return Long.parseLong(ask(driver, """
                 SELECT CASE WHEN pg_catalog.pg_current_xact_id_if_assigned() IS NULL THEN 0 ELSE (
                     SELECT 1 + pg_catalog.sum(pg_catalog.pg_stat_get_xact_tuples_inserted(oid)
@@ -147,7 +174,7 @@ final class PostgresBranch extends JdbcBranch {
         boolean mustWarn = isWithProgram && hasLeftBranch();
         isWithProgram = false;
         if (mustWarn) return new Reply(0, "TXC03", HAS_LEFT);
-        if (isCopying()) {
+        if (copies.isOpen()) {
             abort(connection);
             throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
         }
@@ -193,24 +220,5 @@ final class PostgresBranch extends JdbcBranch {
             if ("syncrep.c".equals(own.getServerErrorMessage().getFile())) return true;
         }
         return false;
-    }
-
-    /** During a COPY, the driver lets each statement wait without a limit. No public method shows this state. */
-    private boolean isCopying() {
-        try {
-            return COPY_LOCK != null && COPY_LOCK.get(driver.getQueryExecutor()) != null;
-        } catch (IllegalAccessException e) {
-            throw new AssertionError(e);
-        }
-    }
-
-    /** Returns null if this version of the driver does not have the field, or hides it in a module. */
-    private static java.lang.reflect.Field findCopyLock() {
-        try {
-            var field = QueryExecutorImpl.class.getDeclaredField("lockedFor");
-            return field.trySetAccessible() ? field : null;
-        } catch (NoSuchFieldException e) {
-            return null;
-        }
     }
 }

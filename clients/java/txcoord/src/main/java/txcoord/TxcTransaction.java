@@ -184,7 +184,7 @@ final class TxcTransaction implements Transaction {
         return now == STATUS_MARKED_ROLLBACK || now == STATUS_ROLLING_BACK || now == STATUS_ROLLEDBACK;
     }
 
-    private boolean hasTimedOut() {
+    boolean hasTimedOut() {
         return hasTimeOut && nanosLeft() <= 0;
     }
 
@@ -602,6 +602,18 @@ final class TxcTransaction implements Transaction {
                 }
             }
             end(false);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Aborts a transaction that has timed out, if that needs no wait. Returns false otherwise. */
+    boolean abortIfUnused() {
+        if (!lock.tryLock()) return false;
+        try {
+            if (!branches.isEmpty() || !connections.isEmpty() || hasCalled || joined() != null) return false;
+            abort(new TimeoutException("the time-out has passed"));
+            return true;
         } finally {
             lock.unlock();
         }

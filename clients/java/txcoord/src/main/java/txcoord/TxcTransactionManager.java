@@ -517,6 +517,18 @@ public final class TxcTransactionManager
     }
 
     /**
+     * Closes a connection of {@link #dataSource}, and keeps its session from the next user of the pool. In a
+     * transaction, the session ends after the commit or the rollback. Call this in place of a pool's own method, such
+     * as HikariCP's evictConnection, which ignores a wrapped connection.
+     *
+     * @param connection an open connection
+     * @throws SQLException if the connection is from another data source
+     */
+    public static void discard(Connection connection) throws SQLException {
+        ConnectionHandle.discard(connection);
+    }
+
+    /**
      * Tells where the time of a transaction has gone, for a log of slow commits or for spans.
      *
      * @param transaction the result of {@link #getTransaction}, from before the commit or the rollback
@@ -633,6 +645,7 @@ public final class TxcTransactionManager
         for (TxcTransaction tx : open) {
             boolean hasTimedOut = tx.getStatus() == Status.STATUS_MARKED_ROLLBACK && tx.isOver();
             if (!hasTimedOut || expiring.contains(tx)) continue;
+            if (tx.abortIfUnused()) continue; // In a burst, a thread for each waiter would exhaust the system.
             try {
                 daemon(() -> tx.abort(new TimeoutException("the time-out has passed"))).start();
             } catch (OutOfMemoryError e) {

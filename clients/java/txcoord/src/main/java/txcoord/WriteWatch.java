@@ -2,6 +2,8 @@
 package txcoord;
 
 import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Arrays;
 import java.util.HashSet;
 import java.util.Set;
 
@@ -24,6 +26,17 @@ final class WriteWatch {
 
     WriteWatch(JdbcBranch branch) {
         this.branch = branch;
+    }
+
+    /** True if the result of a call that runs a statement counts changed rows. */
+    static boolean showsWrite(Object statement, Object result) throws SQLException {
+        return switch (result) {
+            case Number count -> count.longValue() > 0;
+            case Boolean hasRows -> !hasRows && ((Statement) statement).getUpdateCount() > 0;
+            case int[] counts -> Arrays.stream(counts).anyMatch(count -> count != 0);
+            case long[] counts -> Arrays.stream(counts).anyMatch(count -> count != 0);
+            case null, default -> false;
+        };
     }
 
     /** The transaction is null for a statement in autocommit. */

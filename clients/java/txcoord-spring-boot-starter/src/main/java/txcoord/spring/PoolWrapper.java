@@ -157,6 +157,11 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
                 if (arguments.length == 0) return source.getConnection();
                 throw new SQLFeatureNotSupportedException("set the user and the password in the pool");
             }
+            if (method.equals("evictConnection") && arguments.length == 1 && arguments[0] instanceof Connection evicted
+                    && evicted.isWrapperFor(TxcTransactionManager.class)) {
+                TxcTransactionManager.discard(evicted); // HikariCP would ignore a connection that is not its own.
+                return null;
+            }
             // Through unwrap and isWrapperFor, find() reaches this proxy behind the decorators of other libraries.
             if (!method.equals("unwrap") && !method.equals("isWrapperFor")) return call.proceed();
             Object found = arguments[0] == EnlistedPool.class ? ((ProxyMethodInvocation) call).getProxy()
