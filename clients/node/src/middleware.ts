@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Serves a request in the transaction of its caller.
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Cluster, reasonOf } from "./cluster.ts";
 import { prepare, requestRollback } from "./ending.ts";
@@ -15,6 +16,7 @@ import { followRequests, noteCall } from "./serving.ts";
 import { Transaction } from "./transaction.ts";
 
 const UNAVAILABLE = 503;
+const LINGER = 10_000;
 
 /** A middleware for Express and Connect.  With node:http, pass the handler as `next`. */
 export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => unknown) => void;
@@ -86,7 +88,6 @@ async function serve(
 
   parts.set(request, part);
   const held = new HeldResponse(response);
-  noteCall(handlerEnd(part, held, limit.until));
   const { answer, reason } = await handle(part, request, response, held, next);
 
   const ending = answer instanceof Silence ? undefined : answer;
@@ -94,14 +95,6 @@ async function serve(
   const status = ending?.response_status ?? UNAVAILABLE;
   if (held.hasEnded && status === held.status) held.send(headers);
   else held.replace(status, `the call has failed: ${reason}`, headers);
-}
-
-/** Returns true when the handler has answered in time.  One that its caller has given up may still be at work. */
-async function handlerEnd(part: Transaction, held: HeldResponse, until: number): Promise<boolean> {
-  const { promise, resolve } = Promise.withResolvers<boolean>();
-  const timer = setTimeout(resolve, until - performance.now(), false).unref();
-  void held.ended.then(() => resolve(part.isWorking && held.status < 500));
-  return promise.finally(() => clearTimeout(timer));
 }
 
 /** Runs the handler, and then prepares its part or rolls it back. */
@@ -112,12 +105,19 @@ async function handle(
   held: HeldResponse,
   next: () => unknown,
 ): Promise<{ answer: Answer | Silence; reason: string }> {
+  const endCall = noteCall();
   const result = await part.perform(async () => {
     carryScope(request); // A parser of bodies would otherwise go on in the context of the socket.
     carryScope(response);
     await Promise.race([held.ended, Promise.try(next).then(() => held.ended)]);
     if (busyParts.has(part)) throw new RefusedError("the handler has answered while its run() was at work");
   });
+
+  // An interrupted handler may still be at work, unless it has failed, for which Express closes the socket.
+  const { socket } = request;
+  const hasFailed = socket.destroyed && !socket.readableEnded && !socket.errored;
+  if (!("error" in result && result.isInterruption) || hasFailed) endCall("value" in result && held.status < 500);
+  else void Promise.race([held.ended, sleep(LINGER, 0, { ref: false })]).then(() => endCall(false));
 
   const facts = { method: request.method, status: held.hasEnded ? held.status : 500 };
   if ("error" in result) return { answer: await requestRollback(part, facts), reason: textOf(result.error) };

@@ -62,11 +62,15 @@ export function followRequests(): void {
   }
 }
 
-/** Notes a call whose ticket txgate has accepted. */
-export function noteCall(hasEndedNormally: Promise<boolean>): void {
+/** Notes a call whose ticket txgate has accepted.  Returns the function that notes the end of its handler. */
+export function noteCall(): (isNormal: boolean) => void {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
   state = "serving";
-  openCalls.add(hasEndedNormally);
-  void hasEndedNormally.then(() => openCalls.delete(hasEndedNormally));
+  openCalls.add(promise);
+  return (isNormal) => {
+    openCalls.delete(promise);
+    resolve(isNormal);
+  };
 }
 
 function lostError(): RefusedError {
