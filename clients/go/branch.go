@@ -26,6 +26,7 @@ type branch struct {
 	session     *session
 	prepare     []string // the SQL of its last step in the phase "prepare"
 	hasRun      bool     // It has run a step.
+	isAbandoned bool     // A goroutine of the program has not given the connection back.
 	mustWarn    bool     // The program has left the branch, and the reply to the next step tells txgate so.
 }
 
@@ -37,7 +38,7 @@ var dialects sync.Map
 func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (*Conn, error) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	l, err := tx.enlist(ctx, rm, db)
+	l, err := tx.enlist(ctx, rm, db, takesSpare)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func (tx *Tx) Adapt(ctx context.Context, rm string, db *sql.DB, kind string,
 	open func(conn *Conn, driverConn any) (io.Closer, error)) (io.Closer, error) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	l, err := tx.enlist(ctx, rm, db)
+	l, err := tx.enlist(ctx, rm, db, takesSpare)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (tx *Tx) Adapt(ctx context.Context, rm string, db *sql.DB, kind string,
 }
 
 // enlist needs tx.mu.
-func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) {
+func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB, spare int) (*loan, error) {
 	if tx.ended {
 		return nil, errEnded
 	}
@@ -81,7 +82,7 @@ func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) 
 	if b == nil {
 		b = &branch{tx: tx, rm: rm, db: db}
 		start := time.Now()
-		err := b.begin(ctx)
+		err := b.begin(ctx, spare)
 		tx.trace.call("enlist "+rm, start, nil, err)
 		if err != nil {
 			return nil, tx.fail(fmt.Errorf("%s: %w", rm, err))
@@ -93,7 +94,16 @@ func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) 
 	return b.loan, nil
 }
 
-func (b *branch) begin(ctx context.Context) (err error) {
+func (b *branch) begin(ctx context.Context, spare int) (err error) {
+	isAdmitted, err := quotaOf(b.db).admit(ctx, b.tx, spare)
+	if err != nil {
+		return err
+	}
+	if err = b.tx.begin(ctx, isAdmitted); err != nil {
+		return err
+	}
+	b.tx.leaveAnteroom()
+
 	ctx, cancel := context.WithDeadline(ctx, b.tx.deadline)
 	defer cancel()
 	key := [2]string{b.tx.client.URL, b.rm}

@@ -7,6 +7,7 @@
 package txcoord
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,10 @@ import (
 )
 
 const (
-	maxAttempts       = 10
-	defaultTimeout    = 60 * time.Second
-	keepAliveInterval = 3 * time.Second  // txgate rolls back after 10 s without a request.
-	requestTimeout    = 15 * time.Second // A request that waits for longer may be lost, and is repeated.
-	rollbackTimeout   = 5 * time.Second  // txgate also rolls back without being asked.
+	maxAttempts     = 10
+	defaultTimeout  = 60 * time.Second
+	requestTimeout  = 15 * time.Second // A request that waits for longer may be lost, and is repeated.
+	rollbackTimeout = 5 * time.Second  // txgate also rolls back without being asked.
 )
 
 // A Client runs transactions through txgate. Several goroutines may use it.
@@ -50,6 +50,9 @@ type Client struct {
 // Run calls work in a global transaction, and commits it if work returns nil. After a temporary failure, such as a
 // deadlock, a lost connection or a lost gateway, Run rolls back and calls work again, at most ten times in all.
 //
+// The transaction begins at txgate only when it needs to: at its first connection, its first call of a service, or
+// Tx.ID. Until then, it waits in this process, and costs txgate nothing.
+//
 // If Run returns nil, the transaction is committed, and all its databases show the change. After an *UnknownError it
 // may be committed, and after ErrMixed a part may be. After any other error nothing is committed.
 //
@@ -62,8 +65,14 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		return call.run(c, work)
 	}
 	if outer := scopeOf(ctx).tx; outer != nil {
-		return outer.fail(fmt.Errorf("%w: ctx already has a transaction: use that, or give txcoord.Alone(ctx) to a Run "+
-			"that shall commit by itself", ErrRefused))
+		return outer.fail(fmt.Errorf("%w: ctx already has a transaction: use that, or give txcoord.Alone(ctx) to a "+
+			"Run that shall commit by itself", ErrRefused))
+	}
+	if err := checkLostContext(ctx); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.connect(), ctx.Err()); err != nil {
+		return err
 	}
 	if ownRuns := scopeOf(ctx).ownRuns; ownRuns != nil { // A write without Tx.Context must not commit by itself.
 		ownRuns.Add(1)
@@ -78,10 +87,7 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	deadline := time.Now().Add(c.Timeout)
 	for attempt := 1; ; attempt++ {
 		c.try = attempt
-		tx, err := c.begin(ctx, deadline, "")
-		if err != nil {
-			return err
-		}
+		tx := c.newTx(ctx, deadline)
 		tx.trace.set("txcoord.attempt", attempt)
 		retry, err := tx.run(ctx, work)
 		if tx.lacksReceipt.Load() && err != nil && !errors.Is(err, ErrMixed) {

@@ -3,6 +3,7 @@
 package txcoord
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -63,10 +64,7 @@ func lend(b *branch) (*loan, error) {
 		return nil, err
 	case l.Conn = <-lent:
 	}
-	l.guard, l.share = &Guard{branch: b}, newShare(l)
-	if b.dialect == "postgresql" {
-		l.guard.isIdle = idleTest(l.Conn)
-	}
+	l.guard, l.share = newGuard(b, l.Conn), newShare(l)
 	// This cannot fail, because neither Connect nor Begin below does.
 	l.conn, _ = loans().BeginTx(context.WithValue(context.Background(), lender{}, l), nil)
 	return l, nil
@@ -74,10 +72,25 @@ func lend(b *branch) (*loan, error) {
 
 // end waits for a running statement, and closes open rows and prepared statements. Later statements fail, so none can
 // run after the branch, where it would commit by itself. An error means that the branch must not commit.
-func (l *loan) end() (err error) {
-	if failure := l.share.close(); failure != nil {
-		err = fmt.Errorf("%s: %w", l.branch.rm, failure)
+func (l *loan) end() error {
+	isFree, err := l.share.close()
+	if err != nil {
+		err = fmt.Errorf("%s: %w", l.branch.rm, err)
 	}
+	if isFree {
+		return cmp.Or(l.takeBack(), err)
+	}
+
+	l.branch.isAbandoned = true // The agent ends its session.
+	go func() {
+		<-l.share.turn
+		l.takeBack()
+		discard(l.branch.conn)
+	}()
+	return err
+}
+
+func (l *loan) takeBack() (err error) {
 	l.isEnding.Store(true)
 	l.conn.Rollback()
 	for _, adapter := range l.adapters {
@@ -106,7 +119,7 @@ func (l *loan) refuse(call string) error {
 
 func (l *loan) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	if conn, ok := l.Conn.(driver.ExecerContext); ok {
-		return guarded(l.guard, query, func() (driver.Result, error) { return conn.ExecContext(ctx, query, args) })
+		return guarded(ctx, l.guard, query, func() (driver.Result, error) { return conn.ExecContext(ctx, query, args) })
 	}
 	return nil, driver.ErrSkip
 }
@@ -114,7 +127,7 @@ func (l *loan) ExecContext(ctx context.Context, query string, args []driver.Name
 func (l *loan) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	if conn, ok := l.Conn.(driver.QueryerContext); ok {
 		run := func() (driver.Rows, error) { return conn.QueryContext(ctx, query, args) }
-		return l.guard.rows(guarded(l.guard, query, run))
+		return l.guard.rows(guarded(ctx, l.guard, query, run))
 	}
 	return nil, driver.ErrSkip
 }

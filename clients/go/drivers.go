@@ -102,18 +102,12 @@ func readAll(reader reflect.Value) (row []string, err error) {
 
 // pqField returns a field of a connection of lib/pq, which has no methods for them. The result is not valid if own is
 // another driver's connection.
-func pqField(own any, path ...string) reflect.Value {
+func pqField(own any, name string) reflect.Value {
 	value := reflect.Indirect(reflect.ValueOf(own))
 	if value.Kind() != reflect.Struct || value.Type().PkgPath() != "github.com/lib/pq" {
 		return reflect.Value{}
 	}
-	for _, name := range path {
-		if value.Kind() != reflect.Struct {
-			return reflect.Value{}
-		}
-		value = value.FieldByName(name)
-	}
-	return value
+	return value.FieldByName(name)
 }
 
 // idleTest returns a function that tells whether the driver sees no transaction, or nil if the driver hides that.
@@ -131,21 +125,14 @@ func idleTest(conn any) func() bool {
 	return nil
 }
 
-// writablePID returns the process id that a driver of PostgreSQL got at its login. With it, the program commits its
-// branch itself. The result is 0 if the driver hides the id, or if the session's transactions are read-only by default,
-// because txgate would reset that setting.
-func writablePID(own any) int {
-	if wire := pgxWireOf(own); wire != nil && wire.ParameterStatus("default_transaction_read_only") == "off" {
+// pidOf returns the process id that a driver of PostgreSQL got at its login. With it, the program commits its branch
+// itself. The result is 0 if the driver hides the id.
+func pidOf(own any) int {
+	if wire := pgxWireOf(own); wire != nil {
 		return int(wire.PID())
 	}
-	pid := pqField(own, "pid")
-	if !pid.CanInt() {
-		return 0
+	if pid := pqField(own, "pid"); pid.CanInt() {
+		return int(pid.Int())
 	}
-	isKnown := pqField(own, "parameterStatus", "defaultTransactionReadOnly", "Valid")
-	isReadOnly := pqField(own, "parameterStatus", "defaultTransactionReadOnly", "Bool")
-	if !isKnown.IsValid() || !isKnown.Bool() || isReadOnly.Bool() {
-		return 0
-	}
-	return int(pid.Int())
+	return 0
 }

@@ -21,6 +21,10 @@ var (
 	// ErrRefused means that the program has tried something that could break the atomicity of a transaction.
 	ErrRefused = errors.New("txcoord: refused in a global transaction")
 
+	// ErrFailedCommit means that a statement has failed a transaction of the program in PostgreSQL, so that its Commit
+	// has rolled it back. The global transaction goes on. It also matches the error of pgx or lib/pq for this case.
+	ErrFailedCommit = errors.New("txcoord: a statement has failed, so the Commit has rolled back")
+
 	errEnded error = endedError{}
 	errPanic       = errors.New("txcoord: the work of a Run has panicked")
 )
@@ -36,6 +40,35 @@ func (endedError) Is(target error) bool { return target == ErrRefused || target 
 func (endedError) Error() string {
 	return "txcoord: the transaction of this work has ended: wait for the work before the transaction ends, " +
 		"or give it txcoord.Alone(ctx) if it shall commit by itself"
+}
+
+// A doomedError refuses work in a branch that an earlier error has failed. That error decides about another try.
+type doomedError struct{ cause error }
+
+func (doomedError) Is(target error) bool { return target == ErrRefused }
+func (e doomedError) Unwrap() error      { return e.cause }
+
+func (e doomedError) Error() string {
+	return fmt.Sprintf("%v: it can only roll back, because a statement outside of a savepoint has failed: %v",
+		ErrRefused, e.cause)
+}
+
+func causeOf(err error) error {
+	if doomed, ok := errors.AsType[doomedError](err); ok {
+		return doomed.cause
+	}
+	return err
+}
+
+type failedCommitError struct{ cause error }
+
+func (e failedCommitError) Error() string { return fmt.Sprintf("%v: %v", ErrFailedCommit, e.cause) }
+func (e failedCommitError) Unwrap() error { return e.cause }
+
+// Is knows the errors of the drivers by their texts, because the package imports no driver.
+func (failedCommitError) Is(target error) bool {
+	return target == ErrFailedCommit || target.Error() == "commit unexpectedly resulted in rollback" ||
+		strings.EqualFold(target.Error(), "pq: could not complete operation in a failed transaction")
 }
 
 // An UnknownError means that the transaction may be committed. Do not run it again: pass ID to Client.Resolve.

@@ -25,17 +25,20 @@ var errGatewayLost = errors.New("the gateway does not answer")
 
 // A fleet has what the process knows of the gateways of one Client.URL, for one key.
 type fleet struct {
-	listed  []*gateway              // in a random order, which spreads the processes
-	current atomic.Pointer[gateway] // takes new transactions
-	byURL   sync.Map                // also has the gateways that a load balancer has led to
-	wishes  wishList
+	listed   []*gateway              // in a random order, which spreads the processes
+	current  atomic.Pointer[gateway] // takes new transactions
+	byURL    sync.Map                // also has the gateways that a load balancer has led to
+	wishes   wishList
+	anteroom lane
 }
 
 // A gateway is one txgate, or a load balancer.
 type gateway struct {
-	url     string
-	reports reportQueue
-	watch   watch
+	url          string
+	reports      reportQueue
+	watch        watch
+	pulse        pulse
+	begins, ends lane
 
 	mu       sync.Mutex      // guards the rest
 	life     context.Context // ends when the gateway is lost, and is then replaced
@@ -75,7 +78,7 @@ func (c *Client) connect() error {
 		return errors.New("txcoord: Client.Key has several lines, but must be only the last line of the key file")
 	}
 
-	f := new(fleet)
+	f := &fleet{anteroom: make(lane, anteroomSize)}
 	for address := range strings.SplitSeq(c.URL, ",") {
 		address = strings.TrimSuffix(strings.TrimSpace(address), "/")
 		if !isGatewayURL(address) {
@@ -96,7 +99,7 @@ func (c *Client) connect() error {
 func (f *fleet) at(url string) *gateway {
 	g, ok := f.byURL.Load(url)
 	if !ok {
-		g, _ = f.byURL.LoadOrStore(url, &gateway{url: url})
+		g, _ = f.byURL.LoadOrStore(url, &gateway{url: url, begins: make(lane, laneWidth), ends: make(lane, laneWidth)})
 	}
 	return g.(*gateway)
 }

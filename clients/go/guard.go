@@ -14,6 +14,7 @@ const (
 	changedRow          = 1020
 	lockTimeOut         = 1205
 	deadlock            = 1213
+	wrongStateOfXA      = 1399
 	lateSetTransaction  = 1568
 	readOnlyTransaction = 1792
 )
@@ -25,11 +26,38 @@ const hasLeftText = "the program has ended its transaction on the driver's own c
 // driver's connection must call Before and After around each statement, on one goroutine at a time. It must not call
 // them after its Close.
 type Guard struct {
-	branch  *branch
-	isIdle  func() bool           // tells that the driver sees no transaction; nil if it hides that
-	hasLeft atomic.Bool           // isIdle has been true
-	stopped atomic.Pointer[error] // why the branch takes no more statements
-	setting string                // the running statement, if it may set a savepoint
+	branch     *branch
+	wire       pgxWire               // nil for another driver
+	isIdle     func() bool           // tells that the driver sees no transaction; nil if it hides that
+	hasLeft    atomic.Bool           // isIdle has been true
+	hasEscapes atomic.Bool           // standard_conforming_strings is off.
+	stopped    atomic.Pointer[error] // why the branch takes no more statements
+	direct     directUse
+}
+
+func newGuard(b *branch, conn any) *Guard {
+	g := &Guard{branch: b}
+	if b.dialect == "postgresql" {
+		g.wire, g.isIdle = pgxWireOf(conn), idleTest(conn)
+		g.learnSyntax()
+	}
+	return g
+}
+
+func (g *Guard) learnSyntax() {
+	if g.wire != nil {
+		g.hasEscapes.Store(g.wire.ParameterStatus("standard_conforming_strings") == "off")
+	}
+}
+
+func (g *Guard) syntax() syntax {
+	switch {
+	case g.branch.dialect != "postgresql":
+		return mariaDB
+	case g.hasEscapes.Load():
+		return postgreSQLWithEscapes
+	}
+	return postgreSQL
 }
 
 // Guard returns the Guard of the branch in the resource manager rm, or nil if no such branch has begun. It is valid
@@ -47,36 +75,47 @@ func (tx *Tx) Guard(rm string) *Guard {
 // case if the text would end the branch, if the branch has ended, or if a rollback to a savepoint would keep the work
 // of a call. Pass the text of a prepared statement at each execution.
 func (g *Guard) Before(text string) error {
-	if err := g.BeforePrepare(text); err != nil {
+	m, err := g.inspect(text)
+	if err != nil {
 		return err
 	}
-	if err := g.beforeSavepoints(text); err != nil {
-		return g.stop(fmt.Errorf("%w: %w", ErrRefused, err))
-	}
-	return nil
+	return g.beforeDirect(text, &m)
 }
 
-// BeforePrepare is like Before for a statement that is only prepared.
+// BeforePrepare is like Before for a statement that is only prepared. With an empty text, it precedes a statement that
+// a Handle runs.
 func (g *Guard) BeforePrepare(text string) error {
-	g.setting = ""
+	_, err := g.inspect(text)
+	return err
+}
+
+func (g *Guard) inspect(text string) (m meaning, err error) {
+	g.direct.running = directStatement{}
 	g.seesEnd()
 	if reason := g.stopped.Load(); reason != nil {
-		return *reason
+		return m, *reason
 	}
-	if g.branch.dialect != "postgresql" { // The other servers refuse such a statement themselves.
-		return nil
+
+	g.learnSyntax()
+	if text != "" && (mayHaveCommand(text) || g.branch.loan.share.stack.hasEntries.Load()) {
+		m = meaningOf(g.syntax(), Statement{Text: text})
 	}
-	if name := findEnd(text); name != "" {
-		return g.stop(fmt.Errorf("%w: the program's own %s: remove that statement, and let Run end the transaction",
-			ErrRefused, name))
+	if name := m.end(); name != "" && g.branch.dialect == "postgresql" { // The other servers refuse it themselves.
+		return m, g.refuseEnd(name)
 	}
-	return nil
+	return m, nil
+}
+
+func (g *Guard) refuseEnd(name string) error {
+	return g.stop(fmt.Errorf("%w: the program's own %s: remove that statement, and let Run end the transaction",
+		ErrRefused, name))
 }
 
 // After takes the error of a statement, which can be nil, and returns the error for the program.
 func (g *Guard) After(err error) error {
-	if failure := g.afterSavepoints(err == nil); failure != nil {
-		return g.stop(failure)
+	g.learnSyntax()
+	if failure := g.afterDirect(err); failure != nil {
+		return failure
 	}
 	if err == nil {
 		return nil
@@ -107,6 +146,7 @@ func (g *Guard) rollsBackOnTimeOut() bool {
 // stop gives all later statements this reason, and leaves the transaction only a rollback.
 func (g *Guard) stop(reason error) error {
 	g.stopped.CompareAndSwap(nil, &reason)
+	g.branch.loan.share.halt()
 	return g.branch.tx.fail(reason)
 }
 

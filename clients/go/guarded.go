@@ -25,7 +25,7 @@ func (s guardedStmt) CheckNamedValue(value *driver.NamedValue) error {
 }
 
 func (s guardedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return guarded(s.loan.guard, s.text, func() (driver.Result, error) {
+	return guarded(ctx, s.loan.guard, s.text, func() (driver.Result, error) {
 		if stmt, ok := s.Stmt.(driver.StmtExecContext); ok {
 			return stmt.ExecContext(ctx, args)
 		}
@@ -34,7 +34,7 @@ func (s guardedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) 
 }
 
 func (s guardedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.loan.guard.rows(guarded(s.loan.guard, s.text, func() (driver.Rows, error) {
+	return s.loan.guard.rows(guarded(ctx, s.loan.guard, s.text, func() (driver.Rows, error) {
 		if stmt, ok := s.Stmt.(driver.StmtQueryContext); ok {
 			return stmt.QueryContext(ctx, args)
 		}
@@ -43,8 +43,13 @@ func (s guardedStmt) QueryContext(ctx context.Context, args []driver.NamedValue)
 }
 
 // guarded runs a statement, unless the Guard refuses it.
-func guarded[T any](g *Guard, text string, run func() (T, error)) (result T, err error) {
-	if err = g.Before(text); err != nil {
+func guarded[T any](ctx context.Context, g *Guard, text string, run func() (T, error)) (result T, err error) {
+	if ctx.Value(sharedKey{}) != nil { // Its Handle has read the text.
+		err = g.BeforePrepare("")
+	} else {
+		err = g.Before(text)
+	}
+	if err != nil {
 		return result, err
 	}
 	if result, err = run(); err == driver.ErrSkip { // database/sql then prepares the statement.

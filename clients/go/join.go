@@ -55,12 +55,14 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
-	part, err := c.begin(r.Context(), time.Now().Add(c.Timeout), ticket)
+	part := c.newTx(r.Context(), time.Now().Add(c.Timeout))
+	err := part.join(ticket)
 	if err != nil {
+		part.trace.end("", "", err)
 		http.Error(w, err.Error(), part.responseStatus())
 		return
 	}
-	defer part.keepAlive()()
+	defer part.leaveGateway()
 
 	call := &servedCall{part: part, ticket: ticket}
 	ctx := context.WithValue(part.trace.context(r.Context()), scopeKey{}, scope{tx: part, served: call, parent: part})
@@ -68,7 +70,7 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 	err = errPanic
 	defer func() { part.trace.end(part.joined, "prepared", err) }()
 	err = part.do(func(*Tx) error {
-		next.ServeHTTP(response, r.WithContext(ctx))
+		call.label(ctx, func(ctx context.Context) { next.ServeHTTP(response, r.WithContext(ctx)) })
 		return r.Context().Err() // Nobody would get the receipt.
 	})
 	response.WriteHeader(http.StatusOK)
@@ -166,7 +168,7 @@ func (call *servedCall) end(method string, status int, failure error) error {
 	start := time.Now()
 	got, err := part.operate(ctx, part.ask, http.MethodPost, "/commit", map[string]any{"response": response})
 	part.trace.call("PREPARE", start, got.Timings, err)
-	part.release(got)
+	part.release(got, err == nil)
 	return err
 }
 

@@ -18,23 +18,25 @@ type outside struct {
 	pool      *pool
 	conn      *sql.Conn
 	isSpoiled bool // The connection may still be read-only.
+	hasState  bool // The program has sent SET, USE or BEGIN.
 }
 
 func (o *outside) connect(ctx context.Context) (err error) {
 	if o.conn != nil {
 		return nil
 	}
-	if err = o.pool.quota.AwaitSpare(ctx); err == nil {
+	if err = AwaitSpare(ctx, o.pool.real); err == nil {
 		o.conn, err = o.pool.real.Conn(ctx)
 	}
 	return err
 }
 
-func (o *outside) close() error {
+func (o *outside) close(discards bool) error {
 	switch {
-	case o.isSpoiled:
+	case o.conn == nil:
+	case o.isSpoiled || discards:
 		discard(o.conn)
-	case o.conn != nil:
+	default:
 		o.conn.Close()
 	}
 	return nil
@@ -106,6 +108,8 @@ func (o *outside) isPostgreSQL() bool {
 }
 
 func (o *outside) check(route Route, text string) error {
+	first := lexer{text: text}.peek()
+	o.hasState = o.hasState && !first.is("COMMIT", "ROLLBACK", "RESET") || first.is("SET", "USE", "BEGIN", "START")
 	if o.isPostgreSQL() {
 		return route.Before(text)
 	}
@@ -118,23 +122,23 @@ type onConn struct {
 	route Route
 }
 
-func (c onConn) closeStmt(stmt *sql.Stmt) error { return stmt.Close() }
+func (onConn) closeStmt(stmt *sql.Stmt) error { return stmt.Close() }
 
-func (c onConn) exec(ctx context.Context, text string, run func(runner) (sql.Result, error)) (sql.Result, error) {
-	leave, err := c.enter(ctx, c.route, false)
+func (o onConn) exec(c *call) (sql.Result, error) {
+	leave, err := o.enter(c.ctx, o.route, false)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	return c.execOn(ctx, c.conn, text, run)
+	return o.execOn(o.conn, c)
 }
 
-func (c onConn) query(ctx context.Context, text string, run func(runner) (*sql.Rows, error)) (*rows, error) {
-	leave, err := c.enter(ctx, c.route, false)
+func (o onConn) query(c *call) (*rows, error) {
+	leave, err := o.enter(c.ctx, o.route, false)
 	if err != nil {
 		return nil, err
 	}
-	found, err := c.queryOn(ctx, c.conn, text, run)
+	found, err := o.queryOn(o.conn, c)
 	if err != nil {
 		leave()
 		return nil, err
@@ -143,25 +147,23 @@ func (c onConn) query(ctx context.Context, text string, run func(runner) (*sql.R
 	return found, nil
 }
 
-func (c onConn) execOn(ctx context.Context, on runner, text string,
-	run func(runner) (sql.Result, error)) (sql.Result, error) {
-	if err := c.check(c.route, text); err != nil {
+func (o onConn) execOn(on runner, c *call) (sql.Result, error) {
+	if err := o.check(o.route, c.Text); err != nil {
 		return nil, err
 	}
-	result, err := run(on)
-	return result, c.route.After(c.note(ctx, err))
+	result, err := c.exec(on)
+	return result, o.route.After(o.note(c.ctx, err))
 }
 
-func (c onConn) queryOn(ctx context.Context, on runner, text string,
-	run func(runner) (*sql.Rows, error)) (*rows, error) {
-	if err := c.check(c.route, text); err != nil {
+func (o onConn) queryOn(on runner, c *call) (*rows, error) {
+	if err := o.check(o.route, c.Text); err != nil {
 		return nil, err
 	}
-	live, err := run(on)
+	live, err := c.query(on)
 	if err != nil {
-		return nil, c.route.After(c.note(ctx, err))
+		return nil, o.route.After(o.note(c.ctx, err))
 	}
-	return newRows(live, c.route.After)
+	return newRows(live, o.route.After)
 }
 
 // A localTx is a transaction of the database alone.
@@ -200,10 +202,5 @@ func (t *localTx) Rollback() error {
 	return t.tx.Rollback()
 }
 
-func (t *localTx) exec(ctx context.Context, text string, run func(runner) (sql.Result, error)) (sql.Result, error) {
-	return t.execOn(ctx, t.tx, text, run)
-}
-
-func (t *localTx) query(ctx context.Context, text string, run func(runner) (*sql.Rows, error)) (*rows, error) {
-	return t.queryOn(ctx, t.tx, text, run)
-}
+func (t *localTx) exec(c *call) (sql.Result, error) { return t.execOn(t.tx, c) }
+func (t *localTx) query(c *call) (*rows, error)     { return t.queryOn(t.tx, c) }

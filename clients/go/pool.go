@@ -9,6 +9,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Joining returns a pool that follows the context of each statement. db supplies the connections to the resource
@@ -56,21 +57,12 @@ type pool struct {
 	real, db *sql.DB
 	tx       *Tx // takes all statements; nil if their contexts decide
 
-	quota    Quota
 	readOnly atomic.Pointer[readOnlySQL]
 }
 
 func openPool(p *pool) *pool {
 	p.db = sql.OpenDB(p)
-	p.quota.Size = func() int { return p.real.Stats().MaxOpenConnections }
 	return p
-}
-
-func (p *pool) share(ctx context.Context, tx *Tx) (*Share, error) {
-	if err := p.quota.Admit(ctx, tx, p.rm); err != nil {
-		return nil, err
-	}
-	return tx.Share(ctx, p.rm, p.real)
 }
 
 func (p *pool) routeOf(ctx context.Context) Route {
@@ -89,7 +81,7 @@ func (p *pool) Connect(context.Context) (driver.Conn, error) {
 		p.real.SetMaxOpenConns(limit)
 		p.db.SetMaxOpenConns(0)
 	}
-	return &poolConn{outside: outside{pool: p}}, nil
+	return &poolConn{outside: outside{pool: p}, lent: time.Now()}, nil
 }
 
 func (p *pool) Close() error {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,12 +16,52 @@ import (
 // sql.Conn of the program, and is not used again.
 type poolConn struct {
 	outside outside
-	tx      *poolTx // the open transaction, or nil
+	lent    time.Time
+	handles []*Handle // one in each branch that it has served
+	tx      *poolTx   // the open transaction, or nil
+	isKept  bool      // database/sql asks IsValid unless the program discards the connection.
 }
 
-func (c *poolConn) Close() error                             { return c.outside.close() }
-func (c *poolConn) IsValid() bool                            { return false }
+func (c *poolConn) Close() error {
+	for _, h := range c.handles {
+		h.giveBack(!c.isKept)
+	}
+	return c.outside.close(!c.isKept)
+}
+
+func (c *poolConn) IsValid() bool {
+	c.isKept = true
+	return false
+}
+
+// ResetSession keeps database/sql from discarding the connection when the context of a sql.Tx ends.
+func (c *poolConn) ResetSession(context.Context) error { return nil }
+
 func (c *poolConn) CheckNamedValue(*driver.NamedValue) error { return nil } // The real driver converts the arguments.
+
+func (c *poolConn) handleIn(ctx context.Context, tx *Tx) (*Handle, error) {
+	share, err := tx.Share(ctx, c.outside.pool.rm, c.outside.pool.real)
+	if err != nil {
+		return nil, err
+	}
+	if at := slices.IndexFunc(c.handles, func(h *Handle) bool { return h.share == share }); at >= 0 {
+		return c.handles[at], nil
+	}
+	if c.outside.hasState || c.hasLostState() {
+		return nil, tx.fail(errMovedConn)
+	}
+	c.handles = slices.DeleteFunc(c.handles, func(h *Handle) bool { return h.share.isClosed.Load() })
+	c.handles = append(c.handles, &Handle{share: share, lent: c.lent})
+	return c.handles[len(c.handles)-1], nil
+}
+
+// hasLostState returns true if the connection has changed a setting in a branch that has ended.
+func (c *poolConn) hasLostState() bool {
+	return slices.ContainsFunc(c.handles, func(h *Handle) bool { return h.share.isClosed.Load() && h.hasLasting })
+}
+
+var errMovedConn = fmt.Errorf("%w: a sql.Conn cannot take its settings or its BEGIN into a transaction, or out of "+
+	"one: take a new Conn there", ErrRefused)
 
 func (c *poolConn) placeOf(ctx context.Context) (place, error) {
 	if c.tx != nil {
@@ -27,11 +69,14 @@ func (c *poolConn) placeOf(ctx context.Context) (place, error) {
 	}
 	p := c.outside.pool
 	route := p.routeOf(ctx)
-	if route.Tx == nil {
-		return onConn{&c.outside, route}, nil
+	if route.Tx != nil {
+		h, err := c.handleIn(ctx, route.Tx)
+		return inBranch{h}, err
 	}
-	share, err := p.share(ctx, route.Tx)
-	return inBranch{share, nil}, err
+	if c.hasLostState() {
+		return nil, errMovedConn
+	}
+	return onConn{&c.outside, route}, nil
 }
 
 // Ping takes no connection if a transaction has one, because the pool may have no second one.
@@ -58,7 +103,7 @@ func (c *poolConn) QueryContext(ctx context.Context, text string, args []driver.
 func (c *poolConn) Prepare(text string) (driver.Stmt, error) {
 	// lib/pq takes the rows of a COPY as the executions of one prepared statement.
 	isCopy := len(text) >= len("COPY") && strings.EqualFold(text[:len("COPY")], "COPY")
-	return &poolStmt{conn: c, text: text, mustPrepare: isCopy}, nil
+	return &poolStmt{conn: c, text: text, isCopy: isCopy, mustPrepare: isCopy}, nil
 }
 
 func (c *poolConn) Begin() (driver.Tx, error) {
@@ -97,6 +142,9 @@ func (t *poolTx) placeOf(ctx context.Context) (place, error) {
 	}
 	p := t.conn.outside.pool
 	route := p.routeOf(ctx)
+	if route.Tx == nil && t.conn.hasLostState() {
+		return nil, errMovedConn
+	}
 	if route.Tx == nil {
 		local, err := t.conn.outside.begin(t.ctx, route, t.options)
 		if err == nil {
@@ -105,17 +153,16 @@ func (t *poolTx) placeOf(ctx context.Context) (place, error) {
 		return t.place, err
 	}
 
-	share, err := p.share(ctx, route.Tx)
-	if err != nil {
-		return nil, err
-	}
-	savepoint, err := share.Begin(ctx, t.options)
+	h, err := t.conn.handleIn(ctx, route.Tx)
 	if err != nil {
 		return nil, err
 	}
 	lastCall := route.Tx.lastCall.Load()
-	savepoint.isLate = t.conn.tx == t && lastCall != nil && !lastCall.Before(t.begun)
-	t.place, t.real = inBranch{share, savepoint}, savepoint
+	isLate := t.conn.tx == t && lastCall != nil && !lastCall.Before(t.begun)
+	if err = h.begin(ctx, &localState{ctx: t.ctx, isLate: isLate}, t.options); err != nil {
+		return nil, err
+	}
+	t.place, t.real = inBranch{h}, h
 	return t.place, nil
 }
 
@@ -133,6 +180,7 @@ func (t *poolTx) end(method func(driver.Tx) error) error {
 type poolStmt struct {
 	conn        *poolConn
 	text        string
+	isCopy      bool
 	mustPrepare bool
 	prepared    *sql.Stmt
 	place       place // of prepared
@@ -151,62 +199,78 @@ func (s *poolStmt) Close() error {
 func (s *poolStmt) Exec([]driver.Value) (driver.Result, error) { return nil, driver.ErrSkip }
 func (s *poolStmt) Query([]driver.Value) (driver.Rows, error)  { return nil, driver.ErrSkip }
 
-// preparedAt returns nil if the statement shall run as a text.
-func (s *poolStmt) preparedAt(ctx context.Context, at place, on runner) (_ *sql.Stmt, err error) {
-	if s.prepared == nil && s.mustPrepare && s.conn.tx != nil {
-		s.prepared, err = on.PrepareContext(ctx, s.text)
-		s.place = at
-	}
-	if s.mustPrepare = true; s.place != at {
-		return nil, err
-	}
-	return s.prepared, err
+// A call is one execution of a statement.
+type call struct {
+	*poolStmt
+	Statement // The place may change its text.
+	ctx       context.Context
+	at        place
 }
 
-func (s *poolStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	at, err := s.conn.placeOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return at.exec(ctx, s.text, func(on runner) (sql.Result, error) {
-		prepared, err := s.preparedAt(ctx, at, on)
-		switch {
-		case err != nil:
-			return nil, err
-		case prepared != nil:
-			return prepared.ExecContext(ctx, arguments(args)...)
-		}
-		return on.ExecContext(ctx, s.text, arguments(args)...)
-	})
-}
-
-func (s *poolStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	at, err := s.conn.placeOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	found, err := at.query(ctx, s.text, func(on runner) (*sql.Rows, error) {
-		prepared, err := s.preparedAt(ctx, at, on)
-		switch {
-		case err != nil:
-			return nil, err
-		case prepared != nil:
-			return prepared.QueryContext(ctx, arguments(args)...)
-		}
-		return on.QueryContext(ctx, s.text, arguments(args)...)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return found, nil
-}
-
-func arguments(args []driver.NamedValue) []any {
+func (s *poolStmt) callWith(ctx context.Context, args []driver.NamedValue) (*call, error) {
 	values := make([]any, len(args))
 	for i, arg := range args {
 		values[i] = sql.Named(arg.Name, arg.Value) // An empty name means a position.
 	}
-	return values
+	at, err := s.conn.placeOf(ctx)
+	return &call{s, Statement{s.text, values}, ctx, at}, err
+}
+
+// preparedOn returns nil if the statement shall run as a text.
+func (c *call) preparedOn(on runner) (_ *sql.Stmt, err error) {
+	if c.Text != c.text {
+		return nil, nil
+	}
+	if c.prepared == nil && c.mustPrepare && c.conn.tx != nil {
+		c.prepared, err = on.PrepareContext(c.ctx, c.text)
+		c.place = c.at
+	}
+	if c.mustPrepare = true; c.place != c.at {
+		return nil, err
+	}
+	return c.prepared, err
+}
+
+func (c *call) exec(on runner) (sql.Result, error) {
+	prepared, err := c.preparedOn(on)
+	switch {
+	case err != nil:
+		return nil, err
+	case prepared != nil:
+		return prepared.ExecContext(c.ctx, c.Args...)
+	}
+	return on.ExecContext(c.ctx, c.Text, c.Args...)
+}
+
+func (c *call) query(on runner) (*sql.Rows, error) {
+	prepared, err := c.preparedOn(on)
+	switch {
+	case err != nil:
+		return nil, err
+	case prepared != nil:
+		return prepared.QueryContext(c.ctx, c.Args...)
+	}
+	return on.QueryContext(c.ctx, c.Text, c.Args...)
+}
+
+func (s *poolStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	c, err := s.callWith(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	return c.at.exec(c)
+}
+
+func (s *poolStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	c, err := s.callWith(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.at.query(c)
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // A runner is a sql.Conn or a sql.Tx.
@@ -218,42 +282,55 @@ type runner interface {
 
 // A place is where statements run: in a branch, on a connection of the real pool, or in a local transaction.
 type place interface {
-	exec(ctx context.Context, text string, run func(runner) (sql.Result, error)) (sql.Result, error)
-	query(ctx context.Context, text string, run func(runner) (*sql.Rows, error)) (*rows, error)
+	exec(*call) (sql.Result, error)
+	query(*call) (*rows, error)
 	closeStmt(*sql.Stmt) error
 }
 
-type inBranch struct {
-	share     *Share
-	savepoint *Savepoint // can be nil
+type inBranch struct{ *Handle }
+
+// noResult is that of a command which a Handle has imitated.
+type noResult struct{}
+
+func (noResult) LastInsertId() (int64, error) { return 0, nil }
+func (noResult) RowsAffected() (int64, error) { return 0, nil }
+
+func (b inBranch) run(c *call, send func() error) error {
+	batch := []Statement{c.Statement}
+	_, err := b.Run(c.ctx, batch, func() error {
+		c.ctx, c.Statement = shared(c.ctx), batch[0]
+		return send()
+	})
+	return err
 }
 
-func (b inBranch) exec(ctx context.Context, _ string, run func(runner) (sql.Result, error)) (sql.Result, error) {
-	var result sql.Result
-	err := b.share.Exec(ctx, b.savepoint, func() (changed int64, err error) {
-		if result, err = run(b.share.loan.conn); err == nil {
-			changed, _ = result.RowsAffected()
+func (b inBranch) exec(c *call) (sql.Result, error) {
+	var result sql.Result = noResult{}
+	err := b.run(c, func() (err error) {
+		s := b.share
+		result, err = c.exec(s.loan.conn)
+		if c.isCopy && len(c.Args) == 0 {
+			s.copyingBy = nil
+		} else if c.isCopy && c.prepared != nil {
+			s.copy, s.copyingBy = c.prepared, b.Handle
 		}
-		return changed, err
+		return err
 	})
 	return result, err
 }
 
-func (b inBranch) query(ctx context.Context, _ string, run func(runner) (*sql.Rows, error)) (found *rows, err error) {
-	err = b.share.Query(ctx, b.savepoint, func() error {
-		live, err := run(b.share.loan.conn)
+func (b inBranch) query(c *call) (found *rows, err error) {
+	s := b.share
+	err = b.run(c, func() error {
+		live, err := c.query(s.loan.conn)
 		if err == nil {
-			found, err = newRows(live, b.share.note)
-			b.share.rows = found
+			found, err = newRows(live, s.note)
+			found.callback, s.rows, s.rowsOf = &s.callback, found, b.Handle
 		}
 		return err
 	})
-	return found, err
-}
-
-func (b inBranch) closeStmt(stmt *sql.Stmt) error {
-	if err := b.share.Hold(context.Background(), stmt.Close); err != errEnded { // The end has closed all statements.
-		return err
+	if found == nil {
+		found = &rows{note: s.note}
 	}
-	return nil
+	return found, err
 }

@@ -141,7 +141,7 @@ func (tx *Tx) askForOutcome(ctx context.Context, method, path string, body any) 
 		}
 	}
 
-	tx.release(answer{})
+	tx.release(answer{}, false)
 	for n := 1; ; n++ { // If the others are unfit, the first gateway may still come back.
 		got, err := c.askAny(ctx, method, tx.path()+path, body)
 		if !isUnfit(err) || !pause(ctx, n) {

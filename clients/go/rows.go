@@ -11,14 +11,16 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // rows shows sql.Rows as the rows of a driver. If another statement needs their connection, they move into memory.
 type rows struct {
-	note    func(error) error // sees each error, and returns the one for the program
-	closed  func()            // can be nil
-	types   []*sql.ColumnType
-	targets []any // of the running Scan
+	note     func(error) error // sees each error, and returns the one for the program
+	callback *atomic.Int64     // of the Share; nil outside of a branch
+	closed   func()            // can be nil
+	types    []*sql.ColumnType
+	targets  []any // of the running Scan
 
 	mu      sync.Mutex // guards the rest
 	live    *sql.Rows  // nil once the rows are in memory
@@ -28,6 +30,7 @@ type rows struct {
 	row     []any
 	results []result // the first one is the rest of the present result
 	err     error    // follows the last of the results
+	failure error    // that the driver has returned from a live result
 	decoder reflect.Value
 }
 
@@ -43,10 +46,8 @@ func newRows(live *sql.Rows, note func(error) error) (*rows, error) {
 	return &rows{live: live, types: types, note: note}, err
 }
 
-// readAhead reads all remaining rows, and so frees the connection of the loan.
+// readAhead reads all remaining rows, and so frees the connection of the loan. It needs r.mu.
 func (r *rows) readAhead(l *loan) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if r.live == nil {
 		return
 	}
@@ -70,9 +71,11 @@ func (r *rows) readAhead(l *loan) {
 		next, r.isAtEnd = result{}, false
 		next.types, _ = r.live.ColumnTypes()
 	}
-	if r.err = cmp.Or(r.err, r.live.Err(), r.live.Close()); r.err != nil {
-		r.results = nil
+	if r.err != nil {
+		r.row, r.results = nil, nil
 	}
+	r.failure = cmp.Or(r.failure, r.live.Err(), r.live.Close())
+	r.err = cmp.Or(r.err, r.failure)
 	r.live, r.decoder = nil, callGetters(l.Conn, "Conn", "TypeMap", "Copy")
 }
 
@@ -89,6 +92,7 @@ func (r *rows) Close() (err error) {
 	defer r.mu.Unlock()
 	if r.live != nil {
 		err = r.live.Close()
+		r.failure = cmp.Or(r.failure, err, r.live.Err())
 	}
 	r.live, r.results = nil, nil
 	if r.closed != nil {
@@ -101,6 +105,7 @@ func (r *rows) Close() (err error) {
 func (r *rows) end() error {
 	if r.live != nil {
 		r.err = r.live.Err()
+		r.failure = cmp.Or(r.failure, r.err)
 	}
 	return cmp.Or(r.note(r.err), io.EOF)
 }
@@ -116,6 +121,8 @@ func (r *rows) NextRow() error {
 	} else if len(r.results) > 0 && len(r.results[0].rows) > 0 {
 		r.row, r.results[0].rows = r.results[0].rows[0], r.results[0].rows[1:]
 		return nil
+	} else if len(r.results) > 1 {
+		return io.EOF
 	}
 	return r.end()
 }
@@ -175,10 +182,14 @@ func (r *rows) Next(row []driver.Value) error {
 func (r *rows) scan(ctx driver.ScanContext, targets []any) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.live != nil && r.callback != nil { // A target may have a Scan method.
+		r.callback.Add(1)
+		defer r.callback.Add(1)
+	}
 	if r.live != nil {
 		return r.live.Scan(targets...)
 	}
-	if r.err != nil {
+	if r.row == nil && r.err != nil {
 		return r.note(r.err)
 	}
 	for i, target := range targets {

@@ -2,20 +2,12 @@
 
 package txcoord
 
+// txgate refuses a rollback to a savepoint that would keep the work of a call, and reads the program's SQL for that.
+
 import (
-	"regexp"
+	"fmt"
 	"strconv"
 	"strings"
-)
-
-// txgate refuses a rollback to a savepoint that would keep the work of a call, and reads the program's SQL for that.
-// These patterns only save requests. They find each place where such a statement could begin.
-const statementStart = `(?i)(?:^|[;\r\n]|\*/|/\*M?!\d*)\s*`
-
-var (
-	maySet      = regexp.MustCompile(statementStart + `savepoint\b`)
-	mayRelease  = regexp.MustCompile(statementStart + `release\b`)
-	mayRollBack = regexp.MustCompile(statementStart + `rollback\b`)
 )
 
 const maxUnsentSize = 64 << 10 // bytes of SQL
@@ -47,27 +39,15 @@ func (tx *Tx) noteSavepoints(rm, text string, mustAsk bool) error {
 	return err
 }
 
-// beforeSavepoints refuses a rollback past a call. A savepoint from before the first call needs no note, because txgate
-// takes an unknown one for older than all calls.
-func (g *Guard) beforeSavepoints(text string) error {
+// checkSavepoints notes a statement about savepoints, and refuses a rollback past a call. A savepoint from before the
+// first call needs no note, because txgate takes an unknown one for older than all calls.
+func (g *Guard) checkSavepoints(text string, rollsBack bool) error {
 	tx := g.branch.tx
 	if tx.lastCall.Load() == nil {
 		return nil
 	}
-	if rollsBack := mayRollBack.MatchString(text); rollsBack || mayRelease.MatchString(text) {
-		return tx.noteSavepoints(g.branch.rm, text, rollsBack)
-	}
-	if maySet.MatchString(text) {
-		g.setting = text
+	if err := tx.noteSavepoints(g.branch.rm, text, rollsBack); err != nil {
+		return g.stop(fmt.Errorf("%w: %w", ErrRefused, err))
 	}
 	return nil
-}
-
-// afterSavepoints notes a new savepoint only if it exists. Otherwise it would hide an older one with the same name.
-func (g *Guard) afterSavepoints(hasSucceeded bool) error {
-	text := g.setting
-	if g.setting = ""; text == "" || !hasSucceeded {
-		return nil
-	}
-	return g.branch.tx.noteSavepoints(g.branch.rm, text, false)
 }

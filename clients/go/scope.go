@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"sync/atomic"
 )
 
@@ -85,9 +86,13 @@ func (r Route) Takes(ctx context.Context) error {
 		"commit by itself: begin it inside, or give the statement txcoord.Alone(ctx)", ErrRefused))
 }
 
-// Before refuses a text for PostgreSQL that would end the read-only transaction, and so could write after it.
+// Before refuses a text for PostgreSQL that would end the read-only transaction or its mode, and so could write.
 func (r Route) Before(text string) error {
-	if r.NoWrites != nil && findEnd(text) != "" {
+	if r.NoWrites == nil || !mayHaveCommand(text) {
+		return nil
+	}
+	m := meaningOf(postgreSQL, Statement{Text: text})
+	if m.end() != "" || slices.ContainsFunc(m.commands, command.allowsWrites) {
 		return r.NoWrites
 	}
 	return nil

@@ -40,7 +40,7 @@ func sessionOf(conn *sql.Conn) *session {
 		if identity.Kind() == reflect.Pointer {
 			s = sessionAt((*byte)(identity.UnsafePointer()))
 		}
-		pid = writablePID(own)
+		pid = pidOf(own)
 		return nil
 	})
 

@@ -7,46 +7,54 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// Begin waits so long for the end of an open savepoint. After that, the same goroutine probably holds the savepoint.
-const savepointPatience = time.Second
+// A handle waits so long for another one that leaves the connection idle. After that, they probably wait in a circle.
+const patience = time.Second
 
-// A Share lets code that was written for a pool use the one connection of a branch. Its statements take turns, and its
-// transactions are savepoints. It is for packages that bring the pool of another library. Several goroutines may use
-// it. After the transaction's work has returned, all methods fail.
+// A Share lets code that was written for a pool use the one connection of a branch. It lends handles, whose statements
+// take turns. It is for packages that bring the pool of another library. Several goroutines may use it. After the
+// transaction's work has returned, all methods fail.
 type Share struct {
-	loan  *loan
-	turn  chan struct{} // is full while a statement runs
-	sole  chan struct{} // is full while a savepoint is open
-	users atomic.Int32  // the statements that run, or wait for their turn
-	ends  atomic.Int64  // the savepoints that have ended
+	loan     *loan
+	turn     chan struct{} // has a token while nobody uses the connection
+	floor    floor
+	users    atomic.Int32 // the statements that run, or wait
+	callback atomic.Int64 // counts entries and exits, so it is odd while the program's code holds the connection
+
+	isClosed    atomic.Bool
+	isDiscarded atomic.Bool
+	halted      chan struct{} // is closed when no statement can run any more
+	halt        func()
 
 	// The turn guards the rest.
-	isClosed bool
-	rows     *rows // of the last query; they may still occupy the connection
-	open     []*Savepoint
-	begun    int
-	unended  int // the savepoints that were neither released nor rolled back
+	ctx       context.Context // for our own statements
+	rows      *rows           // of the last query; they may still occupy the connection
+	rowsOf    *Handle
+	copy      *sql.Stmt // With lib/pq, each execution sends one row of a COPY.
+	copyingBy *Handle   // nil unless that COPY goes on
+	failure   *failure  // PostgreSQL ignores statements until a rollback.
+	level     sql.IsolationLevel
+	stack     stack
+	settings  settings
+	results   lastResults
 }
 
-// A Savepoint stands in for a transaction of the program. One of Commit and Rollback must end it.
-type Savepoint struct {
-	share      *Share
-	name       string
-	isReadOnly bool
-	isSole     bool
-	isLate     bool // A call has begun between the program's Begin and this savepoint.
-	isMixed    bool // Other code has written since it was set.
+// A failure is a statement that has failed the transaction in PostgreSQL.
+type failure struct {
+	err   error
+	owner *Handle // can roll back to a savepoint; nil if nobody can
 }
 
-// Share enlists as Conn does, and returns the Share of the branch.
+// Share enlists as Conn does, and returns the Share of the branch. It leaves the last connection of a limited pool to
+// the statements outside of transactions.
 func (tx *Tx) Share(ctx context.Context, rm string, db *sql.DB) (*Share, error) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	l, err := tx.enlist(ctx, rm, db)
+	l, err := tx.enlist(ctx, rm, db, leavesSpare)
 	if err != nil {
 		return nil, err
 	}
@@ -54,222 +62,264 @@ func (tx *Tx) Share(ctx context.Context, rm string, db *sql.DB) (*Share, error) 
 }
 
 func newShare(l *loan) *Share {
-	return &Share{loan: l, turn: make(chan struct{}, 1), sole: make(chan struct{}, 1)}
+	s := &Share{loan: l, turn: make(chan struct{}, 1), halted: make(chan struct{})}
+	s.halt = sync.OnceFunc(func() { close(s.halted) })
+	s.floor.share = s
+	s.giveTurn()
+	return s
 }
 
-// close fails if the branch has work that the program has not finished, or has tried in vain to roll back.
-func (s *Share) close() error {
-	wasBusy := s.users.Load() > 0
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	s.isClosed = true
-	switch {
-	case s.unended > 0:
-		return fmt.Errorf("%w: a transaction of the program is still open, or its Commit or Rollback has failed",
-			ErrRefused)
-	case wasBusy:
-		return fmt.Errorf("%w: a goroutine was still running a statement: wait for it, or give it txcoord.Alone(ctx)",
-			ErrRefused)
+func (s *Share) isPostgreSQL() bool { return s.loan.branch.dialect == "postgresql" }
+
+// refuse leaves the transaction only a rollback.
+func (s *Share) refuse(format string, args ...any) error {
+	return s.loan.guard.stop(fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...)))
+}
+
+// haltedBy returns nil while statements can run.
+func (s *Share) haltedBy() error {
+	if s.isClosed.Load() {
+		return errEnded
+	}
+	if reason := s.loan.guard.stopped.Load(); reason != nil {
+		return *reason
 	}
 	return nil
 }
 
-// Hold calls run while nothing else uses the connection. run must neither write nor call the Share.
-func (s *Share) Hold(ctx context.Context, run func() error) error {
-	s.users.Add(1)
-	defer s.users.Add(-1)
-	select {
-	case s.turn <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+func (s *Share) giveTurn() { s.turn <- struct{}{} }
+
+// takeTurn must be followed by giveTurn if it succeeds.
+func (s *Share) takeTurn(ctx context.Context) error {
+	if err := s.await(ctx, s.turn, s.halted); err != nil {
+		return err
 	}
-	defer func() { <-s.turn }()
-	if s.isClosed {
-		return errEnded
+	err := s.haltedBy()
+	if err == nil {
+		err = ctx.Err()
 	}
-	s.freeConnection()
-	return s.note(run())
+	if err != nil {
+		s.giveTurn()
+		return err
+	}
+	s.ctx = ctx
+	return nil
 }
 
-func (s *Share) freeConnection() {
-	if s.rows != nil {
-		s.rows.readAhead(s.loan)
-		s.rows = nil
+// await receives from a channel. It gives up at the transaction's time-out, and if a callback of the program stands
+// still while it holds the connection, because that callback may be waiting for this call.
+func (s *Share) await(ctx context.Context, ready, halted <-chan struct{}) error {
+	select {
+	case <-ready:
+		return nil
+	default:
+	}
+
+	tx := s.loan.branch.tx
+	for {
+		callback := s.callback.Load()
+		select {
+		case <-ready:
+			return nil
+		case <-halted:
+			return s.haltedBy()
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(patience, time.Until(tx.deadline))):
+		}
+
+		if !time.Now().Before(tx.deadline) {
+			return s.loan.guard.stop(fmt.Errorf("txcoord: %w: the transaction's connection is still busy",
+				context.DeadlineExceeded))
+		}
+		if callback%2 == 1 && callback == s.callback.Load() {
+			return s.refuse("the source of a CopyFrom or a Scan method stands still, and holds the transaction's " +
+				"only connection: run other statements before or after it")
+		}
+	}
+}
+
+// freeConnection reads open rows into memory.
+func (s *Share) freeConnection(halted <-chan struct{}) error {
+	r := s.rows
+	if r == nil {
+		return nil
+	}
+	if r.mu.TryLock() {
+		r.readAhead(s.loan)
+		r.mu.Unlock()
+	} else {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.readAhead(s.loan)
+		}()
+		if err := s.await(s.ctx, done, halted); err != nil {
+			return err
+		}
+	}
+
+	s.rows = nil
+	if r.failure != nil {
+		s.noteError(s.rowsOf, r.failure)
+	}
+	return nil
+}
+
+// settle brings the state up to date with what has happened since the last turn.
+func (s *Share) settle() error {
+	if err := s.freeConnection(s.halted); err != nil {
+		return err
+	}
+	s.noteDirectUse()
+	if s.failure != nil && s.failure.owner == nil {
+		return s.loan.guard.stop(doomedError{s.failure.err})
+	}
+
+	// database/sql rolls such a transaction back on a goroutine of its own, which a later statement must not overtake.
+	for i := len(s.stack.owners) - 1; i >= 0; i-- {
+		if h := s.stack.owners[i]; h.local != nil && h.local.ctx.Err() != nil && !s.isOccupiedFor(h) {
+			if err := h.rollBackLocal(); err != nil {
+				return err
+			}
+			s.floor.leave(h)
+			return s.settle()
+		}
+	}
+	return s.haltedBy()
+}
+
+// isOccupiedFor returns true if the server would not take a statement of h, because of another handle.
+func (s *Share) isOccupiedFor(h *Handle) bool {
+	if s.copyingBy != nil {
+		return s.copyingBy != h
+	}
+	return s.failure != nil && s.failure.owner != h && (s.failure.owner != &s.stack.global || h.local != nil)
+}
+
+// noteError takes the error of a statement of h, and returns the error for the program.
+func (s *Share) noteError(h *Handle, err error) error {
+	s.note(err)
+	server := replyOf(err)
+	switch {
+	case server.Number == wrongStateOfXA:
+		return s.refuse("the statement would end the transaction: give it txcoord.Alone(ctx) (%v)", err)
+	case !s.isPostgreSQL() || s.failure != nil:
+		return err
+	case server.SQLState == "40001": // Another try behind a savepoint would have the same snapshot.
+		return s.loan.guard.stop(err)
+	case server.SQLState == "" && s.copyingBy != nil:
+		return err
+	case server.SQLState == "":
+		if _, probe := s.loan.conn.ExecContext(shared(context.Background()), "SELECT 1"); probe == nil {
+			return err // The driver has sent nothing.
+		}
+	}
+
+	s.failure, s.copyingBy = &failure{err: err}, nil
+	if h.savepoints > 0 {
+		s.failure.owner = h
+	} else if s.stack.global.savepoints > 0 {
+		s.failure.owner = &s.stack.global
+	}
+	return err
+}
+
+// endCopy ends a COPY that the program has left unfinished.
+func (s *Share) endCopy() {
+	if h := s.copyingBy; h != nil {
+		s.copyingBy = nil
+		if err := s.copy.Close(); err != nil {
+			s.noteError(h, err)
+		}
 	}
 }
 
 // note remembers an error, because the handler of a request does not return it. See servedCall.end.
 func (s *Share) note(err error) error {
 	if err != nil {
-		s.loan.branch.tx.lastError.Store(&err)
+		s.loan.branch.tx.lastError.Store(new(err))
 	}
 	return err
 }
 
-// Exec is like Hold for a statement that writes. in is the savepoint that it belongs to, or nil. run returns the number
-// of changed rows.
-func (s *Share) Exec(ctx context.Context, in *Savepoint, run func() (int64, error)) error {
-	return s.Hold(ctx, func() error {
-		for _, other := range s.open {
-			other.isMixed = other.isMixed || other != in
-		}
-		changed, err := run()
-		if err == nil && changed > 0 && in != nil && in.isReadOnly { // A server knows no read-only savepoints.
-			return s.loan.branch.tx.fail(fmt.Errorf("%w: a read-only transaction has changed rows", ErrRefused))
-		}
-		return err
-	})
+// exec runs a statement of ours. After its failure, the transaction can only roll back.
+func (s *Share) exec(text string) error {
+	s.results.statusBy = nil
+	_, err := s.loan.conn.ExecContext(shared(s.ctx), text)
+	return s.doom(err)
 }
 
-// Query is like Exec for a statement that may or may not write. run must read the whole result.
-func (s *Share) Query(ctx context.Context, in *Savepoint, run func() error) error {
-	return s.Hold(ctx, func() error {
-		if !slices.ContainsFunc(s.open, func(other *Savepoint) bool { return other != in && !other.isMixed }) {
-			return run()
-		}
-
-		before, isKnown := s.countWrites(ctx)
-		err := run()
-		s.freeConnection()
-		after, isStillKnown := s.countWrites(ctx)
-		for _, other := range s.open {
-			other.isMixed = other.isMixed || other != in && (!isKnown || !isStillKnown || after != before)
-		}
-		return err
-	})
+// query runs a query of ours, and returns all its rows.
+func (s *Share) query(text string) ([][]string, error) {
+	s.results.statusBy = nil
+	return allRows(s.loan.conn.QueryContext(shared(s.ctx), text))
 }
 
-// countWrites asks the database how many rows the session has written.
-func (s *Share) countWrites(ctx context.Context) (sum int64, isKnown bool) {
-	query := "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')"
-	if s.loan.branch.dialect == "postgresql" {
-		query = "SELECT '', sum(n_tup_ins + n_tup_upd + n_tup_del)::int8 FROM pg_catalog.pg_stat_xact_all_tables " +
-			"WHERE pg_catalog.current_setting('track_counts')::bool"
+func (s *Share) doom(err error) error {
+	if err == nil {
+		return nil
 	}
-	counters, err := s.loan.conn.QueryContext(ctx, query)
-	if err != nil {
-		return 0, false
-	}
-	defer counters.Close()
-	for counters.Next() {
-		var n int64
-		if counters.Scan(new(string), &n) != nil {
-			return 0, false
-		}
-		sum += n
-	}
-	return sum, counters.Err() == nil
+	s.loan.guard.stop(doomedError{err})
+	return *s.loan.guard.stopped.Load() // A deadlock, for example, has come first.
 }
 
-var isolationLevels = map[string]sql.IsolationLevel{
-	"":                sql.LevelReadCommitted, // No supported database has a weaker default.
-	"read committed":  sql.LevelReadCommitted,
-	"repeatable read": sql.LevelRepeatableRead,
-	"serializable":    sql.LevelSerializable,
-}
-
-// Begin sets a savepoint. It refuses a stronger isolation level than Client.Isolation.
-func (s *Share) Begin(ctx context.Context, options sql.TxOptions) (*Savepoint, error) {
-	if options.Isolation > isolationLevels[s.loan.branch.tx.client.Isolation] {
-		return nil, s.note(fmt.Errorf("%w: the branch has already begun: ask for %v in Client.Isolation", ErrRefused,
-			options.Isolation))
+// close fails if the branch has work that the program has not finished. If isFree is false, a goroutine of the program
+// still holds the connection.
+func (s *Share) close() (isFree bool, err error) {
+	wasBusy := s.users.Load() > 0
+	if err = s.await(context.Background(), s.turn, nil); err != nil {
+		s.isClosed.Store(true)
+		return false, err
 	}
-	p := &Savepoint{share: s, isReadOnly: options.ReadOnly, isSole: s.awaitOthers(ctx)}
-	err := s.Hold(ctx, func() error {
-		s.begun++
-		p.name = fmt.Sprint("SAVEPOINT txcoord_", s.begun)
-		_, err := s.loan.conn.ExecContext(ctx, p.name)
-		if err == nil {
-			s.open = append(s.open, p)
-			s.unended++
-		}
-		return err
-	})
-	if err != nil {
-		p.leave()
-		return nil, err
-	}
-	return p, nil
-}
+	defer s.giveTurn()
+	defer s.halt()
+	defer s.isClosed.Store(true)
 
-// awaitOthers lets the transactions of several goroutines follow each other, so that each can roll back by itself. It
-// returns false if it has given up.
-func (s *Share) awaitOthers(ctx context.Context) bool {
-	for ends := int64(-1); ends != s.ends.Load(); {
-		ends = s.ends.Load()
-		select {
-		case s.sole <- struct{}{}:
-			return true
-		case <-ctx.Done():
-			return false
-		case <-time.After(savepointPatience):
+	s.ctx = context.Background()
+	if s.callback.Load()%2 == 1 {
+		if err = s.freeConnection(nil); err != nil {
+			return false, err
 		}
 	}
-	return false
-}
-
-func (p *Savepoint) leave() {
-	if p.isSole {
-		p.isSole = false
-		p.share.ends.Add(1)
-		<-p.share.sole
+	if wasBusy {
+		return true, fmt.Errorf("%w: a goroutine was still running a statement: wait for it, or give it "+
+			"txcoord.Alone(ctx)", ErrRefused)
 	}
+	return true, s.finish()
 }
 
-// end calls run, which is told whether no later savepoint is open.
-func (p *Savepoint) end(run func(isLast bool) error) error {
-	s := p.share
-	defer p.leave()
-	return s.Hold(context.Background(), func() error {
-		at := slices.Index(s.open, p)
-		if at < 0 {
-			return sql.ErrTxDone
-		}
-		s.open = slices.Delete(s.open, at, at+1)
-		return run(at == len(s.open))
-	})
-}
-
-// Commit rolls back if it fails, as the commit of a failed transaction does in PostgreSQL.
-func (p *Savepoint) Commit() error {
-	return p.end(func(isLast bool) error {
-		if !isLast { // A release would also remove the later savepoints.
-			p.share.unended--
-			return nil
-		}
-		err := p.release()
-		if err != nil {
-			p.rollBack(true)
-		}
-		return err
-	})
-}
-
-// Rollback is refused if it would undo the writes of other code, or keep those of a call. The global transaction can
-// then only roll back.
-func (p *Savepoint) Rollback() error { return p.end(p.rollBack) }
-
-func (p *Savepoint) rollBack(isLast bool) error {
-	l := p.share.loan
-	if p.isMixed || !isLast {
-		return l.guard.stop(fmt.Errorf("%w: a Rollback would also undo what other code has done on this pool "+
-			"since the Begin: do that work inside of the transaction, or after its end", ErrRefused))
-	}
-	if p.isLate {
-		if err := l.guard.Before("ROLLBACK TO txcoord_older_than_all_calls"); err != nil {
+func (s *Share) finish() error {
+	s.noteDirectUse()
+	switch {
+	case s.haltedBy() != nil:
+		return nil // The transaction knows the reason.
+	case len(s.stack.owners) > 0 || s.settings.hasChanged:
+		if err := s.settle(); err != nil {
 			return err
 		}
 	}
-	if _, err := l.conn.Exec("ROLLBACK TO " + p.name); err != nil {
-		return err
+
+	switch {
+	case slices.ContainsFunc(s.stack.owners, func(h *Handle) bool { return h.local != nil }):
+		return fmt.Errorf("%w: a transaction of the program is still open: call its Commit or Rollback", ErrRefused)
+	case s.failure == nil:
+		return s.leaveSettings()
+	case s.loan.branch.tx.joined != "":
+		return nil // The status of the response tells txgate whether the failure counts.
 	}
-	return p.release()
+	return doomedError{s.failure.err}
 }
 
-func (p *Savepoint) release() error {
-	_, err := p.share.loan.conn.Exec("RELEASE " + p.name)
-	if err == nil {
-		p.share.unended--
-	}
-	return err
+// mustClose returns true if the connection must not go back to its pool. After a rollback, the program's reset of a
+// setting may have been refused or undone.
+func (s *Share) mustClose(hasSucceeded bool) bool {
+	return s.isDiscarded.Load() || s.settings.holders > 0 || s.settings.hasChanged && !hasSucceeded
 }
+
+type sharedKey struct{}
+
+// shared marks a statement that has come through the Share.
+func shared(ctx context.Context) context.Context { return context.WithValue(ctx, sharedKey{}, true) }

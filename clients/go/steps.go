@@ -107,6 +107,9 @@ func (tx *Tx) runSteps(ctx context.Context, got answer) map[string]*reply {
 
 func (b *branch) run(ctx context.Context, s step) (result reply) {
 	b.hasRun = true
+	if b.isAbandoned {
+		return reply{Error: "txcoord: the program has not given the connection back"}
+	}
 	if b.mustWarn {
 		b.mustWarn = false
 		return reply{Error: "txcoord: " + hasLeftText, SQLState: "TXC03"}
@@ -119,8 +122,10 @@ func (b *branch) run(ctx context.Context, s step) (result reply) {
 	switch {
 	case returnsRow && isPostgreSQL && s.phase == "prepare" && hidesDriver(b.conn):
 		result.Values, err = queryUncached(ctx, b.conn, statements[0])
-	case len(statements) == 1 || isPostgreSQL && !s.isUnjoined:
-		result.Values, err = runOwn(ctx, b.conn, strings.Join(statements, "; "), returnsRow)
+	case len(statements) == 1:
+		result.Values, err = runOwn(ctx, b.conn, statements[0], returnsRow)
+	case isPostgreSQL && !s.isUnjoined:
+		err = runJoined(ctx, b.conn, statements, s.phase == "begin")
 	default:
 		err = runUnjoined(ctx, b.conn, statements)
 	}
@@ -144,7 +149,7 @@ func (b *branch) run(ctx context.Context, s step) (result reply) {
 // isLost also tries the connection, because each driver has its own errors for a loss, but must then answer the next
 // statement with driver.ErrBadConn. Any other error of that statement proves nothing: the transaction may have failed.
 func (b *branch) isLost(ctx context.Context, err error) bool {
-	if tellsOfLoss(err) {
+	if tellsOfLoss(err) || b.isAbandoned {
 		return true
 	}
 	_, err = runOwn(ctx, b.conn, "SELECT 1", false)
@@ -156,25 +161,33 @@ func tellsOfLoss(err error) bool {
 }
 
 func firstRow(rows *sql.Rows, err error) ([]string, error) {
+	found, err := allRows(rows, err)
+	if len(found) == 0 {
+		return nil, err
+	}
+	return found[0], err
+}
+
+func allRows(rows *sql.Rows, err error) (found [][]string, _ error) {
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	if !rows.Next() {
-		return nil, rows.Err()
+	for rows.Next() {
+		names, _ := rows.Columns() // This fails only for closed rows.
+		columns, values := make([]sql.NullString, len(names)), make([]string, len(names))
+		if err = rows.Scan(pointersTo(columns)...); err != nil {
+			return nil, err
+		}
+		for i, column := range columns {
+			values[i] = column.String
+		}
+		found = append(found, values)
 	}
-	names, _ := rows.Columns() // This fails only for closed rows.
-	columns, values := make([]any, len(names)), make([]string, len(names))
-	for i := range columns {
-		columns[i] = new(sql.NullString)
-	}
-	if err = rows.Scan(columns...); err != nil {
+	if err = rows.Err(); err != nil {
 		return nil, err
 	}
-	for i, column := range columns {
-		values[i] = column.(*sql.NullString).String
-	}
-	return values, rows.Close()
+	return found, rows.Close()
 }
 
 // The package imports no driver, so it finds the number of a MySQL error in the text.
@@ -189,6 +202,7 @@ var onlyStandbys = regexp.MustCompile(`read only connection|session is read-only
 const maxErrorSize = 1000
 
 func replyOf(err error) reply {
+	err = causeOf(err)
 	result := reply{Error: strings.ReplaceAll(err.Error(), "\x00", "")}
 	if result.Error == "" {
 		result.Error = "an error without a text"

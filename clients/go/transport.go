@@ -155,6 +155,9 @@ func (tx *Tx) beginCall(request *http.Request) (name, ticket string, err error) 
 		facts["body"] = digest
 	}
 
+	if err := tx.begin(request.Context(), false); err != nil {
+		return "", "", err
+	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	if err := tx.failed(); err != nil && !tx.ended {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,12 +18,20 @@ import (
 // may use it.
 type Tx struct {
 	client   Client
-	id       string
-	home     contact // the gateway that has begun the transaction
+	ctx      context.Context // of Run
 	deadline time.Time
 	trace    *trace
-	joined   string                // for the part of a called service, the id of its caller's transaction
 	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
+
+	beginning    sync.Mutex // guards the next group until hasBegun is true, or the work has ended
+	hasBegun     atomic.Bool
+	id           string
+	home         contact // the gateway that has begun the transaction
+	joined       string  // for the part of a called service, the id of its caller's transaction
+	beginError   error
+	isInAnteroom bool
+
+	places []*quota // that it holds; quotaMu guards them
 
 	rejection atomic.Pointer[error]     // the error of a step that came neither from a server nor from the network
 	lastError atomic.Pointer[error]     // of a statement of a Share
@@ -41,86 +48,18 @@ type Tx struct {
 	mayCommit      bool   // A step or a called service has prepared or committed.
 	hasLostGateway bool   // The gateway was lost before the transaction could commit.
 	ended          bool
-	workEnded      chan struct{} // is closed when ended becomes true
-	quotas         []*Quota      // that it has asked for a connection
+	workEnded      chan struct{} // is closed just before ended becomes true
 	calls          int
 	savepoints     savepointLog
 	pause          *int   // in milliseconds before another try, if txgate has told it
 	ending         answer // the last answer of txgate
 }
 
-// ID returns the id of the transaction (its gtrid). Each attempt has a new one.
-func (tx *Tx) ID() string {
-	if tx.joined != "" {
-		return tx.joined
-	}
-	return tx.id
-}
-
 func (tx *Tx) path() string { return transactionsPath + "/" + tx.id }
-
-// beginOptions is the body of a begin.
-type beginOptions struct {
-	Timeout          int               `json:"timeout"`
-	Isolation        string            `json:"isolation,omitempty"`
-	Name             string            `json:"name,omitempty"`
-	Traceparent      string            `json:"traceparent,omitempty"`
-	Recorded         bool              `json:"recorded"`
-	Parent           string            `json:"parent,omitempty"`
-	Ticket           string            `json:"ticket,omitempty"`
-	IndependentCalls bool              `json:"independent_calls,omitempty"`
-	Program          string            `json:"program"`
-	Plans            map[string]wish   `json:"plans,omitempty"`
-	Reports          map[string]*round `json:"reports,omitempty"`
-}
-
-// begin makes a part of another service's transaction if the ticket is not empty.
-func (c Client) begin(ctx context.Context, deadline time.Time, ticket string) (*Tx, error) {
-	if err := c.connect(); err != nil {
-		return new(Tx), err
-	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	earliest, _ := ctx.Deadline()
-	trace := beginTrace(ctx, c.Name)
-
-	options := beginOptions{Isolation: c.Isolation, Recorded: c.Recorded, Ticket: ticket, Program: process}
-	if ticket == "" { // Only the first caller names the transaction, and can make this promise.
-		options.Name, options.Traceparent, options.IndependentCalls = c.Name, trace.traceparent(), c.IndependentCalls
-		options.Plans = c.fleet.wishes.wishes(c.ReadOnly)
-	}
-	var preferred *contact
-	if c.Parent != nil {
-		options.Parent = c.Parent.id
-		if c.Parent.client.fleet == c.fleet { // Only the parent's gateway knows that the parent waits.
-			preferred = &c.Parent.home
-		}
-	}
-	got, err := c.repeat(ctx, preferred, func(at contact, got *answer) error {
-		options.Timeout = max(1, int((time.Until(earliest)+time.Second-1)/time.Second))
-		options.Reports = at.reports.take()
-		return c.send(ctx, at, http.MethodPost, transactionsPath, options, got)
-	})
-	if err != nil {
-		trace.end("", "", err)
-		return &Tx{ending: got}, err
-	}
-
-	if got.Isolation != "" {
-		c.Isolation = got.Isolation
-	}
-	tx := &Tx{client: c, id: got.ID, joined: got.Gtrid, deadline: deadline, trace: trace}
-	tx.home = c.fleet.at(strings.TrimSuffix(got.URL, tx.path())).contact()
-	tx.branches, tx.ending, tx.workEnded = map[string]*branch{}, got, make(chan struct{})
-	if len(got.Plans) > 0 {
-		tx.planning = planning{options.Plans, got.Plans, got.PrepareFrom, map[string]*planReplies{}}
-	}
-	return tx, nil
-}
 
 // run calls work, and ends the transaction. If retry is true, nothing is committed, and the reason is temporary.
 func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err error) {
-	defer tx.keepAlive()()
+	defer tx.leaveGateway()
 
 	err = errPanic
 	defer func() { tx.trace.end(tx.id, "committed", err) }()
@@ -129,6 +68,9 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		err = ctx.Err()
 	}
 	isLate := !time.Now().Before(tx.deadline)
+	if err == nil && !isLate && !tx.hasBegun.Load() {
+		return false, nil
+	}
 	if err == nil && !isLate {
 		return tx.commit()
 	}
@@ -139,6 +81,9 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		return false, commitError(tx.id, ending)
 	case ctx.Err() != nil && !errors.Is(err, ctx.Err()): // Drivers have their own errors for a cancelled statement.
 		return false, interrupted(ctx, err)
+	case isLate && len(tx.branches) == 0 && tx.failed() != nil:
+		return false, fmt.Errorf("%w: the transaction has got no connection within Client.Timeout (%v)",
+			context.DeadlineExceeded, err)
 	case isLate: // Work that has used up the time-out would probably do so again.
 		return false, fmt.Errorf("%w: the work took longer than Client.Timeout (%v)", context.DeadlineExceeded, err)
 	}
@@ -162,23 +107,6 @@ func (tx *Tx) do(work func(*Tx) error) error {
 		err = unfinished
 	}
 	return err
-}
-
-// keepAlive shows the gateway that the program lives, until stop. txgate rolls back the transaction of a silent client.
-func (tx *Tx) keepAlive() (stop func()) {
-	tx.home.watch.enter(tx.client, tx.home.gateway)
-	ctx, cancel := context.WithCancel(context.Background())
-	first := time.AfterFunc(keepAliveInterval, func() {
-		for ctx.Err() == nil { // A lost answer must not delay the next request.
-			go tx.client.send(ctx, tx.home, http.MethodGet, tx.path(), nil, new(answer))
-			sleep(ctx, keepAliveInterval)
-		}
-	})
-	return func() {
-		first.Stop()
-		cancel()
-		tx.home.watch.leave()
-	}
 }
 
 // loseGateway gives up a transaction that cannot have committed, and returns the error for that. Another gateway frees
@@ -218,17 +146,21 @@ func (tx *Tx) failed() error {
 }
 
 func (tx *Tx) hasEnded() bool {
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
-	return tx.ended
+	select {
+	case <-tx.workEnded:
+		return true
+	default:
+		return false
+	}
 }
 
 // endWork takes the connections back from the program. An error means that the transaction must not commit.
 func (tx *Tx) endWork() (err error) {
+	close(tx.workEnded) // A goroutine that waits for a connection then gives up the lock.
 	tx.mu.Lock()
 	tx.ended = true
-	close(tx.workEnded)
 	tx.mu.Unlock() // A running statement may need the lock, and no branch is added any more.
+	tx.leaveAnteroom()
 	for _, b := range tx.branches {
 		if b.loan == nil {
 			continue
@@ -237,9 +169,7 @@ func (tx *Tx) endWork() (err error) {
 			err = failure
 		}
 	}
-	for _, quota := range tx.quotas { // The commit needs nothing of the program, so its connection will come back.
-		quota.leave(tx)
-	}
+	leaveQuotas(tx) // The commit needs nothing of the program, so its connections will come back.
 	return err
 }
 
@@ -254,10 +184,16 @@ func (tx *Tx) hasLeftBranch() bool {
 }
 
 // release returns the reusable connections to their pools, and discards the others.
-func (tx *Tx) release(got answer) {
+func (tx *Tx) release(got answer, hasSucceeded bool) {
 	tx.ending = got
 	for _, b := range tx.branches {
+		if b.isAbandoned {
+			continue
+		}
 		isReusable := got.Last || slices.Contains(got.Reusable, b.rm)
+		if b.loan != nil && b.loan.share.mustClose(hasSucceeded) {
+			isReusable = false
+		}
 		if isReusable && (b.loan != nil || !b.hasRun) { // A server that has refused the branch may be a former primary.
 			b.conn.Close()
 		} else {
@@ -268,14 +204,18 @@ func (tx *Tx) release(got answer) {
 
 // rollBack also asks txgate whether cause is temporary. response is nil, except for the part of a called service.
 func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err error) {
+	if !tx.hasBegun.Load() {
+		return false, nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
 	if tx.failed() != nil {
 		cause = tx.failed()
 	}
+	cause = causeOf(cause)
 	// If txgate has already rolled back, only a part has something left to fetch: its receipt.
 	if !tx.hasRunSteps() && refusal(cause).State == "rolled_back" && tx.joined == "" && !tx.hasLeftBranch() {
-		tx.release(answer{})
+		tx.release(answer{}, false)
 		return refusal(cause).Retry == "transaction", nil
 	}
 	body := map[string]any{}
@@ -290,13 +230,13 @@ func (tx *Tx) rollBack(cause error, response map[string]any) (retry bool, err er
 	start := time.Now()
 	var got answer
 	if !tx.hasLostGateway {
-		got, err = tx.operate(ctx, tx.ask, http.MethodPost, "/rollback", body)
+		got, err = tx.end(ctx, tx.ask, "/rollback", body)
 	}
 	tx.trace.call("ROLLBACK", start, nil, err)
 	if tx.hasLostGateway || !isFinal(err) {
 		got.Retry = tx.retryWithoutGateway(cause)
 	}
-	tx.release(got)
+	tx.release(got, false)
 	if tx.hasLeftBranch() && !isMixed(err) { // txgate has not got the warning, for example after its restart.
 		return false, &Error{Status: http.StatusConflict, Code: "TXC_HAZARD", Detail: hasLeftText, State: "hazard"}
 	}
@@ -343,13 +283,13 @@ func (tx *Tx) commit() (retry bool, err error) {
 		tx.prepareAsPlanned(ctx)
 	}
 	if tx.home.isLost() { // No request for the commit was sent.
-		tx.release(answer{})
+		tx.release(answer{}, false)
 		return true, tx.loseGateway()
 	}
 
-	got, err := tx.operate(ctx, tx.askToCommit, http.MethodPost, "/commit", map[string]any{})
+	got, err := tx.end(ctx, tx.askToCommit, "/commit", map[string]any{})
 	tx.trace.call("COMMIT", start, got.Timings, err)
-	tx.release(got)
+	tx.release(got, err == nil)
 	switch {
 	case err != nil && !tx.mayCommit && !isMixed(err):
 		return refusal(err).Retry == "transaction", err

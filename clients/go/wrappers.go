@@ -8,6 +8,9 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"io"
+	"reflect"
+	"strings"
+	"sync"
 )
 
 // belowWrappers returns the driver's own connection, if the wrappers around it have a method for that. otelsql calls
@@ -41,8 +44,10 @@ func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bo
 			hasRun = true
 			row, err = runOnWire(ctx, wire, statement)
 		} else if bare, ok := own.(bareConn); ok && isWrapped {
-			hasRun = true
 			row, err = runBare(ctx, bare, statement, returnsRow)
+			if hasRun = err != driver.ErrSkip; !hasRun {
+				return nil
+			}
 		}
 		return err
 	})
@@ -55,6 +60,34 @@ func runOwn(ctx context.Context, conn *sql.Conn, statement string, returnsRow bo
 	}
 	_, err = conn.ExecContext(ctx, statement)
 	return nil, err
+}
+
+// preparers has the types of the connections that prepare each text, as a wrapper with only the mandatory methods does.
+var preparers sync.Map
+
+// runJoined sends statements to PostgreSQL as one text, unless the connection would prepare that text. If mayTry is
+// true, the connection is in no transaction that a refusal of the text could fail.
+func runJoined(ctx context.Context, conn *sql.Conn, statements []string, mayTry bool) error {
+	var kind reflect.Type
+	hasExec := false
+	conn.Raw(func(raw any) error {
+		own, _ := belowWrappers(raw)
+		_, hasExec = own.(driver.ExecerContext)
+		kind = reflect.TypeOf(own)
+		return nil
+	})
+	if _, prepares := preparers.Load(kind); prepares || !hasExec {
+		return runUnjoined(ctx, conn, statements)
+	}
+
+	_, err := runOwn(ctx, conn, strings.Join(statements, "; "), false)
+	if err == nil || replyOf(err).SQLState != "42601" && !strings.Contains(err.Error(), "multiple commands") {
+		return err
+	}
+	if preparers.Store(kind, true); !mayTry {
+		return err
+	}
+	return runUnjoined(ctx, conn, statements)
 }
 
 // runUnjoined runs statements that the server must get one by one.

@@ -6,14 +6,13 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"runtime"
 
 	"gorm.io/gorm"
 	"txcoord"
 )
 
-// An entrance is what a session has between its operations. GORM takes it for a pool, and so passes the options of
-// Transaction on. It would drop them if it saw the branch.
+// An entrance is what a session has between its operations. GORM takes it for a pool, and so begins a Transaction
+// with its options, and with a handle of its own. It would only set a savepoint if it saw the branch.
 type entrance struct {
 	gorm.ConnPool
 	branch *branch
@@ -22,10 +21,6 @@ type entrance struct {
 func (e *entrance) GetDBConn() (*sql.DB, error) { return e.branch.GetDBConn() }
 
 func (e *entrance) BeginTx(ctx context.Context, options *sql.TxOptions) (gorm.ConnPool, error) {
-	// The caller is Begin. Only the stack tells whether that serves Transaction.
-	if caller, _, _, _ := runtime.Caller(2); runtime.FuncForPC(caller).Name() == "gorm.io/gorm.(*DB).Transaction" {
-		return e.branch.nest(ctx, options)
-	}
 	return e.branch.BeginTx(ctx, options)
 }
 
@@ -68,11 +63,6 @@ func enter(db *gorm.DB, next processor) {
 	case *gorm.PreparedStmtDB, *gorm.PreparedStmtTX: // Their cache has statements of the pool.
 		db.AddError(errPrepares)
 		return
-	case *nested:
-		if pool.isDone {
-			db.AddError(sql.ErrTxDone)
-			return
-		}
 	case *entrance:
 		db.Statement.ConnPool = pool.branch
 	}

@@ -11,7 +11,6 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"gorm.io/gorm"
 	"txcoord"
@@ -21,7 +20,7 @@ import (
 // transactions, Transaction and Begin are savepoints there. The session is for one goroutine at a time, and is valid
 // until the function that got tx returns.
 //
-// Transaction and Begin refuse a stronger isolation level than Client.Isolation.
+// Transaction and Begin refuse an isolation level whose guarantees the branch lacks.
 func DB(ctx context.Context, tx *txcoord.Tx, rm string, db *gorm.DB) (*gorm.DB, error) {
 	switch db.Statement.ConnPool.(type) {
 	case gorm.TxCommitter, *entrance:
@@ -55,9 +54,7 @@ type branch struct {
 	*sql.DB
 	conn        *txcoord.Conn
 	hasResolver bool
-	failure     error        // why the branch must not commit
-	savepoints  atomic.Int64 // numbers those of Transaction
-	isReadOnly  atomic.Bool  // A read-only Transaction runs.
+	failure     error // why the branch must not commit
 
 	mu       sync.Mutex
 	sessions []*gorm.DB // the results of DB
@@ -99,7 +96,7 @@ func (b *branch) ExecContext(ctx context.Context, query string, args ...any) (sq
 // error.
 func (b *branch) exec(ctx context.Context, on gorm.ConnPool, query string, args []any) (sql.Result, error) {
 	if !strings.HasPrefix(query, "ROLLBACK TO ") {
-		return b.checkChange(on.ExecContext(ctx, query, args...))
+		return on.ExecContext(ctx, query, args...)
 	}
 	result, err := on.ExecContext(context.Background(), query, args...)
 	if err != nil && !errors.Is(err, sql.ErrTxDone) { // A sql.Tx that is done has rolled all its work back.

@@ -15,8 +15,12 @@ import (
 
 // A connector shows a pgxpool.Pool to the package txcoord as a driver of database/sql. It runs only txcoord's own
 // statements, which have no arguments, and prepares none of them.
-type connector struct{ pool *pgxpool.Pool }
+type connector struct {
+	pool *pgxpool.Pool
+	size int
+}
 
+func (c connector) MaxConns() int                    { return c.size }
 func (c connector) Driver() driver.Driver            { return c }
 func (c connector) Open(string) (driver.Conn, error) { return c.Connect(context.Background()) }
 

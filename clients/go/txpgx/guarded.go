@@ -3,7 +3,6 @@
 package txpgx
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +17,7 @@ type guarded struct {
 
 func (g guarded) before(text string) error {
 	if guard := g.branch.guard.Load(); guard != nil && !g.in.isOver() {
-		return guard.Before(cmp.Or(g.branch.prepared[text], text))
+		return guard.Before(g.branch.textOf(text))
 	}
 	return pgx.ErrTxClosed
 }
@@ -48,7 +47,7 @@ func (g guarded) Prepare(ctx context.Context, name, text string) (*pgconn.Statem
 	if err := guard.BeforePrepare(text); err != nil {
 		return nil, err
 	}
-	g.branch.prepared[name] = text
+	g.branch.prepared.Store(name, text)
 	return g.Conn().Prepare(ctx, name, text)
 }
 
@@ -69,7 +68,7 @@ func (g guarded) QueryRow(ctx context.Context, text string, args ...any) pgx.Row
 
 func (g guarded) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,
 	rows pgx.CopyFromSource) (int64, error) {
-	if err := g.before(""); err != nil {
+	if err := g.before("INSERT"); err != nil {
 		return 0, err
 	}
 	return g.Conn().CopyFrom(ctx, table, columns, rows)

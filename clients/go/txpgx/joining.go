@@ -23,13 +23,13 @@ type place interface {
 func (p *Pool) placeOf(ctx context.Context) (at place, leave func(), err error) {
 	switch route := txcoord.RouteOf(ctx); {
 	case route.Tx != nil:
-		at, err = p.shared(ctx, route.Tx)
-		return at, func() {}, err
+		lent, err := p.shared(ctx, route.Tx)
+		return lent, func() { lent.handle.Release() }, err
 	case route.NoWrites != nil:
 		reader, err := p.beginLocal(ctx, route, pgx.TxOptions{})
 		return reader, func() { reader.Commit(ctx) }, err
 	}
-	return p.pool, func() {}, p.quota.AwaitSpare(ctx)
+	return p.pool, func() {}, txcoord.AwaitSpare(ctx, p.db)
 }
 
 // Exec is like that of a pgxpool.Pool, but follows ctx.
@@ -49,10 +49,10 @@ func (p *Pool) Query(ctx context.Context, text string, args ...any) (pgx.Rows, e
 		return &storedRows{err: err}, err
 	}
 	rows, err := at.Query(ctx, text, args...)
-	if err != nil {
-		leave()
-	} else if open, ok := rows.(*localRows); ok {
+	if open, ok := rows.(*localRows); ok && err == nil {
 		open.leave = leave
+	} else {
+		leave()
 	}
 	return rows, err
 }
@@ -72,7 +72,8 @@ func (p *Pool) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
 	return at.SendBatch(ctx, batch)
 }
 
-// CopyFrom is like that of a pgxpool.Pool, but follows ctx. In a global transaction, rows must not call the Pool.
+// CopyFrom is like that of a pgxpool.Pool, but follows ctx. In a global transaction, rows must not call the Pool
+// after their first row.
 func (p *Pool) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,
 	rows pgx.CopyFromSource) (int64, error) {
 	at, leave, err := p.placeOf(ctx)
@@ -89,7 +90,7 @@ func (p *Pool) Ping(ctx context.Context) error {
 		_, err := p.shared(ctx, tx)
 		return err
 	}
-	if err := p.quota.AwaitSpare(ctx); err != nil {
+	if err := txcoord.AwaitSpare(ctx, p.db); err != nil {
 		return err
 	}
 	return p.pool.Ping(ctx)
@@ -99,7 +100,7 @@ func (p *Pool) Ping(ctx context.Context) error {
 func (p *Pool) Begin(ctx context.Context) (pgx.Tx, error) { return p.BeginTx(ctx, pgx.TxOptions{}) }
 
 // BeginTx is like that of a pgxpool.Pool, but follows ctx. In a global transaction it makes a savepoint, and refuses a
-// stronger isolation level than Client.Isolation. The statements of the result run where it has begun.
+// level whose guarantees the branch lacks. The statements of the result run where it has begun.
 func (p *Pool) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
 	route := txcoord.RouteOf(ctx)
 	isAlone := route.Tx == nil && route.NoWrites == nil

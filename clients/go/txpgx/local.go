@@ -21,7 +21,7 @@ func (p *Pool) beginLocal(ctx context.Context, route txcoord.Route, options pgx.
 	if route.NoWrites != nil {
 		options.AccessMode = pgx.ReadOnly
 	}
-	if err := p.quota.AwaitSpare(ctx); err != nil {
+	if err := txcoord.AwaitSpare(ctx, p.db); err != nil {
 		return nil, err
 	}
 	inner, err := p.pool.BeginTx(ctx, options)
@@ -68,7 +68,7 @@ func (t local) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
 	if t.route.NoWrites == nil {
 		return t.Tx.SendBatch(ctx, batch)
 	}
-	return storeBatch(ctx, t.Tx, batch, t.route.After)
+	return storeBatch(queriesOf(batch), t.Tx.SendBatch(ctx, batch), t.route.After)
 }
 
 func (t local) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,

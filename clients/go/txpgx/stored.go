@@ -5,7 +5,6 @@ package txpgx
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 
@@ -22,9 +21,11 @@ type storedRows struct {
 	row    [][]byte
 	rest   [][][]byte
 	err    error
+	late   error // follows the rest
 }
 
-func (r *storedRows) read(rows pgx.Rows) {
+// read returns the error of the query, which the caller passes to fail.
+func (r *storedRows) read(rows pgx.Rows) error {
 	r.fields = slices.Clone(rows.FieldDescriptions())
 	for rows.Next() {
 		row := slices.Clone(rows.RawValues())
@@ -37,11 +38,21 @@ func (r *storedRows) read(rows pgx.Rows) {
 		r.fields = slices.Clone(rows.FieldDescriptions())
 	}
 	rows.Close()
-	r.tag, r.err = rows.CommandTag(), rows.Err()
+	r.tag = rows.CommandTag()
 	r.types = copyTypes(rows) // A map is for one goroutine at a time.
+	return rows.Err()
 }
 
-func (r *storedRows) Close()                                       { r.row, r.rest = nil, nil }
+// fail returns nil if rows come before the error.
+func (r *storedRows) fail(err error) error {
+	if r.late = err; len(r.rest) == 0 {
+		r.err = err
+	}
+	return r.err
+}
+
+func (r *storedRows) Close() { r.row, r.rest, r.err = nil, nil, cmp.Or(r.err, r.late) }
+
 func (r *storedRows) Err() error                                   { return r.err }
 func (r *storedRows) CommandTag() pgconn.CommandTag                { return r.tag }
 func (r *storedRows) FieldDescriptions() []pgconn.FieldDescription { return r.fields }
@@ -112,17 +123,18 @@ type storedBatch struct {
 	failure error // of the batch as a whole
 }
 
-// storeBatch sends a batch, and reads all results. explain can replace each error.
-func storeBatch(ctx context.Context, tx pgx.Tx, batch *pgx.Batch, explain func(error) error) *storedBatch {
-	stored := &storedBatch{queries: queriesOf(batch)}
-	results := tx.SendBatch(ctx, batch)
-	for range stored.queries {
+// storeBatch reads all results of a batch. explain can be nil, or replaces each error.
+func storeBatch(queries []query, results pgx.BatchResults, explain func(error) error) *storedBatch {
+	if explain == nil {
+		explain = func(err error) error { return err }
+	}
+	stored := &storedBatch{queries: queries}
+	for range queries {
 		rows, _ := results.Query() // The rows have the error, too.
 		result := new(storedRows)
-		result.read(rows)
-		result.err = explain(result.err)
+		result.fail(explain(result.read(rows)))
 		stored.results = append(stored.results, result)
-		stored.failure = cmp.Or(stored.failure, result.err)
+		stored.failure = cmp.Or(stored.failure, result.late)
 	}
 	stored.failure = cmp.Or(stored.failure, explain(results.Close()))
 	return stored
@@ -138,8 +150,9 @@ func (b *storedBatch) Query() (pgx.Rows, error) {
 }
 
 func (b *storedBatch) Exec() (pgconn.CommandTag, error) {
-	rows, err := b.Query()
-	return rows.CommandTag(), err
+	rows, _ := b.Query() // The rows have the error, too.
+	rows.Close()
+	return rows.CommandTag(), rows.Err()
 }
 
 func (b *storedBatch) QueryRow() pgx.Row { return firstRow(b.Query()) }
@@ -151,7 +164,7 @@ func (b *storedBatch) Close() (err error) {
 		if b.next = at; b.queries[at].read != nil {
 			err = b.queries[at].read(b)
 		} else {
-			err = b.results[at].err
+			err = b.results[at].late
 		}
 	}
 	b.next, b.failure = len(b.results), cmp.Or(err, b.failure)

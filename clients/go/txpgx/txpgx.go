@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
@@ -19,18 +20,16 @@ import (
 // A Pool stands in for a pgxpool.Pool, and follows the context of each statement as the result of txcoord.Joining does.
 // Several goroutines may use it.
 type Pool struct {
-	rm    string
-	pool  *pgxpool.Pool
-	db    *sql.DB
-	quota *txcoord.Quota
+	rm   string
+	pool *pgxpool.Pool
+	db   *sql.DB
 }
 
 // New returns the Pool for the resource manager rm. Call it once for each pool.
 func New(rm string, pool *pgxpool.Pool) *Pool {
-	size := int(pool.Config().MaxConns)
-	db := sql.OpenDB(connector{pool})
+	db := sql.OpenDB(connector{pool, int(pool.Config().MaxConns)})
 	db.SetMaxIdleConns(0) // Idle connections belong into the pgxpool.Pool.
-	return &Pool{rm, pool, db, &txcoord.Quota{Size: func() int { return size }}}
+	return &Pool{rm, pool, db}
 }
 
 // Close leaves the pgxpool.Pool open.
@@ -40,21 +39,34 @@ func (p *Pool) Close() error { return p.db.Close() }
 // one goroutine at a time, and its Begin makes a savepoint. Its Commit and Rollback fail as those of a txcoord.Conn do.
 // Close its rows and batches before the function that got tx returns.
 func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
+	b, err := p.branch(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func (p *Pool) branch(ctx context.Context, tx *txcoord.Tx) (*branch, error) {
 	adapter, err := tx.Adapt(ctx, p.rm, p.db, "pgx", func(conn *txcoord.Conn, raw any) (io.Closer, error) {
-		b := &branch{conn: conn, own: raw.(*acquired).Conn(), prepared: map[string]string{}}
+		b := &branch{conn: conn, own: raw.(*acquired).Conn()}
 		b.guarded = guarded{branch: b}
 		return b, nil
 	})
 	if err != nil {
-		// The server may be a former primary, and database/sql cannot see the idle connections of this pool.
-		if problem := new(txcoord.Error); errors.As(err, &problem) && problem.Code == "TXC_ERMFAIL" {
-			p.pool.Reset()
-		}
-		return nil, err
+		return nil, p.noteFailure(err)
 	}
 	b := adapter.(*branch)
 	b.guard.Store(tx.Guard(p.rm))
 	return b, nil
+}
+
+// noteFailure takes the error of an enlistment. The server may be a former primary, and database/sql cannot see the
+// idle connections of this pool.
+func (p *Pool) noteFailure(err error) error {
+	if problem, ok := errors.AsType[*txcoord.Error](err); ok && problem.Code == "TXC_ERMFAIL" {
+		p.pool.Reset()
+	}
+	return err
 }
 
 type branch struct {
@@ -64,7 +76,15 @@ type branch struct {
 	guard    atomic.Pointer[txcoord.Guard] // nil after Close
 	depth    int                           // the savepoints that were neither released nor rolled back
 	begun    int                           // all savepoints
-	prepared map[string]string             // the texts of statements, by name
+	prepared sync.Map                      // the texts of statements, by name
+}
+
+// textOf takes a text, or the name of a prepared statement.
+func (b *branch) textOf(text string) string {
+	if known, ok := b.prepared.Load(text); ok {
+		return known.(string)
+	}
+	return text
 }
 
 func (b *branch) Commit(context.Context) error   { return b.conn.Commit() }

@@ -24,6 +24,7 @@ func field(structure any, name string) reflect.Value {
 // A query is an element of a batch.
 type query struct {
 	text string
+	args []any
 	read func(pgx.BatchResults) error // can be nil
 }
 
@@ -31,7 +32,8 @@ func queriesOf(batch *pgx.Batch) []query {
 	var queries []query
 	for _, queued := range field(batch, "QueuedQueries").Interface().([]*pgx.QueuedQuery) {
 		read := field(queued, "Fn").Convert(reflect.TypeFor[func(pgx.BatchResults) error]())
-		queries = append(queries, query{field(queued, "SQL").String(), read.Interface().(func(pgx.BatchResults) error)})
+		queries = append(queries, query{field(queued, "SQL").String(), field(queued, "Arguments").Interface().([]any),
+			read.Interface().(func(pgx.BatchResults) error)})
 	}
 	return queries
 }

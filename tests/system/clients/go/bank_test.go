@@ -282,3 +282,13 @@ func (b *bank) requireStandby(required bool) {
 	defer fresh.Close()
 	b.exec(fresh, "CHECKPOINT; CHECKPOINT")
 }
+
+// onlyBegin is the least work that reaches txgate.
+func onlyBegin(tx *txcoord.Tx) error {
+	tx.ID()
+	return nil
+}
+
+func (b *bank) poolOf(rm string) *sql.DB {
+	return map[string]*sql.DB{"bank_pg": b.pg, "bank_my": b.my}[rm]
+}

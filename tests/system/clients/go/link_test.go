@@ -44,7 +44,7 @@ func leadingTo(server *httptest.Server) *http.Client {
 func expectBegin(t *testing.T, client txcoord.Client, words string) {
 	t.Helper()
 	client.Key = "secret"
-	err := client.Run(background, func(*txcoord.Tx) error { return nil })
+	err := client.Run(background, onlyBegin)
 	if err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), "deadline") {
 		t.Fatalf("%s: expected %q at once, but got %v", client.URL, words, err)
 	}
@@ -96,7 +96,7 @@ func TestARedirectionDoesNotTakeTheKeyAlong(t *testing.T) {
 	server := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusTemporaryRedirect))
 	defer server.Close()
 	client := txcoord.Client{URL: server.URL, Key: "secret", HTTP: server.Client(), Timeout: 300 * time.Millisecond}
-	if err := client.Run(background, func(*txcoord.Tx) error { return nil }); err == nil || keys.Load() != 0 {
+	if err := client.Run(background, onlyBegin); err == nil || keys.Load() != 0 {
 		t.Fatalf("%d keys have arrived; the error is %v", keys.Load(), err)
 	}
 }

@@ -82,7 +82,8 @@ func TestSessionSettingsStay(t *testing.T) {
 		b.exec(b.pg, "SET application_name = 'shop'; SET idle_in_transaction_session_timeout = '1h'")
 		b.exec(b.my, "SET wait_timeout = 4321, autocommit = 0")
 		settings := func() (text [2]string) {
-			const all = "SELECT string_agg(name || '=' || setting, ' ') FROM pg_settings WHERE source = 'session'"
+			const all = "SELECT string_agg(name || '=' || setting, ' ') FROM pg_settings WHERE source = 'session' " +
+				"AND name <> 'transaction_read_only'" // Each transaction sets that one anew.
 			b.must(b.pg.QueryRow(all).Scan(&text[0]))
 			b.must(b.my.QueryRow("SELECT concat(@@wait_timeout, ' ', @@autocommit)").Scan(&text[1]))
 			return text

@@ -178,7 +178,7 @@ func (b *bank) useFirst(urls ...string) {
 		}
 		return forward(r)
 	})}
-	b.must(client.Run(background, func(*txcoord.Tx) error { return nil }))
+	b.must(client.Run(background, onlyBegin))
 }
 
 // withoutKeys gives the gateway a keyring that lacks the program's key.
@@ -197,7 +197,8 @@ func TestGatewaysWithAnotherKeyringAreLeft(t *testing.T) {
 	}
 
 	for _, b.URL = range []string{unfit, unfit + "," + b.newGateway().url()} { // The third one is down.
-		if err := b.book(background, nil); !strings.Contains(fmt.Sprint(err), "keyring") || b.calls > 0 ||
+		b.calls = 0
+		if err := b.book(background, nil); !strings.Contains(fmt.Sprint(err), "keyring") || b.calls > 1 ||
 			errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}

@@ -67,7 +67,7 @@ func TestAWrongSettingFailsAtOnce(t *testing.T) {
 		{URL: "localhost:7480", Key: b.Key}, {URL: "127.0.0.1:7480", Key: b.Key}, {URL: b.URL + "/v1", Key: b.Key}}
 	for _, client := range wrong {
 		client.Timeout = 10 * time.Second
-		err := client.Run(background, func(*txcoord.Tx) error { return nil })
+		err := client.Run(background, onlyBegin)
 		if err == nil || errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%q, %q: %v", client.URL, client.Key, err)
 		}
