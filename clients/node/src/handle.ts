@@ -4,8 +4,7 @@ import { EventEmitter } from "node:events";
 
 import type { Lease } from "./lease.ts";
 
-/** These events belong to the branch, which handles the loss of its connection itself. */
-const PRIVATE_EVENTS = new Set<string | symbol>(["error", "end", "newListener", "removeListener"]);
+const OWN_EVENTS = new Set<string | symbol>(["newListener", "removeListener"]);
 
 const leases = new WeakMap<object, Lease>();
 
@@ -19,9 +18,12 @@ export function leaseOf(connection: object): Lease | undefined {
  */
 export function standIn<Connection extends EventEmitter>(connection: Connection, lease: Lease, members: object) {
   const own = Object.assign(new EventEmitter(), members);
+  const forwarded = new Set<string | symbol>();
   own.on("newListener", (event: string | symbol) => {
-    if (PRIVATE_EVENTS.has(event) || own.listenerCount(event) > 0) return;
-    const forward = (...values: unknown[]) => own.emit(event, ...values);
+    if (OWN_EVENTS.has(event) || forwarded.has(event)) return;
+    forwarded.add(event);
+    // The branch handles the loss of its connection, so an error needs no listener here.
+    const forward = (...values: unknown[]) => own.listenerCount(event) > 0 && own.emit(event, ...values);
     connection.on(event, forward);
     lease.onEnd(() => connection.off(event, forward));
   });

@@ -17,7 +17,7 @@ interface Client extends EventEmitter {
   query(...parameters: unknown[]): unknown;
   release(discard?: boolean): void;
   getTransactionStatus(): string | null;
-  processID?: number;
+  processID: number | null;
   connection: { stream: Socket };
 }
 
@@ -211,7 +211,7 @@ export const pg: Driver<Client> = {
   },
 
   isTimeout: (error) => (error as Error).message === "Query read timeout",
-  pidOf: (client) => client.processID,
+  pidOf: (client) => client.processID ?? undefined,
   isInTransaction: (client) => client.getTransactionStatus() !== "I",
   cut: (client) => void client.connection.stream.destroy(),
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the drivers and ORMs of Node.js add to the table of cases in ../pools.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
 import { test } from "node:test";
 
@@ -8,7 +9,7 @@ import pg from "pg";
 import copy from "pg-copy-streams";
 import { joining, run } from "txcoord";
 
-import { admin, closedAtTheEnd, ignore, isRefusal, Job, newPools, pgSettings, planned } from "./bank.ts";
+import { admin, closedAtTheEnd, endSession, ignore, isRefusal, Job, newPools, pgSettings, planned } from "./bank.ts";
 import { ORMS } from "./orms.ts";
 
 const { both, pgPool, myPool } = newPools();
@@ -52,6 +53,16 @@ test("a named statement fails only once after its table has changed", async () =
   await admin.pg.query(`ALTER TABLE ${table} ADD COLUMN b int`);
   await read().catch(ignore);
   assert.equal((await read()).fields.length, 2);
+});
+
+test("a client tells its listeners that its session is lost", async () => {
+  let tries = 0;
+  await run(async () => {
+    const client = await pgPool.connect();
+    if (++tries === 1) await Promise.all([once(client, "error"), endSession(both[0])]);
+    client.release();
+  });
+  assert.equal(tries, 2);
 });
 
 for (const first of ["TO", "FROM"]) {
