@@ -15,6 +15,7 @@ import contextlib
 import functools
 import inspect
 import sys
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable, Sequence
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union, cast
@@ -301,8 +302,13 @@ class Transaction:
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        self.blocking_transaction.trace.leave()
-        await call_in_thread(self.blocking_transaction.__exit__, kind, value, traceback)
+        tx = self.blocking_transaction
+        tx.trace.leave()
+        # The waiters of a burst can fail all at once, and must not take a thread each.
+        if transaction.is_closed(tx) or (kind is not None and transaction.is_postponed(tx)):
+            tx.__exit__(kind, value, traceback)
+        else:
+            await call_in_thread(tx.__exit__, kind, value, traceback)
 
     async def close(self) -> None:
         """Rolls back what is still open.  May be called again."""
@@ -477,6 +483,20 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
 
 
 # --- for the other modules of this package
+
+_openings: weakref.WeakValueDictionary[tuple[Any, str | None], asyncio.Task[blocking.Client]] = \
+    weakref.WeakValueDictionary()  # by their event loops and endpoints
+
+
+async def shared_client(endpoints: str | None) -> blocking.Client:
+    """As txcoord.client.shared_client.  The tasks of an event loop wait for one thread."""
+    if client := blocking.open_shared_client(endpoints):
+        return client
+    key = asyncio.get_running_loop(), endpoints
+    opening = _openings.get(key)
+    if opening is None or opening.done():
+        opening = _openings[key] = asyncio.create_task(call_in_thread(blocking.shared_client, endpoints))
+    return await asyncio.shield(opening)
 
 
 def opened_client(client: Client) -> blocking.Client:

@@ -109,10 +109,14 @@ class _OnLoop(Adapter):
         def finish() -> Reply:
             try:
                 return doing.result()
-            except (Exception, concurrent.futures.CancelledError) as error:  # the errors of a server are replies
+            except self._losses() as error:  # The errors of a server are replies.
                 return Reply(lost=True, text=str(error) or type(error).__name__)
 
         return finish
+
+    def _losses(self) -> tuple[type[BaseException], ...]:
+        """Returns the exceptions with which a step ends if its connection or its event loop is gone."""
+        return OSError, EOFError, concurrent.futures.CancelledError
 
     def discard(self) -> None:
         self._clean_up(self._discard())
@@ -153,6 +157,18 @@ class _WatchedProtocol:
         return functools.partial(self._run, attribute) if name in self.REQUESTS else attribute
 
 
+@functools.cache
+def _keep_savepoints_read_only(kind: Any) -> None:
+    """asyncpg ignores `readonly` in an inner transaction, which each one is on an enlisted connection."""
+    @functools.wraps(kind.start)
+    async def start(transaction: Any) -> None:
+        await plain_start(transaction)
+        if transaction._readonly and isinstance(transaction._connection._protocol, _WatchedProtocol):
+            await transaction._connection.execute("SET TRANSACTION READ ONLY")  # This ends with the savepoint.
+
+    plain_start, kind.start = kind.start, start
+
+
 class _Asyncpg(_OnLoop):
     """asyncpg, and what its pool lends.  The branch is a Transaction of the driver, so that the application's own ones
     are savepoints in it."""
@@ -165,8 +181,16 @@ class _Asyncpg(_OnLoop):
         self._block: Any = None
         self._own = getattr(connection, "_con", connection)  # The pool lends a proxy.
 
+    @staticmethod
+    def has_old_strings(connection: Any) -> bool:
+        return getattr(connection.get_settings(), "standard_conforming_strings", "") == "off"
+
+    def _losses(self) -> tuple[type[BaseException], ...]:
+        return *super()._losses(), self._module.InterfaceError, self._module.InternalClientError
+
     def hooks(self) -> dict[str, Callable[..., Any]]:
         """The connection accepts no attributes, so its protocol is replaced."""
+        _keep_savepoints_read_only(self._module.transaction.Transaction)
         self._own._protocol = self._protocol = _WatchedProtocol(self._own._protocol, self._request)
         return {}
 
@@ -412,6 +436,9 @@ class _SqlAlchemy(_OnLoop):
     def begin(self) -> None:
         self._driver.begin()
         self._submit(self._begin()).result()
+
+    def _losses(self) -> tuple[type[BaseException], ...]:
+        return self._driver._losses()
 
     def describe(self) -> ConnectionInfo:
         return self._driver.describe()

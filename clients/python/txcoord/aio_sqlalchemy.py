@@ -4,7 +4,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from sqlalchemy.ext.asyncio import AsyncSession
 
@@ -25,17 +25,27 @@ class AsyncGlobalSession(AsyncSession):
     sync_session_class = GlobalSession
     sync_session: GlobalSession
 
+    async def __aenter__(self) -> Self:
+        self.sync_session.__enter__()
+        return await super().__aenter__()
+
+    async def __aexit__(self, *error: Any) -> None:
+        try:
+            await super().__aexit__(*error)
+        finally:
+            self.sync_session.leave()
+
     async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
         """As GlobalSession.run, with a coroutine function."""
         if call := served_call():
-            require_isolation(call, options)
+            require_isolation(call, self.sync_session, options)
             async with self.begin():
                 return await function(self)
 
         session = self.sync_session
         retries = Retries(tries, session.options_for(options))
         while True:
-            tx = retries.begin(await aio.call_in_thread(session.connected_client))
+            tx = retries.begin(await self.run_sync(lambda _: session.connected_client()))
             block = session.must_commit(SessionBlock(tx, session, retries.options))
             with retries.attempt(tx):
                 async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lets an application of ASGI, such as one of FastAPI, work in its caller's transaction (doc/guide/services.md)."""
-import functools
 import importlib
 import sys
 from collections.abc import Sequence
@@ -11,10 +10,11 @@ from . import aio
 from .block import DIALECTS
 from .client import Client, default_coordinator, refuse_join_in_lock, shared_client
 from .codes import Code
-from .context import begin_request, end_request, joining, served_call, serving
+from .context import begin_request, end_request, joining, serving
 from .errors import Error
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
 from .served import ServedCall, status_after
+from .threads import watch_libraries
 from .transaction import Part
 
 __all__ = ["JoinMiddleware"]
@@ -140,19 +140,7 @@ class JoinMiddleware:
 def _watch_frameworks() -> None:
     if "sqlalchemy" in sys.modules:  # This module refuses the writes of a plain Session.
         importlib.import_module("txcoord.sqlalchemy")
-    if "starlette.background" in sys.modules:
-        _refuse_background_tasks(sys.modules["starlette.background"].BackgroundTask)
-
-
-@functools.cache
-def _refuse_background_tasks(kind: Any) -> None:
-    async def run(task: Any) -> None:
-        if call := served_call():
-            call.refuse("a background task would run before the caller's outcome is known: write to an outbox, or do "
-                        "the work before the response")
-        await plain_run(task)
-
-    plain_run, kind.__call__ = kind.__call__, run
+    watch_libraries()
 
 
 def _finish(call: ServedCall, messages: list[Any]) -> list[Any]:

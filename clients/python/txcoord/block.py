@@ -13,19 +13,22 @@ import threading
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from typing import Any, NamedTuple, NoReturn, Optional, Union
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Optional, Union
 
 from .codes import Code, Isolation
-from .drivers import MARIADB, POSTGRESQL, MySql, Rows, adapter_for, below_proxies
-from .enlist import Watched
+from .drivers import MARIADB, POSTGRESQL, MySql, Rows, adapter_for
+from .enlist import Watched, unwrap
 from .errors import Error
 from .refusals import Replacement
 from .transaction import Transaction
 
+if TYPE_CHECKING:
+    from .claims import Note
+
 DIALECTS = {"postgresql": POSTGRESQL, "mysql": MARIADB, "mariadb": MARIADB}  # by the names that the frameworks use
 
 # Every account may ask this, and a replica or a copy of a server gives another answer than the original.
-_WHERE = {
+WHERE = {
     POSTGRESQL: "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text, "
     "pg_catalog.current_database()::text,"
                 " pg_catalog.pg_backend_pid()",
@@ -33,13 +36,24 @@ _WHERE = {
 }
 _IDLE, _OPEN, _FAILED = 0, 2, 3  # states of a transaction in libpq
 _LEVELS = {"READ UNCOMMITTED": 1, "READ COMMITTED": 2, "REPEATABLE READ": 3, "SERIALIZABLE": 4}
-SNAPSHOT_OPTIONS = {"isolation": "serializable"}  # for the Block of a snapshot, which no isolation level could improve
+# These are for the Block of a snapshot, which no isolation level could improve.
+SNAPSHOT_OPTIONS = {"isolation": "serializable", "read_only": True}
 
 
 def strength(level: Union[int, str, None]) -> int:
     """Orders isolation levels, written as for Client.begin or for SQLAlchemy.  AUTOCOMMIT and no level give 0."""
     name = Isolation(level).name if isinstance(level, int) else level or ""
     return _LEVELS.get(name.replace("_", " ").upper(), 0)
+
+
+def includes(begun: int, asked: int, dialect: Optional[int]) -> bool:
+    """True if a transaction at one level has all the guarantees of another level.  Both are results of `strength`.
+
+    READ COMMITTED promises fresh rows.  A stronger level gives these only where each read takes a lock.
+    """
+    if asked in (0, begun) or (begun == strength("serializable") and dialect == MARIADB):
+        return True
+    return begun == asked + 1 and asked != strength("read committed")
 
 
 class Place(NamedTuple):
@@ -68,7 +82,7 @@ class Link(NamedTuple):
             return self.notes[Place]  # type: ignore[no-any-return]
         was_idle = self._libpq("transaction_status") == _IDLE
         with contextlib.closing(self.connection.cursor()) as cursor:
-            cursor.execute(_WHERE[self.dialect or 0])
+            cursor.execute(WHERE[self.dialect or 0])
             (server, database, pid), = cursor.fetchall()
         if was_idle:
             self.connection.rollback()  # the driver may have begun a transaction for the question
@@ -141,6 +155,7 @@ class Block:
         self.tx = tx
         tx.block = weakref.ref(self)
         self.isolation = strength(options.get("isolation"))  # 0: each connection has its own level
+        self.only_reads = bool(options.get("read_only"))
         self.branches: list[Branch] = []
         self.in_test_case: dict[str, Any] = {}  # by resource manager: connections that a TestCase of Django rolls back
         self.has_ended = False  # the transaction has ended, but the program may still be inside of the block
@@ -169,7 +184,8 @@ class Block:
         """Does the same as enlist, but only when the driver's connection gets its first statement.  This needs a driver
         whose cursors all call the connection's `query`.  An unused branch of MariaDB would write its marker, and force
         two-phase commit."""
-        hooks, connection = contextlib.ExitStack(), below_proxies(link.connection)
+        # This refuses an unknown wrapper, whose cursors would call the `query` of the connection below it.
+        hooks, connection = contextlib.ExitStack(), adapter_for(unwrap(link.connection)).connection
 
         def first_use(method: str, /, *arguments: Any, **more: Any) -> Any:
             hooks.close()
@@ -240,6 +256,7 @@ class Block:
 
 
 entered_blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=())
+notes: ContextVar[tuple[Note, ...]] = ContextVar("txcoord.notes", default=())  # claims.py explains them
 
 
 def open_blocks() -> list[Block]:
@@ -262,8 +279,5 @@ def inherited_blocks() -> list[Block]:
 @contextlib.contextmanager
 def outside_of_blocks() -> Iterator[None]:
     """No connection is refused in here."""
-    token = entered_blocks.set(())
-    try:
+    with entered_blocks.set(()), notes.set(()):
         yield
-    finally:
-        entered_blocks.reset(token)

@@ -2,6 +2,7 @@
 """A connection to the coordinators."""
 import contextlib
 import contextvars
+import copy
 import functools
 import inspect
 import os
@@ -14,17 +15,19 @@ from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
 from .context import write_refusal
+from .errors import Error
 from .kv import Data, Lock, Entry, Entries, Watch, acquire_with, expected_version, get_entry, put_arguments
 from .lock_blocks import LockBlock, lock_blocks
 from .native import (ClientOptions, DEFAULT_WAIT, TxOptions, count, encode, lib, make_error,
                      milliseconds, plain_error, tx_begin, tx_join)
+from .postponed import CROWD, DEFAULT_TIMEOUT, PostponedBegin
 from .retryable import is_retryable
 from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
 from .tracing import begin_trace
-from .transaction import Part, Transaction, guard_blocks, may_be_committed
-from .uninterrupted import sleep, uninterrupted
+from .transaction import Part, Transaction, guard_blocks, is_postponed, may_be_committed
+from .uninterrupted import PerProcess, RLock, sleep, uninterrupted
 
 Returned = TypeVar("Returned")
 Made = TypeVar("Made", bound=Transaction)
@@ -84,7 +87,7 @@ class Client:
 
     @uninterrupted
     def _new_transaction(self, function: Callable[..., Any], argument: object,
-                         make: Callable[[SharedHandle, int], Made]) -> Made:
+                         make: Callable[[SharedHandle, Any], Made]) -> Made:
         with self.shared_handle.use() as client:
             handle = function(client, argument)
             if not handle:
@@ -105,13 +108,16 @@ class Client:
         run in the caller's own context, and so not in a worker.
         """
         begun = [tx for tx in (ref() for ref in _begun.get()) if tx and tx.is_open_in(self.shared_handle)]
-        options.parent = begun[-1].gtrid.encode() if begun else b""
+        # A postponed transaction holds nothing that this one could wait for.
+        options.parent = next((tx.gtrid.encode() for tx in reversed(begun) if not is_postponed(tx)), b"")
 
         trace = begin_trace(options.name and options.name.decode())
         if options.traceparent is None and not options.batch:  # Calls with different traces could not share a batch.
             options.traceparent = trace.traceparent
+        waits = make is Transaction and not options.batch and len(self.shared_handle.transactions) >= CROWD
         try:
-            transaction = self._new_transaction(tx_begin, byref(options), make)
+            transaction = self._new_transaction(
+                (lambda *_: PostponedBegin(self.shared_handle, options)) if waits else tx_begin, byref(options), make)
         except Exception as error:
             trace.note_error(error)
             trace.end("", None)
@@ -282,14 +288,43 @@ def default_coordinator() -> str:
     return os.environ.get("TXCOORD_CONFIG") or os.environ.get("TXCOORD", "")
 
 
+class _Opening:
+    """One try to open a shared client.  The callers of a burst wait for it, and share its failure."""
+
+    def __init__(self, name: str, endpoints: str | None) -> None:
+        self._name, self._endpoints = name, endpoints
+        self._lock = RLock()
+        self._failure: Error | None = None
+
+    @uninterrupted
+    def wait(self) -> Client:
+        with self._lock:
+            try:
+                if self._failure is not None:
+                    raise copy.copy(self._failure)
+                if self._name not in _shared:
+                    _shared[self._name] = Client(self._endpoints or None)
+                return _shared[self._name]
+            except Error as error:
+                self._failure = self._failure or error
+                raise
+            finally:
+                if _openings.get().get(self._name) is self:
+                    del _openings.get()[self._name]
+
+
+_openings: PerProcess[dict[str, _Opening]] = PerProcess(dict)
+
+
+def open_shared_client(endpoints: str | None) -> Client | None:
+    """As shared_client, but returns None if that would have to connect."""
+    return _shared.get(endpoints or default_coordinator())
+
+
 def shared_client(endpoints: str | None) -> Client:
     """Returns the process's client for these endpoints, or for those of the environment.  The first call connects."""
     name = endpoints or default_coordinator()
-    if name not in _shared:
-        new = Client(endpoints or None)
-        if _shared.setdefault(name, new) is not new:  # Another thread was faster.
-            new.close()
-    return _shared[name]
+    return _shared.get(name) or _openings.get().setdefault(name, _Opening(name, endpoints)).wait()
 
 
 def close_shared_client(endpoints: str | None) -> None:
@@ -323,15 +358,13 @@ def call_now(function: Callable[..., Returned], /, *arguments: Any, **more: Any)
 class Retries:
     """The tries of one call of run, which share one time-out."""
 
-    DEFAULT_TIMEOUT = 60
-
     def __init__(self, tries: int, options: dict[str, Any]) -> None:
         if tries < 1:
             raise ValueError("tries is to be at least 1")
         self.options = options  # for the next try
         self.pause = 0.0  # the seconds to wait before it
         self._tries, self._failures = tries, 0
-        self._timeout = options.get("timeout") or self.DEFAULT_TIMEOUT
+        self._timeout = options.get("timeout") or DEFAULT_TIMEOUT
         self._began = time.monotonic()
         self._locks = [] if options.get("unguarded") else lock_blocks()
 

@@ -21,18 +21,21 @@ from django.http import HttpResponse  # type: ignore
 from django.utils.module_loading import import_string  # type: ignore
 
 from . import errors
-from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
+from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, includes, open_blocks, outside_of_blocks, strength
+from .claims import Claim, take_note
 from .client import (Client, call_now, close_shared_client, default_coordinator, new_snapshot, refuse_deferred,
                      shared_client)
 from .client import run as run_transaction
+from .codes import Code
 from .context import begin_request, end_request, joining, scope, serving, unrestricted, write_refusal
 from .enlist import add_psycopg2_factory
 from .kv import Acquisition
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
-from .read_only import ReadingCursor, is_restricted, lift
+from .read_only import ReadingCursor, is_beside_a_claim, is_restricted, lift
 from .refusals import Replacement, intercept, require_private
 from .served import ServedCall, status_after
 from .snapshot import Snapshot
+from .threads import watch_libraries
 from .transaction import Transaction
 
 __all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
@@ -180,11 +183,12 @@ def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
 
 def _check_isolation(outer: Block, databases: Mapping[str, str], options: Mapping[str, Any]) -> None:
     """An inner block cannot change the isolation level.  Django's default is READ COMMITTED."""
-    is_weaker = any(getattr(connections[alias], "isolation_level", None) == "read uncommitted" for alias in databases)
-    default = strength("read uncommitted" if is_weaker else "read committed")
-    if strength(options.get("isolation")) > (outer.isolation or default):
-        outer.refuse("an inner block asks for a stronger isolation level than the outer block: "
-                     "pass this level to the outer block")
+    for connection in (connections[alias] for alias in databases):
+        level = getattr(connection, "isolation_level", None)  # an enumeration in PostgreSQL
+        begun = outer.isolation or strength(getattr(level, "name", level) or "read committed")
+        if not includes(begun, strength(options.get("isolation")), DIALECTS.get(connection.vendor)):
+            outer.refuse("an inner block asks for an isolation level that the outer block does not give: "
+                         "pass this level to the outer block")
 
 
 @contextlib.contextmanager
@@ -222,7 +226,7 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
     block.enter_alone = functools.partial(_other_connections, databases)
     hooks: dict[Any, list[Any]] = {}
     try:
-        with contextlib.ExitStack() as stack, block.tx:
+        with contextlib.ExitStack() as stack, _claiming(block) as claim, block.tx:
             stack.callback(block.close)
             for connection in used:
                 with connection.wrap_database_errors:
@@ -231,7 +235,11 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
             if guard is not None:
                 block.tx.guard(guard)
             block.open()
+            for branch in block.branches:
+                claim.own(branch.rm, branch.link, branch.place)
             yield
+            if claim.refusal:
+                block.set_rollback_only(claim.refusal)
             for connection in used:
                 _pass_on_rollback(connection, block)
     except BaseException:
@@ -244,6 +252,19 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
     for connection in used:
         connection.run_on_commit = hooks[connection]
         connection.run_and_clear_commit_hooks()
+
+
+@contextlib.contextmanager
+def _claiming(block: Block) -> Iterator[Claim]:
+    """The block's other threads have their own connections, which must not write until it has committed."""
+    claim = Claim()
+    if not block.only_reads:
+        watch_libraries()
+        take_note(claim)
+    try:
+        yield claim
+    finally:
+        claim.end(has_failed=block.tx.outcome != Code.OK)
 
 
 def _is_in_test_case(connection: Any) -> bool:
@@ -570,6 +591,8 @@ def _link(connection: Any) -> Link:
     dialect = DIALECTS.get(connection.vendor)
     if dialect is None:  # A connection of SQLite takes no weak reference.
         return Link(connection.connection, None, vars(connection).setdefault("txcoord_notes", {}))
+    if hasattr(connection.connection, "dbapi_connection"):  # Some backends use a pool of SQLAlchemy.
+        return Link(connection.connection, dialect, connection.connection.info)
     return Link(connection.connection, dialect, _notes.setdefault(connection.connection, {}))
 
 
@@ -594,9 +617,10 @@ def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
 def _refusing_writes(prepare: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
     @functools.wraps(prepare)
     def checked(connection: Any, cursor: Any) -> Any:
-        if getattr(connection, "txcoord_block", None) is None and connection.connection is not None:
-            link, refuse = _link(connection), write_refusal(connection.alias)
-            if refuse or is_restricted(link.notes):
+        if connection.connection is not None:
+            link, is_in_block = _link(connection), getattr(connection, "txcoord_block", None) is not None
+            refuse = None if is_in_block else write_refusal(connection.alias)
+            if refuse or is_beside_a_claim(link.notes) or (is_restricted(link.notes) and not is_in_block):
                 cursor = ReadingCursor(cursor, link, connection.vendor, refuse)
         return prepare(connection, cursor)
 

@@ -132,7 +132,12 @@ class Adapter:
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
-        self.watcher = Watcher()
+        self.watcher = Watcher(functools.partial(self.has_old_strings, connection))
+
+    @staticmethod
+    def has_old_strings(connection: Any) -> bool:
+        """True if PostgreSQL has reported that a backslash escapes the next character in each string."""
+        return False
 
     def begin(self) -> None:
         """Raises if the connection cannot be enlisted."""
@@ -171,6 +176,12 @@ class Adapter:
             cursor.execute(sql.replace("?", "%s"), params)
             names = [column[0] for column in cursor.description or ()]
             return Rows(cursor.rowcount, [dict(zip(names, row)) for row in (cursor.fetchall() if names else ())])
+
+    def first_row(self, sql: str) -> tuple[Any, ...]:
+        """Runs a query as the program would.  Raises the driver's errors."""
+        with contextlib.closing(self._new_cursor()) as cursor:
+            cursor.execute(sql)
+            return tuple(cursor.fetchone())
 
     def discard(self) -> None:
         """Ends the session."""
@@ -237,6 +248,10 @@ class Psycopg(Adapter):
     dialect = POSTGRESQL
     ENDS: tuple[str, ...] = ("commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback")
     _is_discarded = False
+
+    @staticmethod
+    def has_old_strings(connection: Any) -> bool:
+        return not connection.closed and connection.info.parameter_status("standard_conforming_strings") == "off"
 
     def begin(self) -> None:
         if not self.is_idle():
@@ -678,9 +693,17 @@ class MySql(Adapter):
         with self._running(arguments, more):
             return self._in_session(request, *arguments, **more)
 
-    def _running(self, arguments: Sequence[Any], more: dict[str, Any]) -> contextlib.AbstractContextManager[None]:
+    @contextlib.contextmanager
+    def _running(self, arguments: Sequence[Any], more: dict[str, Any]) -> Iterator[None]:
         """A request that has a statement has it first."""
-        return self.watcher.running(next(itertools.chain(arguments, more.values()), None))
+        sql = next(itertools.chain(arguments, more.values()), None)
+        try:
+            with self.watcher.running(sql):
+                yield
+        except self._module.Error as error:
+            if server_number(error) not in MYSQL_LOST:  # A loss is a better reason, because another try can help.
+                self.watcher.note_failed_text(sql)
+            raise
 
     def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
         """Refuses a request if the driver has connected again, or would do so.
@@ -751,8 +774,11 @@ class _WithoutCursor(MySql):
 class _PyMySql(_WithoutCursor):
     """PyMySQL.  Its `query` consists of the same two calls."""
 
+    # After install_as_MySQLdb, an import of MySQLdb.constants replaces the driver's own module with an empty copy.
+    COM_QUERY = 3
+
     def _send(self, sql: str) -> None:
-        self.connection._execute_command(self._module.constants.COMMAND.COM_QUERY, sql)
+        self.connection._execute_command(self.COM_QUERY, sql)
 
     def _receive(self) -> tuple[Any, ...]:
         connection = self.connection
@@ -856,7 +882,8 @@ def adapter_for(connection: Any) -> Adapter:
         return _Psycopg2(connection)
     if "psycopg" in names and hasattr(connection, "pgconn"):
         return Psycopg3(connection)
-    if "pymysql" in names:
+    # After install_as_MySQLdb, a program can import a copy of PyMySQL's class under the other name.
+    if "pymysql" in names or ("MySQLdb" in names and hasattr(connection, "_execute_command")):
         return _PyMySql(connection, "pymysql")
     if "MySQLdb" in names:
         return _MySqlClient(connection, "MySQLdb")

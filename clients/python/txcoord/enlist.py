@@ -237,7 +237,7 @@ class Enlisted:
         self.rm = rm
         connection = below_proxies(connection)
         if isinstance(connection, Watched):
-            self.driver = adapter_for(connection.connection)
+            self.driver = adapter_for(unwrap(connection.connection))
         else:
             self.driver = adapter_for(connection if is_driver(connection) else unwrap(connection))
         self._connection = self.driver.connection

@@ -93,7 +93,7 @@ class EntriesInfo(ctypes.Structure):
 class ConnectionInfo(ctypes.Structure):
     _fields_ = [("dialect", c_int), ("in_transaction", c_int), ("isolation", c_int), ("read_only", c_int),
                 ("deferrable", c_int), ("pipelines", c_int), ("session", c_uint64), ("is_writable", c_int),
-                ("reserved", c_int)]
+                ("is_unwatched", c_int)]
 
 
 class Step(ctypes.Structure):
@@ -154,6 +154,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_isolation": (c_int, (c_void_p,)),
     "txc_tx_enlist_start_sized": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo), c_size_t)),
     "txc_tx_step_wait": (c_int, (c_void_p, POINTER(c_void_p))),
+    "txc_sql_ending_command": (c_char_p, (c_char_p, c_int)),
     "txc_tx_must_discard": (c_int, (c_void_p, c_char_p)),
     "txc_tx_has_ended": (c_int, (c_void_p,)),
     "txc_tx_enlist_failed": (c_int, (c_void_p, c_char_p, POINTER(ErrorInfo))),

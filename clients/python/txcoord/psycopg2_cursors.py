@@ -6,7 +6,8 @@ from typing import Any, cast
 
 import psycopg2.extensions
 
-from .watcher import Watcher
+from .driver_guard import check
+from .watcher import Watcher, as_text
 
 watchers: dict[int, Watcher] = {}  # by the ids of the enlisted connections
 
@@ -23,7 +24,7 @@ def screen(cursor: Any, sql: Any) -> Any:
     if hasattr(sql, "as_string"):
         sql = sql.as_string(connection)
     is_idle = connection.get_transaction_status() == psycopg2.extensions.TRANSACTION_STATUS_IDLE
-    watcher.before(sql.decode("latin-1") if isinstance(sql, bytes) else str(sql), is_idle, psycopg2.InternalError)
+    watcher.before(as_text(sql), is_idle, psycopg2.InternalError)
     return sql
 
 
@@ -31,10 +32,12 @@ def _watched(method: Callable[..., Any], parameter: str) -> Callable[..., Any]:
     @functools.wraps(method)
     def call(cursor: Any, /, *arguments: Any, **more: Any) -> Any:
         watcher = watchers.get(id(cursor.connection))
+        sql = arguments[0] if arguments and parameter else more.get(parameter, "")
         if watcher is None:
+            check(cursor.connection, "INSERT" if method.__name__ == "copy_from" else sql)
             return method(cursor, *arguments, **more)
 
-        sql = screen(cursor, arguments[0] if arguments and parameter else more.get(parameter, ""))
+        sql = screen(cursor, sql)
         try:
             with watcher.running(sql):
                 return method(cursor, *arguments, **more)
@@ -47,7 +50,7 @@ def _watched(method: Callable[..., Any], parameter: str) -> Callable[..., Any]:
 
 @functools.lru_cache(maxsize=256)  # A tracer may make a class for each connection.
 def watching(kind: Any) -> Any:
-    """Returns a subclass of this class of cursors.  On a connection that is not enlisted, it changes nothing."""
+    """Returns a subclass of this class of cursors."""
     if hasattr(kind, "_is_watched_by_txcoord"):
         return kind
     if not isinstance(kind, type):  # A cursor_factory can be any function.

@@ -2,15 +2,17 @@
 """Lets the database refuse the writes of a connection that must not commit by itself."""
 import contextlib
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, NoReturn
 
-from .block import Link
+from .block import Link, notes
+from .claims import Claim, claims_against
 from .codes import Code
 from .context import Refusal
+from .effects import plainly_reads, plainly_writes
 from .enlist import is_enlisted
 from .errors import Error, server_number, sqlstate_of, with_causes
-from .watcher import MYSQL_IN_TRANSACTION
+from .watcher import MYSQL_IN_TRANSACTION, as_text
 
 
 class _Setting(NamedTuple):
@@ -44,8 +46,30 @@ def _refuse_in_old_transaction() -> NoReturn:
                 "inside of txcoord.alone()")
 
 
-def is_restricted(notes: dict[Any, Any]) -> bool:
-    return _RESTRICTED in notes
+def is_restricted(of_link: dict[Any, Any]) -> bool:
+    return _RESTRICTED in of_link
+
+
+def is_beside_a_claim(of_link: dict[Any, Any]) -> bool:
+    """True if a transaction may forbid the writes of the connection that has these notes."""
+    return bool(notes.get()) and any(claims_against(of_link.get(Claim)))
+
+
+def _refusal_of_claims(link: Link, sql: Any) -> Refusal | None:
+    """Raises for a plain write.  A plain read needs no restriction, which would last until its transaction ends."""
+    is_branch = is_enlisted(link.connection)
+    claims = list(claims_against(link.notes.get(Claim), is_branch))
+    if not claims or link.dialect is None or link.has_failed():
+        return None
+
+    text = as_text(sql.as_string(link.connection) if hasattr(sql, "as_string") else sql)
+    writes = plainly_writes(text)
+    if not writes and (is_branch or plainly_reads(link, text)):  # A branch cannot become read-only for a while.
+        return None
+    for claim in claims:
+        if rm := claim.name_of(link.dialect, link.pool, link.place):
+            return claim.refuse(rm) if writes else functools.partial(claim.refuse, rm)
+    return None
 
 
 def lift(link: Link) -> None:
@@ -95,15 +119,17 @@ class ReadingCursor:
     _link: Link
     _kind: str
     _refuse: Refusal | None
+    _was_restricted: bool
 
     def __init__(self, cursor: Any, link: Link, kind: str, refuse: Refusal | None) -> None:
-        """kind: the framework's name of the database.  refuse: None lifts an earlier restriction of the connection."""
-        vars(self).update(_cursor=cursor, _link=link, _kind=kind, _refuse=refuse)
+        """kind: the framework's name of the database.  refuse: with None, only claims restrict the connection."""
+        vars(self).update(_cursor=cursor, _link=link, _kind=kind, _refuse=refuse,
+                          _was_restricted=is_restricted(link.notes))
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._cursor, name)
         if name in ("execute", "executemany", "executescript", "callproc", "copy_expert", "copy_from"):
-            return self._reading()(attribute)
+            return functools.partial(self._execute, attribute)
         if name in ("copy", "stream"):  # These two methods of psycopg return before their statement runs.
             return functools.partial(self._copy if name == "copy" else self._stream, attribute)
         return attribute
@@ -120,39 +146,44 @@ class ReadingCursor:
     def __exit__(self, *error: object) -> None:
         self._cursor.close()
 
+    def _execute(self, execute: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        with self._reading(arguments):
+            return execute(*arguments, **more)
+
     @contextlib.contextmanager
     def _copy(self, copy: Callable[..., Any], /, *arguments: Any, **more: Any) -> Iterator[Any]:
-        with self._reading(), copy(*arguments, **more) as data:
+        with self._reading(arguments), copy(*arguments, **more) as data:
             yield data
 
     def _stream(self, stream: Callable[..., Any], /, *arguments: Any, **more: Any) -> Iterator[Any]:
-        with self._reading():
+        with self._reading(arguments):
             yield from stream(*arguments, **more)
 
     @contextlib.contextmanager
-    def _reading(self) -> Iterator[None]:
+    def _reading(self, arguments: Sequence[Any]) -> Iterator[None]:
+        refuse = self._refuse or _refusal_of_claims(self._link, arguments[0] if arguments else "")
         try:
-            with self._restriction():
+            with self._restriction(refuse):
                 yield
         except Exception as error:
-            if _is_refused_write(error):
-                (self._refuse or _refuse_in_old_transaction)()
+            if _is_refused_write(error) and (refuse or self._was_restricted):
+                (refuse or _refuse_in_old_transaction)()
             raise
 
-    def _restriction(self) -> contextlib.AbstractContextManager[None]:
+    def _restriction(self, refuse: Refusal | None) -> contextlib.AbstractContextManager[None]:
         if is_enlisted(self._link.connection):  # Its global transaction is read-only.
             pass
-        elif self._refuse is None:
+        elif refuse is None:
             lift(self._link)
         elif self._kind == "postgresql":
             return _restricted_transaction(self._link)
         elif self._kind not in _SETTINGS:  # Nothing tells a read from a write here.
-            self._refuse()
+            refuse()
         else:
             try:
                 _restrict_session(self._link, _SETTINGS[self._kind])
             except Exception as error:
                 if server_number(error) == MYSQL_IN_TRANSACTION:  # It may have written, or may yet write.
-                    self._refuse()
+                    refuse()
                 raise
         return contextlib.nullcontext()

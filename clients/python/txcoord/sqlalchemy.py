@@ -9,7 +9,7 @@ import sys
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from typing import Any, NoReturn, Optional, TypeVar, Union, cast
+from typing import Any, NoReturn, Optional, Self, TypeVar, Union, cast
 
 from sqlalchemy import event, text
 from sqlalchemy.engine import Connection, Engine
@@ -21,24 +21,29 @@ from sqlalchemy.util.concurrency import in_greenlet
 
 from . import aio
 from .aio_enlist import driver_below
-from .block import (DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Origin, Place, open_blocks, outside_of_blocks,
-                    strength)
+from .block import (DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Origin, Place, includes, notes, open_blocks,
+                    outside_of_blocks, strength)
+from .claims import Claim, Holder, take_note
 from .client import Client, call_now, default_coordinator, guarding_locks, new_snapshot, shared_client
 from .client import run as run_transaction
 from .codes import Code
 from .context import Refusal, present_worker, served_call, session_in_use, write_refusal
 from .drivers import POSTGRESQL, Rows
+from .effects import plainly_writes
 from .enlist import add_psycopg2_factory, is_enlisted, refuse_changes_of_isolation, renew
 from .errors import Error, error_class
 from .kv import Acquisition
-from .read_only import ReadingCursor, is_restricted, lift
+from .local_settings import LocalSettings
+from .read_only import ReadingCursor, is_beside_a_claim, is_restricted, lift
 from .refusals import Replacement, intercept, require_private
 from .retryable import MARK
 from .savepoints import OF_SESSION
 from .served import ENDED, ServedCall
 from .snapshot import Snapshot
-from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, may_be_committed,
-                          note_failure, roll_back_quietly)
+from .sqlalchemy_claims import SessionClaim, link_of, place_of
+from .threads import carry_transactions, watch_libraries
+from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, is_postponed,
+                          may_be_committed, note_failure, roll_back_quietly)
 
 __all__ = ["GlobalSession"]
 
@@ -78,9 +83,30 @@ class GlobalSession(Session):
         self._client, self.default_options = client, dict(options or {})
         self._block: Optional[SessionBlock] = None  # of the present transaction, once that needs txcoord
         self._has_ended_transaction = False
+        self._only_reloads = False  # Since its last transaction it has only loaded attributes, as `refresh` does.
         self._origin = Origin()  # of the present transaction
+        self._claim: Optional[SessionClaim] = None  # of the present transaction, or of the last one
+        self._holder: Optional[Holder] = None  # inside of `with session`
+        watch_libraries()
         # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
-        Replacement(self, {"get_bind": functools.partial(self._get_enlisted_bind, self.get_bind)})
+        self._get_plain_bind = self.get_bind
+        Replacement(self, {"get_bind": self._get_enlisted_bind})
+
+    def __enter__(self) -> Self:
+        self._holder = self._holder or Holder(self._claim)
+        take_note(self._holder)
+        return super().__enter__()
+
+    def __exit__(self, *error: Any) -> None:
+        try:
+            super().__exit__(*error)
+        finally:
+            self.leave()
+
+    def leave(self) -> None:
+        """The session's `with` block has ended."""
+        if holder := self._holder:
+            self._holder, holder.claim, holder.is_open = None, None, False
 
     def begin(self, *arguments: Any, **more: Any) -> Any:
         """As Session.begin.  Until this transaction ends, every other connection of SQLAlchemy or Django to the named
@@ -93,6 +119,13 @@ class GlobalSession(Session):
                 transaction.close()
                 raise
         return transaction
+
+    def connection(self, bind_arguments: Any = None, execution_options: Any = None) -> Connection:
+        """As Session.connection.  The first use of a database can choose the isolation level of its branch."""
+        arguments, self._only_reloads = bind_arguments or {}, False
+        if execution_options and arguments.get("bind") is None:  # get_bind would enlist without the options.
+            bind_arguments = {"bind": self._get_plain_bind(**arguments)}
+        return super().connection(bind_arguments, execution_options)
 
     def commit(self) -> None:
         """Commits in all databases.  After a failure, the session must be rolled back or closed."""
@@ -116,7 +149,7 @@ class GlobalSession(Session):
                 return call_now(function, self)
 
         if call := served_call():
-            require_isolation(call, options)
+            require_isolation(call, self, options)
             with self.begin():
                 return call_now(function, self)
         options = self.options_for(options)
@@ -170,7 +203,7 @@ class GlobalSession(Session):
         """As global_transaction, for the other modules of this package."""
         if not self.in_transaction():
             super().begin()
-        return self._present_block(self.connected_client)
+        return self._present_block()
 
     def guard(self, lock: Acquisition) -> None:
         """The present transaction, or else the next one, commits only if the lock is still held."""
@@ -184,8 +217,7 @@ class GlobalSession(Session):
         if self.in_transaction():
             raise InvalidRequestError("the session is already in a transaction: commit or roll it back first")
         with super().begin():
-            self._block = block
-            block.add_engines()
+            self._attach(block)
             block.open()
             yield
         block.raise_unless_committed()
@@ -197,32 +229,51 @@ class GlobalSession(Session):
         if not client and not default_coordinator():
             raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD or "
                                       "$TXCOORD_CONFIG")
-        return shared_client(client) if client is None or isinstance(client, str) else client
+        if client is not None and not isinstance(client, str):
+            return client
+        return await_only(aio.shared_client(client)) if self._is_async and in_greenlet() else shared_client(client)
 
     def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
         """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""
         return await_only(aio.call_in_thread(call, *arguments)) if self._is_async else call(*arguments)
 
-    def _present_block(self, connect: Optional[Callable[[], Client]] = None) -> SessionBlock:
+    def _present_block(self) -> SessionBlock:
         self._note_use()
         call = served_call()
         if call and self._block is not None and self._block.tx is not call.part:
             call.refuse("the session has begun its transaction before this request joined, and would commit alone: "
                         "end that transaction first, or add JoinMiddleware outside of the code that opens it")
-        if self._block is None:
+        if (block := self._block) is None:
             if call:
-                self._block = _CallBlock(call, self)
+                self._attach(block := _CallBlock(call, self))
             else:
-                client = connect() if connect else self._wait_for(self.connected_client)
+                client = self.connected_client()
                 options = self.options_for({})
-                self._block = SessionBlock(client.begin(**options), self, options)
-            self._block.add_engines()
-        return self._block
+                self._attach(block := SessionBlock(client.begin(**options), self, options))
+        return block
+
+    def _attach(self, block: SessionBlock) -> None:
+        self._block = block
+        if self._claim is not None and (block.only_reads or isinstance(block, _CallBlock)):
+            self._claim.end(has_failed=False)  # A call refuses the writes of other connections by itself.
+        block.add_engines()
 
     def _note_use(self) -> None:
         """A call finds the transaction by this note.  FastAPI may have made the session in another thread."""
         if (transaction := self.get_transaction()) is not None:
             session_in_use.set(weakref.ref(transaction))
+            if self._claim is not None and self._claim.is_open:
+                take_note(self._claim)
+
+    def _begin_claim(self) -> None:
+        self._claim = SessionClaim(self)
+        if self._holder is not None:
+            self._holder.claim = self._claim
+
+    def _end_claim(self, is_committed: bool) -> None:
+        """A session that has only read is usually closed without a commit, which is no failure."""
+        if self._claim is not None and self._claim.is_open:
+            self._claim.end(not is_committed and (self._claim.has_written or self._handled_error() is not None))
 
     def _handled_error(self) -> Optional[BaseException]:
         """The greenlet of an AsyncSession does not see the exception that its task handles."""
@@ -233,12 +284,14 @@ class GlobalSession(Session):
 
     def _end_block(self) -> None:
         block, self._block = self._block, None
-        if block is not None:
+        if block is None:
+            self._end_claim(is_committed=False)
+        else:
             block.finish()
 
-    def _get_enlisted_bind(self, get_bind: Callable[..., Any], *arguments: Any, **more: Any) -> Any:
+    def _get_enlisted_bind(self, *arguments: Any, **more: Any) -> Any:
         """A flush and the bulk methods ask only get_bind, and not _connection_for_bind."""
-        bind = get_bind(*arguments, **more)
+        bind = self._get_plain_bind(*arguments, **more)
         if not self.in_transaction():
             return bind
         return self._present_block().enlisted_bind(bind, {})
@@ -280,10 +333,7 @@ class _Named:
         self._place: Optional[Place] = None
 
     def place(self) -> Place:
-        """Borrows a connection to ask where the engine leads."""
-        if self._place is None:
-            with outside_of_blocks(), self.bind.connect() as connection:
-                self._place = _link(connection.connection, connection.dialect).place()
+        self._place = self._place or place_of(self.bind)
         return self._place
 
 
@@ -316,6 +366,10 @@ class SessionBlock(Block):
                                                     retryable=is_aborted(self.tx) and not may_be_committed(self.tx))
 
     # --- the beginning
+
+    def open(self) -> None:
+        super().open()
+        self._session._claim.has_written = True
 
     @property
     def _unused(self) -> dict[Pool, _Named]:
@@ -365,10 +419,11 @@ class SessionBlock(Block):
         else:
             super()._begin_branch(rm, connection)
 
-    def _enlist_named(self, named: _Named) -> None:
+    def _enlist_named(self, named: _Named, level: Optional[str] = None) -> None:
+        """level: an isolation level in place of the engine's."""
         token = _on_begin.set(lambda connection: self._enlist_connection(connection, named.rm))
         try:
-            self._session._plain_connection(named.bind)
+            self._session._plain_connection(named.bind, {"isolation_level": level} if strength(level) else None)
             if named in self._waiting:
                 raise _already_in_transaction(named.rm)
         except BaseException as error:  # the program may ignore it, and go on without this database
@@ -390,9 +445,9 @@ class SessionBlock(Block):
         pooled = connection.connection
         for outer in open_blocks():
             if outer is not self:
-                outer.refuse_outsider(_link(pooled, connection.dialect), _WHO, _ADVICE)
+                outer.refuse_outsider(link_of(pooled, connection.dialect), _WHO, _ADVICE)
         try:
-            self.enlist(rm, _link(pooled, connection.dialect))
+            self.enlist(rm, link_of(pooled, connection.dialect))
         except connection.dialect.dbapi.Error as error:
             # This call raises, and tells the pool of a lost connection.
             connection._handle_dbapi_exception(error, None, None, None, None)
@@ -400,6 +455,7 @@ class SessionBlock(Block):
             if _renew_if_misled(connection.engine.pool, self.tx, rm):
                 connection.invalidate()
             raise
+        self._session._claim.own(*self.branches[-1])
         self._connections[connection.engine.pool] = connection
         self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
         self._watch_end(connection)
@@ -418,29 +474,34 @@ class SessionBlock(Block):
         Other binds stay as they are.
         """
         if bind.engine.pool in self._unused and self._session.is_active and not self.has_ended:
-            self._enlist_named(self._unused[bind.engine.pool])
+            self._enlist_named(self._unused[bind.engine.pool], more_options.get("isolation_level"))
         connection = self._connections.get(bind.engine.pool)
         if connection is None or self.has_ended:
             return bind
         if isinstance(bind, Connection) and bind is not connection:  # an outsider
             return bind
-        self._check_options({**bind.engine.get_execution_options(), **more_options}, connection)
+        if more_options or bind.engine is not connection.engine or self.isolation:
+            self._check_options(bind.engine, more_options, connection)
         return self._bind_of(connection)
 
     def _bind_of(self, connection: Any) -> Any:
         return connection.engine
 
-    def _check_options(self, wanted: Mapping[str, Any], connection: Any) -> None:
+    def _check_options(self, engine: Any, more_options: Mapping[str, Any], connection: Any) -> None:
         """Refuses execution options that the enlisted connection does not fulfil."""
+        wanted = {**engine.get_execution_options(), **more_options}
         if not wanted and not connection.get_execution_options():
             return
         default = connection.default_isolation_level
         begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or \
             strength(default)
         level = wanted.get("isolation_level", None if self.isolation else default)
-        if strength(level) > begun_with:
+        # The option isolation replaces a weaker level of the engine that gives the connection.
+        is_asked = "isolation_level" in (more_options if engine is connection.engine else wanted)
+        if not (includes(begun_with, strength(level), DIALECTS.get(connection.dialect.name)) if is_asked else
+                strength(level) <= begun_with):
             self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with "
-                        "a weaker one: pass this level in the session's options, as isolation")
+                        "another one: pass this level in the session's options, as isolation")
         present = connection.engine.get_execution_options()
         for name in sorted({*wanted, *present} - _HARMLESS_OPTIONS - {"isolation_level"}):
             if wanted.get(name) != present.get(name):
@@ -451,7 +512,7 @@ class SessionBlock(Block):
     def after_begin(self, connection: Any) -> None:
         """Refuses an outsider among the session's own connections."""
         try:
-            self.refuse_outsider(_link(connection.connection, connection.dialect), _WHO, _ADVICE)
+            self.refuse_outsider(link_of(connection.connection, connection.dialect), _WHO, _ADVICE)
         except Error:
             connection.invalidate()  # the session keeps the connection, and would use it without asking again
             raise
@@ -532,15 +593,25 @@ class SessionBlock(Block):
                 return
             if self._session.get_transaction().is_active:  # the session may have changes that are not flushed
                 self.set_rollback_only("the program committed one connection of the session: commit the session")
+            if refusal := self._session._claim.refusal:
+                self.set_rollback_only(refusal)
             self._commit()
         finally:
+            self._session._end_claim(is_committed=self.tx.outcome == Code.OK)
             if not is_closed(self.tx):
-                self._wait_for(self.tx.close)  # before the connection returns to its pool
+                self._wait_for_end(self.tx.close)  # before the connection returns to its pool
             for branch in self.branches:
                 _renew_if_misled(branch.link.pool, self.tx, branch.rm)
 
+    def _wait_for_end(self, call: Callable[..., None], *arguments: Any) -> None:
+        """The waiters of a burst can fail all at once, and must not take a thread each."""
+        if is_postponed(self.tx):
+            call(*arguments)
+        else:
+            self._wait_for(call, *arguments)
+
     def _roll_back(self, error: Optional[BaseException]) -> None:
-        self._wait_for(roll_back_quietly, self.tx, error)
+        self._wait_for_end(roll_back_quietly, self.tx, error)
         if error is not None and not hasattr(error, MARK):
             self.tx.mark(error)
             self.tx.explain(error)
@@ -594,9 +665,10 @@ class _SnapshotBlock(SessionBlock):
 # --- the sessions of a called service
 
 
-def require_isolation(call: ServedCall, options: Mapping[str, Any]) -> None:
-    """Refuses a session's options if they ask for a stronger level than the call has."""
-    if strength(options.get("isolation")) > strength(call.options.get("isolation")):
+def require_isolation(call: ServedCall, session: GlobalSession, options: Mapping[str, Any]) -> None:
+    """Refuses a session's options if they ask for a level that the call does not give."""
+    begun, asked = strength(call.options.get("isolation")), strength(options.get("isolation"))
+    if not all(includes(begun, asked, DIALECTS.get(engine.dialect.name)) for engine in session._engines):
         call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
 
 
@@ -607,6 +679,7 @@ class _Kept:
         self._call, self.connection, self.branch = call, connection, branch
         self.block: Optional[_CallBlock] = None  # whose savepoint is open
         self.has_written = self.has_open_change = False
+        self.settings = LocalSettings(branch.link)
         self._ends = Replacement(connection, {"_commit_impl": self._commit, "_rollback_impl": self._roll_back})
         Replacement(connection, {"_execute_context": functools.partial(self._execute, connection._execute_context)})
 
@@ -640,13 +713,14 @@ class _Kept:
                 self._call.refuse_second_session(self.branch.rm)
             if self.connection.invalidated:
                 self._call.refuse(f"the connection to '{self.branch.rm}' was lost, with the request's earlier work")
-            self.block, self.has_open_change = block, False
+            self.block, self.has_open_change, self.settings = block, False, LocalSettings(self.branch.link)
         self._run(OF_SESSION)
 
     def _commit(self, **_options: Any) -> None:
         with self._call.statement(present_worker()):
             if self.block is not None:
-                self._run(f"RELEASE {OF_SESSION}")
+                for sql in (*self.settings.restoring_statements(), f"RELEASE {OF_SESSION}"):
+                    self._run(sql)
                 self.block = None
 
     def _roll_back(self, **_options: Any) -> None:
@@ -695,14 +769,15 @@ class _CallBlock(SessionBlock):
     """One transaction of a GlobalSession in a called service.  Its end leaves the branches open."""
 
     def __init__(self, call: ServedCall, session: Any) -> None:
-        require_isolation(call, session.default_options)
+        require_isolation(call, session, session.default_options)
         super().__init__(call.part, session, call.options)
         call.part.block = functools.partial(
             call.refuse, "the sessions of a called service share their transaction: pass the session instead")
         self._call = call
         self._handled = session._handled_error()
 
-    def _enlist_named(self, named: _Named) -> None:
+    def _enlist_named(self, named: _Named, level: Optional[str] = None) -> None:
+        """The sessions share the connection, so none can choose its level."""
         if isinstance(named.bind, Connection):
             self._call.refuse("a session of a called service must be bound to engines")
 
@@ -727,7 +802,7 @@ class _CallBlock(SessionBlock):
         with outside_of_blocks():
             connection = named.bind.connect()
         try:
-            self.enlist(named.rm, _link(connection.connection, connection.dialect))
+            self.enlist(named.rm, link_of(connection.connection, connection.dialect))
         except BaseException as error:  # The program may ignore it, and go on without this database.
             self._call.doom(error)
             _renew_if_misled(named.bind.pool, self.tx, named.rm)
@@ -768,7 +843,7 @@ def _refuse_stale_read(call: ServedCall, connection: Any) -> None:
     """Refuses a statement that would miss the request's earlier changes."""
     if is_enlisted(connection):
         return
-    link = _link(connection.connection, connection.dialect)
+    link = link_of(connection.connection, connection.dialect)
     for kept in list(call.kept.values()):
         is_comparable = kept.has_written and kept.branch.link.dialect == link.dialect and not link.has_failed()
         if is_comparable and kept.branch.place.overlaps(link.place()):
@@ -823,13 +898,9 @@ _REFUSAL = "txcoord.refusal"  # in the info of a connection from which a GlobalS
 _on_begin: ContextVar[Optional[Callable[[Any], None]]] = ContextVar("txcoord.on_begin", default=None)
 
 
-def _link(pooled: Any, dialect: Any) -> Link:
-    return Link(pooled.dbapi_connection, DIALECTS.get(getattr(dialect, "name", "")), pooled.info, pooled._pool)
-
-
 def _refuse_outsider(pooled: Any, dialect: Any) -> None:
     for block in open_blocks():
-        block.refuse_outsider(_link(pooled, dialect), _WHO, _ADVICE)
+        block.refuse_outsider(link_of(pooled, dialect), _WHO, _ADVICE)
 
 
 def _connects(dialect: Any, _record: Any, _arguments: Any, parameters: dict[str, Any]) -> None:
@@ -847,25 +918,34 @@ def _new_cursor(pooled: Any, /, *arguments: Any, **more: Any) -> Any:
     """SQLAlchemy's own cursors come from here, and those of raw_connection."""
     cursor, dialect = _plain_cursor(pooled, *arguments, **more), pooled._pool._dialect
     refuse = pooled.info.get(_REFUSAL) or write_refusal(pooled._pool)
-    if not (refuse or is_restricted(pooled.info)) or (_REFUSAL not in pooled.info and is_enlisted(pooled)):
-        return cursor
-    return ReadingCursor(cursor, _link(pooled, dialect), getattr(dialect, "name", ""), refuse)
+    is_guarded = (refuse or is_restricted(pooled.info)) and (_REFUSAL in pooled.info or not is_enlisted(pooled))
+    if not is_guarded:
+        if not is_beside_a_claim(pooled.info) or _on_begin.get() is not None:  # A block is about to enlist this one.
+            return cursor
+        refuse = None
+    return ReadingCursor(cursor, link_of(pooled, dialect), getattr(dialect, "name", ""), refuse)
 
 
 def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
     if is_restricted(pooled.info):
         try:
-            lift(_link(pooled, pooled._pool._dialect))
-        except Exception as error:  # of whichever driver
+            lift(link_of(pooled, pooled._pool._dialect))
+        except pooled._pool._dialect.loaded_dbapi.Error as error:
             raise DisconnectionError(str(error)) from error
     if open_blocks() and _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
         _refuse_outsider(pooled, pooled._pool._dialect)
 
 
-def _executes(connection: Any, *_statement: Any) -> None:
-    """Finds the outsiders that were checked out before the block."""
+def _executes(connection: Any, _cursor: Any, statement: str, parameters: Any, *_more: Any) -> None:
+    """Notes a session's first write, and finds the outsiders that were checked out before the block."""
+    claim = connection.connection.info.get(Claim) if notes.get() else None
+    if claim is not None and claim.is_open and not claim.has_written:
+        claim.has_written = plainly_writes(statement)
     if call := served_call():
         _refuse_stale_read(call, connection)
+        kept = call.kept.get(connection.engine.pool)
+        if kept is not None and kept.connection is connection and kept.branch.link.dialect == POSTGRESQL:
+            kept.settings.before(statement, parameters)
     if open_blocks() and _on_begin.get() is None:
         _refuse_outsider(connection.connection, connection.dialect)
 
@@ -878,9 +958,15 @@ def _session_has_begun(session: Any, transaction: Any, connection: Any) -> None:
 def _session_has_transaction(session: Any, transaction: Any) -> None:
     if transaction.parent is None:
         session._origin = Origin()
+        session._begin_claim()
     session._note_use()
     if transaction.nested or (transaction.parent is None and served_call()):
         _Savepoint(session, transaction)
+
+
+def _session_executes(state: Any) -> None:
+    if state.session._only_reloads and not (state.is_column_load or state.is_relationship_load):
+        state.session._only_reloads = False
 
 
 def _session_commits(session: Any) -> None:
@@ -894,13 +980,14 @@ def _session_has_ended(session: Any, transaction: Any) -> None:
             session_in_use.set(None)
 
     if transaction.parent is None:
-        session._has_ended_transaction = True
+        session._has_ended_transaction = session._only_reloads = True
         session._origin.run(forget)
         session._end_block()
 
 
 event.listen(GlobalSession, "after_begin", _session_has_begun)
 event.listen(GlobalSession, "after_transaction_create", _session_has_transaction)
+event.listen(GlobalSession, "do_orm_execute", _session_executes)
 event.listen(GlobalSession, "before_commit", _session_commits)
 event.listen(GlobalSession, "after_transaction_end", _session_has_ended, insert=True)
 event.listen(Engine, "do_connect", _connects)
@@ -910,3 +997,4 @@ event.listen(Engine, "before_cursor_execute", _executes)
 _plain_cursor = _ConnectionFairy.cursor
 setattr(_ConnectionFairy, "cursor", _new_cursor)
 refuse_changes_of_isolation()
+carry_transactions()

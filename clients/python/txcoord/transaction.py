@@ -17,6 +17,7 @@ from .lock_blocks import LockBlock, State
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
                      milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_at_commit, tx_exec_list)
 from .parameters import Json, Parameter, parameters
+from .postponed import PostponedBegin
 from .result import Query, Result, Value, read_result
 from .retryable import MARK, is_retryable
 from .savepoints import Savepoints
@@ -103,20 +104,21 @@ class Transaction:
     leaves it.  Without one: commit or rollback, then close.  Calls of several threads run one after the other.
     """
 
-    def __init__(self, shared: SharedHandle, handle: int) -> None:
+    def __init__(self, shared: SharedHandle, handle: int | PostponedBegin) -> None:
         self._shared = shared
-        self._handle = c_void_p(handle)
+        self._postponed = handle if isinstance(handle, PostponedBegin) else None  # until the begin, or the close
+        self._handle = c_void_p(None if isinstance(handle, PostponedBegin) else handle)
         self._pid = os.getpid()
         self.trace = NO_TRACE
         self.block: Callable[[], Any] = lambda: None  # gives the Block of a framework that uses this transaction
         self._locks = PerProcess(RLock)
-        self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
+        self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while the handle is made or freed
         self.enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
         self.rollback_reason = ""  # why only a rollback was left, when it was rolled back
         self.mixed_error: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
-        self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
+        self._gtrid = text(lib.txc_tx_gtrid(self._handle)) if self._handle else ""
         self.unapplied: list[str] = []  # after a commit: the resource managers that may not show the change yet
         self.is_in_work = False  # txcoord.run has called its function, which must not commit
         self.savepoints = Savepoints(self._refuse_rollback)
@@ -129,6 +131,39 @@ class Transaction:
     def _lock(self) -> RLock:
         """Held during each call.  The main thread and greenlets never hold it: their calls run in workers."""
         return self._locks.get()
+
+    @property
+    def gtrid(self) -> str:
+        """The transaction's id.  It is empty if the transaction has ended without ever reaching the library."""
+        if self._postponed is not None and not self._over:
+            with contextlib.suppress(Error):  # The next call raises it.
+                self._begin_for_id()
+        return self._gtrid
+
+    @brief
+    def _begin_for_id(self) -> None:
+        self._begin_if_postponed()
+
+    def _begin_if_postponed(self) -> None:
+        if self._postponed is None:
+            return
+        with self._alive.get():
+            if self._postponed is not None:
+                self._handle = self._postponed.begin()
+                self._gtrid, self._postponed = text(lib.txc_tx_gtrid(self._handle)), None
+
+    def _doom_if_postponed(self, reason: bytes) -> bool:
+        """Leaves only a rollback, without a begin.  Returns False if the transaction has begun, or is closed."""
+        with self._alive.get():
+            if self._postponed is not None:
+                self._postponed.rollback_reason = self._postponed.rollback_reason or reason
+            return self._postponed is not None
+
+    def _roll_back_if_postponed(self) -> bool:
+        if not self._doom_if_postponed(b"the transaction was rolled back"):
+            return False
+        self._note_rollback(Code.OK)
+        return True
 
     def __repr__(self) -> str:
         return f"<txcoord.Transaction {self.gtrid}>"
@@ -175,7 +210,7 @@ class Transaction:
         with contextlib.suppress(Exception):  # an error that cannot be printed must not prevent the rollback
             cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
         with self._lock:
-            if self._handle.value:
+            if not self._roll_back_if_postponed() and self._handle.value:
                 self._report_abort()
                 if cause and self.enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
@@ -237,7 +272,7 @@ class Transaction:
             error.add_note(f"txcoord: {self.rollback_reason}")
 
     def __del__(self) -> None:
-        if hasattr(self, "gtrid") and self._handle.value:
+        if hasattr(self, "_gtrid") and not is_closed(self):
             finalize_in_background(self._free, self._delay_use)
 
     def _delay_use(self, wait: Callable[[str], None]) -> None:
@@ -255,21 +290,23 @@ class Transaction:
                 self._operate(lib.txc_tx_rollback_start)
                 self._release(self.enlisted)
             with self._alive.get():
-                handle, self._handle = self._handle, c_void_p()
+                was_open = not is_closed(self)
+                handle, self._handle, self._postponed = self._handle, c_void_p(), None
             if handle.value:
                 lib.txc_tx_destroy(byref(handle))
-                if os.getpid() == self._pid:
-                    self.trace.end(self.gtrid, self.outcome)
+            if was_open and os.getpid() == self._pid:
+                self.trace.end(self.gtrid, self.outcome)
         self._shared.leave(self)
 
     def is_open_in(self, client: SharedHandle) -> bool:
-        """True if this client has begun the transaction, which has an id and has not ended."""
-        return self._shared is client and bool(self.gtrid and self._handle.value) and not self._over
+        """True if this client has begun the transaction, which has not ended, and is no part of a batch."""
+        return self._shared is client and bool(self._postponed or self._gtrid and self._handle) and not self._over
 
     # --- calls
 
     def _ask(self, function: Callable[..., int], *arguments: object) -> int:
         """Calls a function of the library on the transaction, and returns its code."""
+        self._begin_if_postponed()
         if not self._handle.value:
             raise plain_error(Code.EPROTO, "the transaction is closed", self.gtrid)
         return function(self._handle, *arguments)
@@ -321,10 +358,16 @@ class Transaction:
                            "block, or pass unguarded=True")
             error.args = error.code, error.text
         failure = self._take_failure()
-        if failure is None or isinstance(failure, Exception):
-            error.__cause__ = failure
-            # An adapter turns the errors of servers and networks into replies.  Any other error would come again.
-            error.retryable &= failure is None
+        if failure is None:
+            return error
+        if isinstance(failure, Exception):
+            # An adapter turns the errors of servers and networks into replies.  Any other error would come again.  The
+            # library has got no reply, and so believes in a lost connection.
+            error.__cause__, error.retryable = failure, False
+            if info.code == Code.ERMFAIL:
+                error.text = (f"txcoord could not use the connection, because of {type(failure).__name__}: {failure}; "
+                              "this is a fault of txcoord, of the driver or of a wrapper, so please report it")
+                error.args = error.code, error.text
             return error
         failure.__context__ = error  # KeyboardInterrupt: nobody is to take it for an error
         return failure
@@ -511,6 +554,7 @@ class Transaction:
         If it cannot be enlisted, the transaction can only be rolled back.
         """
         self._refuse_forked()
+        self._begin_if_postponed()
         with self._lock, self.trace.enlist(self._timings, rm):
             try:
                 enlisted, name = Enlisted(rm, connection), encode(rm, "rm")
@@ -625,7 +669,7 @@ class Transaction:
                 self.outcome = Code(code)
                 self._over = code not in (Code.UNKNOWN, Code.PENDING)
             if self._at_commit:  # With the option batch, the transaction has got its id only now.
-                self.gtrid = text(lib.txc_tx_gtrid(self._handle))
+                self._gtrid = text(lib.txc_tx_gtrid(self._handle))
             if code != Code.OK:
                 raise self._error(code, first=0 if self._at_commit else None)
             self._read_report()
@@ -647,6 +691,8 @@ class Transaction:
     def rollback(self) -> None:
         """Rolls back.  The transaction is never committed then, unless commit was called before."""
         with self._ending("ROLLBACK"):
+            if self._roll_back_if_postponed():
+                return
             code = self._operate(lib.txc_tx_rollback_start)
             self._note_rollback(code)
             if code != Code.OK:
@@ -657,16 +703,18 @@ class Transaction:
     def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
         """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the
         reason, unless another error came first.  Raises Error if commit or rollback was called before."""
+        encoded = reason.replace("\0", "").encode(errors="replace")
         with self._lock:
-            self._report_abort()
-            self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
+            if not self._doom_if_postponed(encoded):
+                self._report_abort()
+                self._call(lib.txc_tx_set_rollback_only, encoded)
 
     @brief
     def cancel(self) -> None:
         """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing
         happens once commit was called."""
         with self._alive.get():
-            if self._handle.value:
+            if not self._doom_if_postponed(b"the transaction was cancelled") and self._handle.value:
                 lib.txc_tx_cancel(self._handle)
 
     def _raise_interrupt(self) -> None:
@@ -835,7 +883,12 @@ def roll_back_quietly(tx: Transaction, error: Optional[BaseException]) -> None:
 
 def is_closed(tx: Transaction) -> bool:
     """True once the handle of the transaction is freed."""
-    return not tx._handle.value
+    return tx._postponed is None and not tx._handle.value
+
+
+def is_postponed(tx: Transaction) -> bool:
+    """True if the library does not know the transaction yet.  Its rollback and its close then wait for nothing."""
+    return tx._postponed is not None
 
 
 def guard_blocks(tx: Transaction, blocks: Iterable[LockBlock]) -> None:

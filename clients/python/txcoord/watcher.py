@@ -6,14 +6,15 @@ a COMMIT, and would commit each later statement by itself.
 """
 import contextlib
 import functools
+import re
 import sys
 from collections.abc import Callable
 from typing import Any, Optional
 
 from .codes import Code
 from .errors import Error, RolledBack, server_number, sqlstate_of
+from .native import lib, text
 from .savepoints import Savepoints
-from .sql_ends import ending_command
 
 # Errors of MariaDB and MySQL
 _ROLLS_BACK = (1020, 1213)  # a changed row, a deadlock
@@ -27,6 +28,25 @@ _ENDS_BRANCH = ("the program ran {} on a connection that belongs to a global tra
 _HAS_LEFT = ("the program's own COMMIT, ROLLBACK or reset has ended the enlisted branch, so this statement would "
              "commit by itself: remove that call")
 _LEVEL_REMEDY = "txcoord has already begun this transaction: pass the level as its option isolation"
+
+# Most texts are one statement with another first word, and need no call of the library.
+_CANNOT_END = re.compile(r"\s*[bdf-oqs-z(]", re.IGNORECASE | re.ASCII)
+_ROLLS_BACK_TO = re.compile(r"(?:\s|/\*.*?\*/)*+ROLLBACK\s+(?:WORK\s+)?TO\b", re.IGNORECASE | re.DOTALL)
+
+
+def ending_command(sql: str, has_old_strings: Callable[[], bool] = bool) -> str:
+    """Returns the first command that would end a transaction of PostgreSQL, such as "COMMIT", or "".
+
+    has_old_strings: tells whether standard_conforming_strings is off.
+    """
+    if ";" not in sql and _CANNOT_END.match(sql):
+        return ""
+    return text(lib.txc_sql_ending_command(sql.encode(errors="replace"), "\\" in sql and has_old_strings()))
+
+
+def as_text(sql: Any) -> str:
+    """The scanners read only the characters of ASCII, so any encoding will do for the others."""
+    return sql.decode("latin-1") if isinstance(sql, (bytes, bytearray)) else str(sql or "")
 
 
 @functools.cache
@@ -52,7 +72,8 @@ def _name_remedy(error: BaseException) -> None:
 class Watcher:
     """The adapter of a driver calls it, in the thread or the task of each statement."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_old_strings: Callable[[], bool]) -> None:
+        self._has_old_strings = has_old_strings
         # This is set only while the connection runs the program's statements, and not the library's.  It notes a
         # reason why the transaction must not commit, and returns the error for it.
         self.refused: Optional[Callable[[str], Error]] = None
@@ -74,7 +95,7 @@ class Watcher:
         self.has_left_branch |= is_idle
         if sql is not None and self.has_left_branch:
             raise _for_driver(Error(Code.EPROTO, _HAS_LEFT), driver_error)
-        if command := ending_command(sql or ""):
+        if sql and (command := ending_command(sql, self._has_old_strings)):
             error = refused(_ENDS_BRANCH.format(command))
             raise _for_driver(RolledBack(Code.ROLLED_BACK, error.text, retryable=error.retryable, cause=error.code),
                               driver_error)
@@ -84,7 +105,13 @@ class Watcher:
         if self.refused is None or self.branch is None or not self.branch[1].has_called:
             return contextlib.nullcontext()
         rm, savepoints = self.branch
-        return savepoints.running(rm, sql.decode("latin-1") if isinstance(sql, (bytes, bytearray)) else str(sql or ""))
+        return savepoints.running(rm, as_text(sql))
+
+    def note_failed_text(self, sql: Any) -> None:
+        """MariaDB and MySQL would commit the work that a failed rollback to a savepoint has left."""
+        if self.refused is not None and _ROLLS_BACK_TO.match(as_text(sql)):
+            self.refused("a rollback to a savepoint has failed, so the transaction still has the work that the "
+                         "program wanted to undo")
 
     def note_reset(self) -> None:
         """The driver rolls the branch back."""

@@ -315,7 +315,7 @@ def test_an_inner_block_keeps_its_isolation_level(cluster, client):
             txcoord.django.run(client, GLOBAL, lambda: move(20), isolation="repeatable read")
 
     with moves(cluster, 20, 5):
-        rolled_back("stronger isolation level", block)
+        rolled_back("does not give", block)
         block(isolation=txcoord.Isolation.SERIALIZABLE)
 
 
@@ -435,7 +435,7 @@ def test_another_alias_of_a_named_database_is_refused(cluster, client):
     is_as_before()
 
 
-def test_other_databases_and_threads_are_not_refused(cluster, client):
+def test_other_databases_and_threads_inside_of_alone_are_not_refused(cluster, client):
     def create(alias, name):
         Name.objects.using(alias).create(name=name)
         connections[alias].close()
@@ -452,7 +452,7 @@ def test_other_databases_and_threads_are_not_refused(cluster, client):
             assert Account.objects.using("standby").count() == ROWS, "a replica"
             for alias in GLOBAL:
                 create(f"{alias}_elsewhere", "by an alias")
-                in_a_thread(create, alias, "by a thread")
+                in_a_thread(txcoord.alone()(create), alias, "by a thread")
             transaction.on_commit(lambda: create("default_twin", "afterwards"))
     finally:
         connections["standby"].close()
@@ -460,7 +460,7 @@ def test_other_databases_and_threads_are_not_refused(cluster, client):
     with moves(cluster, 21, 5), global_session(cluster, client, 21):
         for engine in engines(cluster):
             by_sqlalchemy(sqlalchemy.create_engine(engine.url.set(database="elsewhere")))
-            in_a_thread(by_sqlalchemy, engine)
+            in_a_thread(txcoord.alone()(by_sqlalchemy), engine)
         seen = "SELECT count(*) FROM name WHERE name LIKE 'by %'"
         for database in ("bank", "elsewhere"):
             counts = cluster.postgres.psql("-c", seen, database=database), cluster.mariadb.sql(seen, database=database)
@@ -1729,7 +1729,7 @@ def test_a_saga_of_a_test_case_is_rolled_back_with_it(client, monkeypatch):
 def test_work_after_the_global_commit_does_not_stay_open_in_the_pool(cluster, client, when):
     """The usual commit skips SQLAlchemy's own commit and the pool's rollback."""
     def write(*_):
-        with contextlib.closing(driver.cursor()) as cursor:
+        with txcoord.alone(), contextlib.closing(driver.cursor()) as cursor:
             cursor.execute("UPDATE acct SET bal = bal WHERE id = 9")
 
     with new_session(cluster, client) as session, session.begin():

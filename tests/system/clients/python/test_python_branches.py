@@ -20,7 +20,6 @@ from enlisted import accounts
 from pooler import Pooler
 from python_steps import commit_unseen, run_unseen
 from python_ways import WAYS, in_way, now
-from txcoord.sql_ends import ending_command
 
 pytestmark = pytest.mark.damages
 
@@ -96,21 +95,6 @@ def failure_of(way, work, **options):
 
 
 # --- the program's own COMMIT and ROLLBACK
-
-
-@pytest.mark.parametrize("sql, command", [
-    ("commit", "COMMIT"), (" END;", "END"), ("abort work", "ABORT"), ("ROLLBACK AND CHAIN", "ROLLBACK"),
-    ("BEGIN; UPDATE t SET a = ';'; Commit", "COMMIT"), ("/* a /* b */ ; */ -- c\nCOMMIT", "COMMIT"),
-    ("PREPARE TRANSACTION 'mine'", "PREPARE TRANSACTION"), ("SELECT '\\';COMMIT", "COMMIT"),
-    ("SELECT a$b$ FROM t; COMMIT; SELECT 1 AS c$b$", "COMMIT"), (";;ROLLBACK", "ROLLBACK"),
-    ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; END; END", "END"),
-    ("CREATE PROCEDURE p() BEGIN ATOMIC END; COMMIT", "COMMIT"),
-    ("ROLLBACK TO a", ""), ("rollback work /**/ to savepoint a", ""), ("PREPARE transaction AS SELECT 1", ""),
-    ("SELECT '; COMMIT', \"; END\", E'\\'; COMMIT'", ""), ("SELECT 1; -- ; COMMIT", ""), ("committed", ""),
-    ("DO $a$ BEGIN PERFORM $$; $$; END $a$", ""), ("/* ; COMMIT", ""),
-    ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END", "")])
-def test_only_the_statements_that_end_a_transaction_are_found(sql, command):
-    assert ending_command(sql) == command
 
 
 def ends_its_branch(cluster, way):
@@ -256,6 +240,7 @@ def test_a_driver_s_own_level_fails_inside_of_a_lower_one(cluster, way):
 def deadlock(cluster):
     """Yields a function that makes its Database the victim of a real deadlock.  InnoDB spares the larger transaction.
     """
+    @txcoord.alone()
     def rival():
         with pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank") as connection:
             connection.cursor().execute("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")

@@ -308,7 +308,7 @@ def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
             with pytest.raises(kind) as caught:
                 transfer()
             error = caught.value
-            assert "lost" in str(error), f"why: {error}"
+            assert "MemoryError" in str(error) and "lost" not in str(error) and not error.retryable
         assert balances(cluster, 3) == (BALANCE, BALANCE), f"nothing moved: {verb}"
 
 

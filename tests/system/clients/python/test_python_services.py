@@ -16,7 +16,7 @@ import httpx
 import psycopg
 import pytest
 from fastapi import BackgroundTasks, FastAPI
-from sqlalchemy import create_engine, text
+from sqlalchemy import create_engine, func, select, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session
 
@@ -200,6 +200,26 @@ def test_a_block_that_has_ended_in_another_task_is_forgotten(service):
             assert Call("POST", "/").headers == {}
 
     assert service.post(service.app(handler), "/plain").is_success and service.added() == 3
+
+
+@drivers(*BLOCKING[:2])
+def test_a_local_setting_ends_with_the_transaction_of_its_session(service):
+    def settings():
+        with service.session() as session:
+            return session.execute(text("SELECT current_user, current_setting('search_path'), current_setting('timezone"
+                                        "'), nullif(current_setting('app.tenant', true), '')")).one()
+
+    def handler():
+        seen.append(settings())
+        with service.session() as session, session.begin():
+            for sql in "SET LOCAL ROLE tenant", "set local search_path = a, public", "SET LOCAL TIME ZONE 'Etc/GMT-3'":
+                session.execute(text(sql))
+            session.execute(select(func.set_config("app.tenant", "acme", True)))
+            session.execute(ADD)
+        seen.append(settings())
+
+    seen = []
+    assert (service.call(handler), service.added()) == ("", 1) and seen[0] == seen[1]
 
 
 # --- work without a context
