@@ -264,7 +264,9 @@ class Adapter:
 
     def _judge(self, program):
         if not self.shares and not program.is_flat:
-            program = dataclasses.replace(program, is_healthy=False)
+            # Here "pool" is a session.  If it works alone, its plain counterpart is one local transaction.
+            is_flat = all(step.split()[0] == "pool" for step in program.text.split(";"))
+            program = dataclasses.replace(program, is_healthy=False, is_flat=is_flat)
         plain, joined = self.compare(program)
         outside = [step.split()[2] for step in program.text.split(";") if step.split()[:2] == ["outside", "write"]]
         problem = difference(program, plain, joined, [row for row in plain.rows if str(row[1]) in outside])
