@@ -49,8 +49,8 @@ func (doomedError) Is(target error) bool { return target == ErrRefused }
 func (e doomedError) Unwrap() error      { return e.cause }
 
 func (e doomedError) Error() string {
-	return fmt.Sprintf("%v: it can only roll back, because a statement outside of a savepoint has failed: %v",
-		ErrRefused, e.cause)
+	return fmt.Sprintf("%v: it can only roll back, because no savepoint can undo this failure: %v", ErrRefused,
+		e.cause)
 }
 
 func causeOf(err error) error {

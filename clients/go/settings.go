@@ -165,10 +165,17 @@ func (h *Handle) applySettings() error {
 
 // leaveSettings gives the session the settings that its next user would find on a plain pool.
 func (s *Share) leaveSettings() error {
-	if !s.settings.hasChanged {
+	t := &s.settings
+	if !t.hasChanged {
 		return nil
 	}
-	return s.assign(s.settings.leftBefore(time.Now()), true)
+	left := t.leftBefore(time.Now())
+	for name, original := range t.original { // An original value may be the branch's own, such as its application_name.
+		if _, isLeft := left[name]; !isLeft && t.valueIn(t.session, name).lasting != original.lasting {
+			s.isDiscarded.Store(true)
+		}
+	}
+	return s.assign(left, true)
 }
 
 // assign sets the values that differ from the session's: the present ones, or those that outlast the branch.

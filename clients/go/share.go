@@ -43,7 +43,7 @@ type Share struct {
 	results   lastResults
 }
 
-// A failure is a statement that has failed the transaction in PostgreSQL.
+// A failure is a statement that has failed the transaction in PostgreSQL, or has cost the connection.
 type failure struct {
 	err   error
 	owner *Handle // can roll back to a savepoint; nil if nobody can
@@ -206,15 +206,20 @@ func (s *Share) noteError(h *Handle, err error) error {
 	switch {
 	case server.Number == wrongStateOfXA:
 		return s.refuse("the statement would end the transaction: give it txcoord.Alone(ctx) (%v)", err)
-	case !s.isPostgreSQL() || s.failure != nil:
+	case server.Number != 0 || s.failure != nil:
 		return err
 	case server.SQLState == "40001": // Another try behind a savepoint would have the same snapshot.
 		return s.loan.guard.stop(err)
 	case server.SQLState == "" && s.copyingBy != nil:
 		return err
 	case server.SQLState == "":
-		if _, probe := s.loan.conn.ExecContext(shared(context.Background()), "SELECT 1"); probe == nil {
+		_, probe := s.loan.conn.ExecContext(shared(context.Background()), "SELECT 1")
+		if probe == nil {
 			return err // The driver has sent nothing.
+		}
+		if replyOf(probe).SQLState == "" && (tellsOfLoss(probe) || !s.isPostgreSQL()) { // as after a cancellation
+			s.failure = &failure{err: err}
+			return err
 		}
 	}
 

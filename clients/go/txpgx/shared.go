@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
@@ -29,6 +30,7 @@ type shared struct {
 var nestedCount atomic.Int64
 
 var isolationLevels = map[pgx.TxIsoLevel]sql.IsolationLevel{
+	"":                  sql.LevelDefault,
 	pgx.ReadUncommitted: sql.LevelReadUncommitted,
 	pgx.ReadCommitted:   sql.LevelReadCommitted,
 	pgx.RepeatableRead:  sql.LevelRepeatableRead,
@@ -49,9 +51,13 @@ func (p *Pool) shared(ctx context.Context, tx *txcoord.Tx) (*shared, error) {
 }
 
 func (s *shared) begin(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
-	err := s.handle.Begin(ctx,
-		sql.TxOptions{Isolation: isolationLevels[options.IsoLevel], ReadOnly: options.AccessMode == pgx.ReadOnly})
-	if err != nil {
+	level, isKnown := isolationLevels[pgx.TxIsoLevel(strings.ToLower(string(options.IsoLevel)))]
+	if !isKnown {
+		s.handle.Release()
+		return nil, fmt.Errorf("txpgx: %q is no isolation level", options.IsoLevel)
+	}
+	isReadOnly := strings.EqualFold(string(options.AccessMode), string(pgx.ReadOnly))
+	if err := s.handle.Begin(ctx, sql.TxOptions{Isolation: level, ReadOnly: isReadOnly}); err != nil {
 		s.handle.Release()
 		return nil, err
 	}

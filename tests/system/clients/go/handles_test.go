@@ -141,6 +141,37 @@ func TestASwallowedConflictIsRetried(t *testing.T) {
 	}
 }
 
+// The drivers close their connection to cancel a statement. A plain pool has other ones.
+func TestWorkAfterACancelledStatementIsRefusedOnce(t *testing.T) {
+	for name, sleep := range map[string]string{"pgx": "SELECT pg_sleep(60)", "mysql": "SELECT sleep(60)"} {
+		j := newJoined(t, name)
+		j.isRefused(j.Atomic(background, func(ctx context.Context) error {
+			j.calls++
+			j.read(ctx)
+			short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+			defer cancel()
+			if _, err := j.db.ExecContext(short, sleep); err != nil {
+				j.write(ctx)
+			}
+			return nil
+		}), "can only roll back")
+		if j.calls != 1 {
+			t.Error(j.calls, " calls")
+		}
+	}
+}
+
+func TestALevelOfPgxIsCheckedInEachSpelling(t *testing.T) {
+	j := newJoined(t, "pgx")
+	pool := j.pgxPool(1)
+	for level, words := range map[pgx.TxIsoLevel]string{"SERIALIZABLE": "Client.Isolation", "a": "no isolation level"} {
+		j.expectWords(j.Atomic(background, func(ctx context.Context) error {
+			_, err := pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: level})
+			return err
+		}), words)
+	}
+}
+
 func TestALockOfAnotherHandleIsNotIgnored(t *testing.T) {
 	eachJoined(t, func(j *joined) {
 		j.isRefused(j.Atomic(background, func(ctx context.Context) error {
