@@ -50,7 +50,7 @@ def test_the_scanner_of_the_c_library():
     scan = ctypes.CDLL(os.environ["TXCOORD_LIBRARY"]).txc_sql_ending_command
     scan.restype = ctypes.c_char_p
     assert [(text, (scan(text.encode(), 0) or b"").decode()) for text, _ in ENDS] == ENDS
-    assert [scan(rb"SELECT '\''; COMMIT; --'", backslashes_escape) for backslashes_escape in (0, 1)] == [None, b"COMMIT"]
+    assert [scan(rb"SELECT '\''; COMMIT; --'", escapes) for escapes in (0, 1)] == [None, b"COMMIT"]
 
 
 def test_the_table_of_cases(adapter):

@@ -58,6 +58,20 @@ class HandlesTest extends JdbcFixture {
     }
 
     @ParameterizedTest
+    @EnumSource
+    void aSavepointOfJdbcsOwnTransactionDoesNotUndoAHelpersWrite(Db db) throws Exception {
+        tm.begin();
+        Connection connection = db.source.getConnection();
+        connection.setAutoCommit(false);
+        Savepoint savepoint = connection.setSavepoint();
+        db.run("SELECT bal FROM acct");
+        connection.rollback(savepoint);
+        db.run(ADD);
+        assertThrows(SQLException.class, () -> connection.rollback(savepoint));
+        assertRollsBack("another connection");
+    }
+
+    @ParameterizedTest
     @CsvSource({"MY, DEFAULT, READ_COMMITTED, false", "PG, REPEATABLE_READ, READ_COMMITTED, false",
         "PG, SERIALIZABLE, READ_COMMITTED, false", "MY, SERIALIZABLE, READ_COMMITTED, true",
         "PG, SERIALIZABLE, REPEATABLE_READ, true", "MY, READ_COMMITTED, READ_UNCOMMITTED, true",

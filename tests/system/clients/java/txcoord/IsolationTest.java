@@ -43,6 +43,7 @@ class IsolationTest extends JdbcFixture {
         tm.begin();
         String sql = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE";
         assertEquals("25001", assertSays(REMEDY, assertThrows(SQLException.class, () -> db.run(sql))).getSQLState());
+        assertSays(REMEDY, assertThrows(RollbackException.class, tm::commit));
     }
 
     @ParameterizedTest

@@ -19,6 +19,7 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
+import java.util.regex.Pattern;
 import txcoord.TransactionOptions.Isolation;
 
 /**
@@ -42,6 +43,7 @@ final class ConnectionHandle {
     private static final Set<String> COLUMN_READS = Set.of("getBoolean", "getByte", "getShort", "getInt", "getLong",
             "getFloat", "getDouble", "getBigDecimal", "getString", "getBytes", "getDate", "getTime", "getTimestamp",
             "wasNull");
+    private static final Pattern LOCKS_ROWS = Pattern.compile("(?i)\\bFOR\\s+UPDATE\\b");
 
     final Connection proxy;
     private final TxcTransactionManager manager;
@@ -58,7 +60,7 @@ final class ConnectionHandle {
     private final JoinedCall call;
     /** The program's view. Only a called service can commit JDBC's own transactions, outside of the manager's. */
     private boolean autoCommit, hasUncommittedStatement;
-    private final OwnSavepoints savepoints;
+    private final OwnSavepoints savepoints = new OwnSavepoints();
     /** The program has made this handle read-only, which cannot apply to a branch that others write in. */
     private boolean isReadOnly;
     private boolean hasChangedSession;
@@ -71,9 +73,8 @@ final class ConnectionHandle {
         this.connection = connection;
         this.held = held;
         call = held == null ? null : held.tx.joined();
-        savepoints = call == null ? null : new OwnSavepoints();
         readOnly = held == null && !isOfReplica ? new ReadOnlyGuard(connection) : null;
-        autoCommit = held != null && held.hadAutoCommit;
+        autoCommit = call == null || held.hadAutoCommit;
         proxy = (Connection) wrap(type, connection, null, null);
     }
 
@@ -276,7 +277,7 @@ final class ConnectionHandle {
                 if (runs) requireLevels();
                 hasUncommittedStatement |= runs && isInOwnTransaction();
                 if (runs && isReadOnly) return runReadOnly(self, method, args);
-                boolean isShared = call != null && (runs || OF_SAVEPOINTS.contains(name));
+                boolean isShared = held instanceof JdbcBranch && (runs || OF_SAVEPOINTS.contains(name));
                 return isShared ? runBesideOthers(self, method, args) : run(self, method, args);
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
@@ -300,15 +301,15 @@ final class ConnectionHandle {
             boolean asksServer = isInOwnTransaction() && !method.getName().equals("startCopy");
             JdbcBranch branch = (JdbcBranch) held;
             long before = asksServer ? branch.countWrites(true) : 0;
-            Object result = call != null ? runBesideOthers(self, method, args) : run(self, method, args);
-            if (!WriteWatch.showsWrite(target, result) && !(asksServer && branch.countWrites(true) > before)) {
-                return result;
-            }
+            Object result = runBesideOthers(self, method, args);
+            boolean hasWritten = WriteWatch.showsWrite(target, result) || asksServer
+                    && (LOCKS_ROWS.matcher(textOf(method.getName(), args)).find() || branch.countWrites(true) > before);
+            if (!hasWritten) return result;
             throw held.stop(Libtxcoord.refusal("a read-only connection has written, so " + held.tx + " rolls back: "
                     + "make the connection writable first", null));
         }
 
-        /** Keeps the savepoints of a called service's handles from undoing each other's work. */
+        /** Keeps the savepoints of JDBC's own transactions from undoing the work of other handles. */
         private Object runBesideOthers(Object self, Method method, Object[] args) throws Exception {
             boolean isOfJdbc = isInOwnTransaction();
             List<OwnSavepoints> others = new ArrayList<>(0);
@@ -321,8 +322,8 @@ final class ConnectionHandle {
             String sql = textOf(method.getName(), args);
             OwnSavepoints.Use use = OwnSavepoints.useOf(method.getName(), sql);
             if (use == OwnSavepoints.Use.ROLLBACK && savepoints.mayBeOvertaken(sql != null ? sql : args[0])) {
-                throw call.refuse("a called service has one connection, so this rollback to a savepoint would also "
-                        + "undo the work of another connection: do that work before the savepoint, or after it");
+                throw held.stop(Libtxcoord.refusal("this rollback to a savepoint would also undo the work of another "
+                        + "connection, which shares its session: do that work before the savepoint, or later", null));
             }
 
             JdbcBranch branch = (JdbcBranch) held;
@@ -399,7 +400,12 @@ final class ConnectionHandle {
     }
 
     private void refuseOtherLevel(int asked) throws SQLException {
-        if (held.honours(asked)) return;
+        try {
+            if (held.honours(asked)) return;
+        } catch (SQLException e) {
+            throw held.stop(new SQLException(held.tx + " cannot tell its isolation level, and rolls back: "
+                    + e.getMessage(), e.getSQLState(), e.getErrorCode(), e));
+        }
         throw held.stop(new SQLException(held.tx + " has begun with another isolation level, and rolls back: "
                 + (call == null ? TxcTransaction.ASK_AT_BEGIN : "set this level in the pool"), "25001"));
     }

@@ -167,7 +167,8 @@ abstract class HeldConnection {
 
         boolean isLate = "25001".equals(state) && String.valueOf(failure.getMessage()).contains("SET TRANSACTION");
         if (!isLate && number != LATE_SET_TRANSACTION) return failure;
-        return new SQLException(failure.getMessage() + ": " + TxcTransaction.ASK_AT_BEGIN, state, number, failure);
+        var late = new SQLException(failure.getMessage() + ": " + TxcTransaction.ASK_AT_BEGIN, state, number, failure);
+        return tx.isLocal() ? late : stop(late);
     }
 
     private boolean rollsBackOnTimeOut() {

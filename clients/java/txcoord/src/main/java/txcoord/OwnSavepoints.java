@@ -6,9 +6,9 @@ import java.util.Set;
 import java.util.regex.Pattern;
 
 /**
- * The savepoints of one of JDBC's own transactions in a called service.
+ * The savepoints of a handle on which the program runs JDBC's own transaction, without autocommit.
  *
- * <p>Without a ticket, each handle would have its own connection. In a call they share one, where a rollback to a
+ * <p>On a plain pool, each handle would have its own connection. In a branch they share one, where a rollback to a
  * savepoint would also undo the later writes and savepoints of the others. Such a savepoint is <em>overtaken</em>.
  */
 final class OwnSavepoints {

@@ -235,8 +235,8 @@ final class TxcTransaction implements Transaction {
             return joined().refuse(wanted == Isolation.SERIALIZABLE
                     ? "a called service has the isolation level SERIALIZABLE only if its caller has: ask for this "
                             + "level where the global transaction begins"
-                    : "a called service has the isolation level of its pool, but a transaction asks for " + wanted
-                            + ": set this level in the pool");
+                    : "a called service has the isolation level of its pool, or its caller's stronger one, but a "
+                            + "transaction asks for " + wanted + ": set this level in the pool and in the caller");
         }
         SQLException e = new SQLException("an inner transaction asks for " + wanted + ", but joins " + this
                 + ", which has a weaker level and must now roll back: " + ASK_AT_BEGIN, "25001");

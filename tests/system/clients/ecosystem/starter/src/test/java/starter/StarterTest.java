@@ -4,6 +4,7 @@ package starter;
 import static org.assertj.core.api.Assertions.*;
 import static org.awaitility.Awaitility.await;
 
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceContext;
@@ -86,6 +87,21 @@ class StarterTest {
         });
         assertThat(stored()).isEqualTo("[a] [a1, a2]");
         assertThat(jms.receiveAndConvert("news")).isEqualTo("kept");
+    }
+
+    @Test
+    void anEvictedSessionDoesNotReturnToItsPool() {
+        var pool = context.getBean("postgres", HikariDataSource.class);
+        Runnable evict = () -> assertThatCode(() -> {
+            var connection = pool.getConnection();
+            connection.createStatement().execute("SET application_name = 'evicted'");
+            pool.evictConnection(connection);
+        }).doesNotThrowAnyException();
+        for (Runnable way : List.<Runnable>of(evict, () -> in.local(evict), () -> in.usual(evict))) {
+            way.run();
+            await().until(() -> pg.queryForList("SELECT FROM pg_stat_activity WHERE application_name = 'evicted'"),
+                    List::isEmpty);
+        }
     }
 
     @Test
