@@ -251,8 +251,12 @@ export function joinMysqlPool(rm: string, pool: MysqlPool): void {
   pool.releaseConnection = (connection) => (leaseOf(connection) ? connection.release() : releaseConnection(connection));
 
   pool.getConnection = (callback) => {
-    const connection =
-      (joining.lease() as Promise<Connection> | undefined) ?? unscoped(take).then((own) => joining.lendOutside(own));
+    const connection = joining.lease() as Promise<Connection> | undefined;
+    if (!connection) {
+      // Without a delay, so that a query gets ahead of a later end of the pool.
+      const deliver = AsyncLocalStorage.bind(callback);
+      return unscoped(() => getConnection((error, own) => deliver(error, own && joining.lendOutside(own))));
+    }
 
     // An exception of the callback must stay an uncaught exception, as it is in mysql2.
     connection.then(

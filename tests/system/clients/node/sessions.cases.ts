@@ -5,11 +5,23 @@ import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
 import { test } from "node:test";
 
+import mysql from "mysql2";
 import pg from "pg";
 import copy from "pg-copy-streams";
 import { joining, run } from "txcoord";
 
-import { admin, closedAtTheEnd, endSession, ignore, isRefusal, Job, newPools, pgSettings, planned } from "./bank.ts";
+import {
+  admin,
+  closedAtTheEnd,
+  endSession,
+  ignore,
+  isRefusal,
+  Job,
+  mySettings,
+  newPools,
+  pgSettings,
+  planned,
+} from "./bank.ts";
 import { ORMS } from "./orms.ts";
 
 const { both, pgPool, myPool } = newPools();
@@ -164,4 +176,18 @@ test("savepoints work among other statements, unless they would undo other work"
     isRefusal(/send it by itself/),
   );
   await job.has([2], []);
+});
+
+test("the end of a pool treats earlier queries as that of a plain pool does", async () => {
+  async function outcomes(pool: mysql.Pool) {
+    const promised = pool.promise();
+    await Promise.all([promised.query("DO 1"), promised.query("DO 1")]);
+    const calls = [1, 2, 3].map(() => promised.query("DO SLEEP(0.01)"));
+    return (await Promise.allSettled([...calls, promised.end()])).map((one) => one.status);
+  }
+  const options = { ...mySettings, connectionLimit: 2 };
+  assert.deepEqual(
+    await outcomes(joining("bank_my", mysql.createPool(options))),
+    await outcomes(mysql.createPool(options)),
+  );
 });
