@@ -9,6 +9,7 @@ from typing import Any
 
 from .block import WHERE, Place, notes
 from .claims import claims_against
+from .context import write_refusal
 from .drivers import MARIADB, POSTGRESQL, adapter_for
 from .effects import plainly_writes
 from .enlist import is_enlisted
@@ -29,6 +30,8 @@ def _is_suspect(connection: Any, sql: Any) -> bool:
 def _refuse_if_claimed(dialect: int, place: Place) -> None:
     for claim in claims_against():
         if rm := claim.name_of(dialect, None, lambda: place):
+            if refuse := write_refusal(None):  # In a process that serves calls, this names the better remedy.
+                refuse()
             claim.refuse(rm)
 
 
