@@ -18,10 +18,11 @@ type Handle struct {
 	isEngaged bool // It may have a savepoint or a setting.
 
 	// The turn guards the rest.
-	local      *localState // of its open transaction, or nil
-	savepoints int         // its live entries in the stack
-	isReadOnly bool        // by SET SESSION
-	nextAccess string      // by MariaDB's SET TRANSACTION
+	local       *localState // of its open transaction, or nil
+	isCancelled bool        // The end of its context has rolled its transaction back, and database/sql does not know yet.
+	savepoints  int         // its live entries in the stack
+	isReadOnly  bool        // by SET SESSION
+	nextAccess  string      // by MariaDB's SET TRANSACTION
 	handleSettings
 	handleResults
 }
@@ -83,7 +84,12 @@ func (h *Handle) endTurn() {
 func (h *Handle) asUser(ctx context.Context, needsFloor bool, run func() error) error {
 	h.share.users.Add(1)
 	defer h.share.users.Add(-1)
-	return h.share.note(h.inTurn(ctx, needsFloor, run))
+	return h.share.note(h.inTurn(ctx, needsFloor, func() error {
+		if h.isCancelled {
+			return sql.ErrTxDone
+		}
+		return run()
+	}))
 }
 
 // Hold calls run while nothing else uses the connection. run must neither write nor call the Share.

@@ -68,7 +68,7 @@ func (h *Handle) Rollback() error { return h.end(h.rollBackLocal) }
 
 func (h *Handle) end(run func() error) error {
 	return h.share.note(h.inTurn(context.Background(), false, func() error {
-		if h.local == nil {
+		if h.isCancelled = false; h.local == nil {
 			return sql.ErrTxDone
 		}
 		return run()

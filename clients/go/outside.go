@@ -18,7 +18,8 @@ type outside struct {
 	pool      *pool
 	conn      *sql.Conn
 	isSpoiled bool // The connection may still be read-only.
-	hasState  bool // The program has sent SET, USE or BEGIN.
+
+	hasSetting, hasBegun bool // by the program's SQL
 }
 
 func (o *outside) connect(ctx context.Context) (err error) {
@@ -107,9 +108,21 @@ func (o *outside) isPostgreSQL() bool {
 	return mode != nil && mode.dialect == "postgresql"
 }
 
+// noteState reads only the first words, because most connections serve a single statement.
+func (o *outside) noteState(text string) {
+	switch l := (lexer{text: text}); {
+	case !mayHaveCommand(text):
+	case l.take("SET", "USE"):
+		o.hasSetting = o.hasSetting || !l.take("LOCAL", "TRANSACTION")
+	case l.take("BEGIN", "START"):
+		o.hasBegun = !l.take("NOT")
+	case l.take("COMMIT", "END", "ROLLBACK"):
+		o.hasBegun = o.hasBegun && l.take("TO")
+	}
+}
+
 func (o *outside) check(route Route, text string) error {
-	first := lexer{text: text}.peek()
-	o.hasState = o.hasState && !first.is("COMMIT", "ROLLBACK", "RESET") || first.is("SET", "USE", "BEGIN", "START")
+	o.noteState(text)
 	if o.isPostgreSQL() {
 		return route.Before(text)
 	}

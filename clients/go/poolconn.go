@@ -47,7 +47,7 @@ func (c *poolConn) handleIn(ctx context.Context, tx *Tx) (*Handle, error) {
 	if at := slices.IndexFunc(c.handles, func(h *Handle) bool { return h.share == share }); at >= 0 {
 		return c.handles[at], nil
 	}
-	if c.outside.hasState || c.hasLostState() {
+	if c.outside.hasSetting || c.outside.hasBegun || c.hasLostState() {
 		return nil, tx.fail(errMovedConn)
 	}
 	c.handles = slices.DeleteFunc(c.handles, func(h *Handle) bool { return h.share.isClosed.Load() })

@@ -209,12 +209,16 @@ func (q *quota) serve() {
 
 func (c *claim) grant() bool {
 	q := c.quota
-	if !q.hasRoom(c.spare) {
+	isAwaited, spare := c.tx.isAwaited(), c.spare
+	if isAwaited && len(q.links) > 0 { // Its callers may hold all other places without using them.
+		spare = takesSpare
+	}
+	if !q.hasRoom(spare) {
 		return false
 	}
 	needed := []*quota{q}
 	for other, end := range q.links {
-		if len(c.tx.places) > 0 || time.Now().After(end) || other.isHeldBy(c.tx.client.Parent) {
+		if len(c.tx.places) > 0 || isAwaited || time.Now().After(end) {
 			continue
 		}
 		if !other.hasRoom(other.spare) {

@@ -184,6 +184,7 @@ func (s *Share) settle() error {
 			if err := h.rollBackLocal(); err != nil {
 				return err
 			}
+			h.isCancelled = true
 			s.floor.leave(h)
 			return s.settle()
 		}

@@ -81,7 +81,10 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		return false, commitError(tx.id, ending)
 	case ctx.Err() != nil && !errors.Is(err, ctx.Err()): // Drivers have their own errors for a cancelled statement.
 		return false, interrupted(ctx, err)
-	case isLate && len(tx.branches) == 0 && tx.failed() != nil:
+	case isLate && tx.beginError != nil:
+		return false, fmt.Errorf("%w: the transaction could not begin within Client.Timeout (%v)",
+			context.DeadlineExceeded, tx.beginError)
+	case isLate && errors.As(tx.failed(), new(connectError)):
 		return false, fmt.Errorf("%w: the transaction has got no connection within Client.Timeout (%v)",
 			context.DeadlineExceeded, err)
 	case isLate: // Work that has used up the time-out would probably do so again.

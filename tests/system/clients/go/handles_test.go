@@ -82,6 +82,7 @@ func TestTheEndOfAContextRollsBackOnlyItsOwnTransaction(t *testing.T) {
 			local, err := j.db.BeginTx(short, nil)
 			j.must(errors.Join(err, execute(local, j.insert())))
 			cancel()
+			execute(local, j.insert()) // database/sql may not have seen the end yet.
 			return j.write(ctx)
 		})
 	})
