@@ -19,7 +19,7 @@ type Handle struct {
 
 	// The turn guards the rest.
 	local       *localState // of its open transaction, or nil
-	isCancelled bool        // The end of its context has rolled its transaction back, and database/sql does not know yet.
+	isCancelled bool        // Its context has ended its transaction, and database/sql does not know yet.
 	savepoints  int         // its live entries in the stack
 	isReadOnly  bool        // by SET SESSION
 	nextAccess  string      // by MariaDB's SET TRANSACTION
