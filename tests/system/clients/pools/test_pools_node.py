@@ -31,7 +31,8 @@ def transfers(tmp_path_factory):
 
 def test_the_scanner_passes_the_table_of_texts(tmp_path):
     script = """const { meaningOf } = require("./node_modules/txcoord/clients/node/dist/sql.js");
-        const ends = ({ kind, name }) => /^(COMMIT|END|ROLLBACK|ABORT|PREPARE TRANSACTION)( among|$)/.test(name ?? kind);
+        const ending = /^(COMMIT|END|ROLLBACK|ABORT|PREPARE TRANSACTION)( among|$)/;
+        const ends = ({ kind, name }) => ending.test(name ?? kind);
         JSON.stringify(JSON.parse(process.argv[1]).map((text) => ends(meaningOf(text, "postgresql"))))"""
     found = subprocess.check_output(["node", "--input-type=commonjs", "--print", script, json.dumps(next(zip(*ENDS)))],
                                     cwd=nodejs.project(tmp_path))
