@@ -198,6 +198,9 @@ def cluster():
 @pytest.mark.parametrize("client", slow_except(CLIENTS, "libpq_libmariadb", "psycopg2_pymysql", "jdbc"))
 def test_scenario(puppet, name):
     scenario = SCENARIOS[name]
+    if puppet.client == "jdbc" and name == "ROLLBACK as SQL in MariaDB":  # A joining pool lets no refusal be ignored.
+        scenario = Scenario([P, M, "run my ROLLBACK -> error 1399", f"run my {ADD} -> error"], "rolled back 1399",
+                            "0/0")
     for database in DATABASES:
         puppet.open(database, *scenario.settings)
     if puppet.client == "jdbc" and "reconnect" in scenario.settings:  # JDBC cannot turn this option off.
