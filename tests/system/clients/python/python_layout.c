@@ -100,7 +100,7 @@ static void s_enlisting (void)
     MEMBER (txc_connection_t, pipelines);
     MEMBER (txc_connection_t, session);
     MEMBER (txc_connection_t, is_writable);
-    MEMBER (txc_connection_t, reserved);
+    MEMBER (txc_connection_t, is_unwatched);
     putchar ('\n');
     STRUCT ("Step", txc_step_t);
     MEMBER (txc_step_t, reply);
