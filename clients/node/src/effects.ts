@@ -58,6 +58,7 @@ function effectOfOne(tokens: Tokens): Effect {
   if (NO_EFFECTS.has(verb)) return { rows: "kept", holds: false };
   if (QUERIES.has(verb) || (verb === "COPY" && tokens.includes("STDOUT"))) return effectOfQuery(tokens);
   if (verb === "SET" && tokens[1] === "STATEMENT") return { rows: "maybe", holds: true };
+  if (verb === "SET" && tokens.includes("(")) return { rows: effectOfQuery(tokens).rows, holds: true };
   if (STATES.has(verb)) return { rows: "kept", holds: true };
   return ROUTINES.has(verb) ? { rows: "maybe", holds: true } : CHANGED;
 }
@@ -69,17 +70,19 @@ export function effectOf(text: string, dialect: Dialect): Effect {
   return { rows: rows ?? "kept", holds: effects.some((effect) => effect.holds) };
 }
 
-/** Returns the tables of the statements that lock rows as they read.  With `andChanges`, UPDATE and DELETE count. */
+/** Returns the tables of the statements that lock rows as they read.  With `andChanges`, changes of rows count. */
 export function lockedTablesOf(text: string, dialect: Dialect, andChanges: boolean): string[] {
   if (!andChanges && isUsual(text) && !/(?:for|key|in)\s+(?:update|share)/i.test(text)) return [];
+  const isChange = (token: string, at: number) =>
+    token === "UPDATE" || token === "DELETE" || (token === "REPLACE" && at === 0);
   const locks = (tokens: Tokens) =>
-    tokens.some((token, at) => isLockClause(tokens, at) || (andChanges && (token === "UPDATE" || token === "DELETE")));
+    tokens.some((token, at) => isLockClause(tokens, at) || (andChanges && isChange(token, at)));
 
   return statementsOf(text, dialect)
     .filter(locks)
     .flatMap((tokens) =>
       tokens.flatMap((token, at) => {
-        if (!["FROM", "JOIN", "UPDATE"].includes(token) || isLockClause(tokens, at)) return [];
+        if (!["FROM", "JOIN", "UPDATE", "INTO"].includes(token) || isLockClause(tokens, at)) return [];
         const name = tokens[tokens[at + 2] === "." ? at + 3 : at + 1];
         return name && name !== "(" ? [nameOf(name, dialect)] : [];
       }),

@@ -54,9 +54,9 @@ function refuse(transaction: Transaction, reason: string): Error {
   return transaction.isWorking ? transaction.fail(new RefusedError(reason)) : endedError();
 }
 
-async function judgeStranger(driver: Driver, connection: object, transaction: Transaction) {
+async function judgeStranger(driver: Driver, connection: object, text: string, transaction: Transaction) {
   const identity = identities.getOrInsertComputed(connection, () => unguarded(() => identify(driver, connection)));
-  const rm = await nameOfDatabase(driver, await identity);
+  const rm = await nameOfDatabase(driver, await identity, text);
   const reason =
     `this connection leads to ${rm}, but not through its joining pool, so its write would commit by itself: use the ` +
     "joining pool, or start the write in alone()";
@@ -64,7 +64,7 @@ async function judgeStranger(driver: Driver, connection: object, transaction: Tr
 }
 
 /** Returns undefined if the connection may commit whatever it likes in the present scope. */
-function judgeOf(driver: Driver, connection: object): Judge | undefined {
+function judgeOf(driver: Driver, connection: object, text: string): Judge | undefined {
   const scope = currentScope();
   const { transaction } = scope;
   const use = useOf(connection);
@@ -72,7 +72,7 @@ function judgeOf(driver: Driver, connection: object): Judge | undefined {
 
   // A lasting job can have inherited the scope of the transaction that has started it.
   const isConcerned = transaction && (transaction.isWorking || transaction.failure);
-  return isConcerned ? () => judgeStranger(driver, connection, transaction) : undefined;
+  return isConcerned ? () => judgeStranger(driver, connection, text, transaction) : undefined;
 }
 
 /** With an objection, the statement runs read-only, and the server's error becomes that objection. */
@@ -126,7 +126,7 @@ export function intercept(driver: Driver, connection: object, text: string) {
     return (statement: Statement) => process.nextTick(() => statement.fail(error));
   }
 
-  const judge = text ? judgeOf(driver, connection) : undefined;
+  const judge = text ? judgeOf(driver, connection, text) : undefined;
   const earlier = turns.get(connection);
   if (!judge && !earlier) return undefined;
   return (statement: Statement) => {

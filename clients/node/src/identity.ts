@@ -39,8 +39,23 @@ function identityOf(pool: JoiningPool): Promise<string | undefined> {
   });
 }
 
-/** Returns txcoord's name for the database with this identity, if a joining pool leads there. */
-export async function nameOfDatabase(driver: Driver, identity: string | undefined): Promise<string | undefined> {
+/** In MariaDB and MySQL, a statement can name another database of its server. */
+function namesDatabase(text: string, own: string, other: string): boolean {
+  const [mine, theirs] = [own, other].map((identity) => (JSON.parse(identity) as unknown[][])[0]!) as [
+    unknown[],
+    unknown[],
+  ];
+  return (
+    String(mine.slice(0, -1)) === String(theirs.slice(0, -1)) && text.replaceAll("`", "").includes(`${theirs.at(-1)}.`)
+  );
+}
+
+/** Returns txcoord's name for the database that a statement reaches, if a joining pool leads there. */
+export async function nameOfDatabase(
+  driver: Driver,
+  identity: string | undefined,
+  text: string,
+): Promise<string | undefined> {
   const candidates = [];
   for (const reference of pools) {
     const pool = reference.deref();
@@ -48,5 +63,8 @@ export async function nameOfDatabase(driver: Driver, identity: string | undefine
     else if (pool.driver === driver && identity) candidates.push(pool);
   }
   const known = await Promise.all(candidates.map(identityOf));
-  return candidates[known.indexOf(identity)]?.rm;
+  const isReached = (other: string | undefined) =>
+    other === identity ||
+    (other !== undefined && driver.dialect === "mariadb" && namesDatabase(text, identity!, other));
+  return candidates[known.findIndex(isReached)]?.rm;
 }

@@ -4,8 +4,9 @@ import { assignmentsOf } from "./assignments.ts";
 import type { Branch } from "./branch.ts";
 import { COUNT_WRITES, effectOf, lockedTablesOf } from "./effects.ts";
 import { RefusedError, RolledBackError } from "./errors.ts";
-import type { Job, Lease } from "./lease.ts";
+import type { Job, Lease, Statement } from "./lease.ts";
 import { Leftovers } from "./leftovers.ts";
+import { leavesState, lockedKeysOf } from "./locks.ts";
 import { includesLevel } from "./options.ts";
 import { textOf } from "./protocol.ts";
 import { type Entry, Savepoints, type SavepointSession } from "./savepoints.ts";
@@ -66,7 +67,7 @@ export class Interpreter {
   dismiss(lease: Lease): void {
     this.#savepoints.adopt(lease);
     if (this.#failure?.lease === lease) this.#failure.lease = undefined;
-    if (!lease.isDiscarded) this.settings.inherit(lease.view);
+    if (!lease.isDiscarded && !this.#branch.pool.resetsSessions) this.settings.inherit(lease.view);
   }
 
   checkEnd(): Error | undefined {
@@ -186,7 +187,14 @@ export class Interpreter {
           "once, or use a transaction",
       );
     }
-    if (!this.#savepoints.isEmpty) this.#checkLocks(lease, statement.text);
+    if (!this.#transaction.sessionLocks.admit(statement.text, this.#branch.dialect)) {
+      throw this.#session.refuse(
+        "a session lock would be freed before the writes under it commit: use pg_advisory_xact_lock or a row lock, " +
+          "or hold the lock around run()",
+      );
+    }
+    this.settings.hasChangedSession ||= leavesState(statement.text, this.#branch.dialect);
+    if (!this.#savepoints.isEmpty) this.#checkLocks(lease, statement);
     if (this.settings.areTracked && !this.#failure) await this.settings.show(lease.view);
     if (savepoints.length > 0) return this.#sendWithSavepoints(job, savepoints);
 
@@ -228,18 +236,22 @@ export class Interpreter {
   }
 
   /** On its own session, the statement might wait for a row that another lease has locked in order to change it. */
-  #checkLocks(lease: Lease, text: string): void {
-    const locked = this.#savepoints.othersThan(lease).flatMap((other) => [...other.transaction!.lockedTables]);
+  #checkLocks(lease: Lease, { text, parameters }: Statement): void {
     const { dialect } = this.#branch;
-    const table = locked.length > 0 && lockedTablesOf(text, dialect, true).find((name) => locked.includes(name));
-    if (table) {
+    const locksOf = (andChanges: boolean) => [
+      ...lockedTablesOf(text, dialect, andChanges).map((table) => `rows of ${table}`),
+      ...lockedKeysOf(text, dialect, parameters).map((key) => `the advisory key ${key}`),
+    ];
+
+    const locked = this.#savepoints.othersThan(lease).flatMap((other) => [...other.transaction!.locks]);
+    const wanted = locked.length > 0 && locksOf(true).find((lock) => locked.includes(lock));
+    if (wanted) {
       throw this.#session.refuse(
-        `another transaction of this work has locked rows of ${table}, and one session cannot wait for itself: do ` +
-          "this work inside of that transaction, or after its end",
+        `another transaction of this work has locked ${wanted}, and one session cannot wait for itself: do this ` +
+          "work inside of that transaction, or after its end",
       );
     }
-    if (lease.transaction)
-      for (const name of lockedTablesOf(text, dialect, false)) lease.transaction.lockedTables.add(name);
+    if (lease.transaction) for (const lock of locksOf(false)) lease.transaction.locks.add(lock);
   }
 
   // --- savepoints
@@ -328,7 +340,7 @@ export class Interpreter {
 
     await this.#savepoints.set(lease);
     const isReadOnly = lease.isReadOnly.next ?? lease.isReadOnly.session ?? false;
-    lease.transaction = { isPassed: false, isReadOnly, lockedTables: new Set() };
+    lease.transaction = { isPassed: false, isReadOnly, locks: new Set() };
   }
 
   async #end(lease: Lease, kind: "COMMIT" | "ROLLBACK"): Promise<void> {

@@ -48,7 +48,7 @@ export interface LocalTransaction {
   isPassed: boolean;
   readonly isReadOnly: boolean;
   /** It has locked rows of these tables by reading them. */
-  readonly lockedTables: Set<string>;
+  readonly locks: Set<string>;
 }
 
 export class Lease {

@@ -5,6 +5,7 @@
 // and holds them back until the statement has its turn.  The interface with promises calls the one with callbacks.
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
+import { createRequire } from "node:module";
 import type { Socket } from "node:net";
 
 import { intercept, isExempt, patchClass } from "./guard.ts";
@@ -37,7 +38,7 @@ interface Connection extends EventEmitter {
 export interface MysqlPool extends EventEmitter {
   getConnection(callback: Callback<Connection>): void;
   releaseConnection(connection: Connection): void;
-  config: { connectionLimit: number };
+  config: { connectionLimit: number; resetOnRelease?: boolean };
 }
 
 const IN_TRANSACTION = 1; // a flag of the server's status
@@ -229,9 +230,15 @@ export const mysql: Driver<Connection> = {
   },
 };
 
+/** Asks the copy of mysql2 that has made the pool.  In a bundle, only the pool's first connection shows the class. */
+function connectionClassOf(pool: MysqlPool): { prototype: object } | undefined {
+  const modules = Object.values(createRequire(process.execPath).cache);
+  return modules.find((module) => module?.exports === pool.constructor)?.require("mysql2").Connection;
+}
+
 /** Changes a pool in place.  Its methods `query` and `execute` call `getConnection`, and so need no change. */
 export function joinMysqlPool(rm: string, pool: MysqlPool): void {
-  mysql.guard({ pool });
+  mysql.guard({ pool, connection: connectionClassOf(pool)?.prototype });
   const getConnection = pool.getConnection.bind(pool);
   const take = () =>
     new Promise<Connection>((resolve, reject) => {
@@ -239,6 +246,7 @@ export function joinMysqlPool(rm: string, pool: MysqlPool): void {
     });
   const joining = new JoiningPool(rm, mysql, {
     size: () => pool.config.connectionLimit,
+    resetsSessions: pool.config.resetOnRelease ?? false,
     async borrow() {
       const connection = await take();
       return { connection, release: () => connection.release(), discard: () => connection.destroy() };

@@ -42,6 +42,8 @@ export interface Source {
   borrow(): Promise<Loan>;
   /** Returns the most connections that the pool opens, or 0 if it has no limit. */
   size(): number;
+  /** The pool resets each session that it gets back. */
+  resetsSessions?: boolean;
 }
 
 const uses = new WeakMap<object, "branch" | "outside">();
@@ -67,6 +69,10 @@ export class JoiningPool {
     this.#source = source;
     notePool(this);
     followListeners();
+  }
+
+  get resetsSessions(): boolean {
+    return this.#source.resetsSessions ?? false;
   }
 
   /** Returns a stand-in for the connection of the present transaction, or undefined if the context has none. */

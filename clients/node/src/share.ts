@@ -40,7 +40,7 @@ export class Share {
 
   /** True if the session must not return to its pool.  A failure may have kept the program from resetting it. */
   get isSpoiled(): boolean {
-    const isUnfinished = this.#transaction.failure !== undefined || this.#leases.size > 0;
+    const isUnfinished = (this.#transaction.failure ?? this.checkEnd()) !== undefined || this.#leases.size > 0;
     return this.#hasDiscard || (isUnfinished && this.#interpreter.settings.hasChangedSession);
   }
 

@@ -9,6 +9,7 @@ import { Conversation } from "./conversation.ts";
 import { RefusedError, RolledBackError, TimeoutError } from "./errors.ts";
 import type { Limit } from "./gateway.ts";
 import { Silence } from "./link.ts";
+import { SessionLocks } from "./locks.ts";
 import { type Options, timeoutOf } from "./options.ts";
 import type { JoiningPool } from "./pool.ts";
 import { type Answer, causesOf, detailsOf, isError, noteCodes } from "./protocol.ts";
@@ -51,6 +52,7 @@ export class Transaction implements Holder {
   readonly isPart: boolean;
   readonly calls = new Calls(this);
   readonly branches = new Map<string, Branch>();
+  readonly sessionLocks = new SessionLocks();
   readonly quotas = new Set<Quota>();
   readonly claims = new Set<Claim>();
 

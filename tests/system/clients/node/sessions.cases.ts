@@ -21,10 +21,21 @@ import {
   newPools,
   pgSettings,
   planned,
+  type Session,
+  until,
 } from "./bank.ts";
 import { ORMS } from "./orms.ts";
 
 const { both, pgPool, myPool } = newPools();
+
+// This test comes first, because the first connection of any pool also puts the guard into its class.
+test("a single connection of mysql2 cannot write beside a transaction", async () => {
+  for (const database of [mySettings.database, ""]) {
+    const single = closedAtTheEnd(mysql.createConnection({ ...mySettings, database }).promise());
+    const write = () => single.query("UPDATE `bank`.acct SET bal = bal + 1 WHERE id = 21");
+    await assert.rejects(run(write), isRefusal(/not through its joining pool/));
+  }
+});
 
 test("a helper's nested transaction does not take the savepoint of its caller", async () => {
   const orm = closedAtTheEnd(await ORMS.drizzle!("my"));
@@ -190,4 +201,67 @@ test("the end of a pool treats earlier queries as that of a plain pool does", as
     await outcomes(joining("bank_my", mysql.createPool(options))),
     await outcomes(mysql.createPool(options)),
   );
+});
+
+const SESSION_LOCKS = {
+  pg: [
+    "SELECT pg_advisory_lock(72)",
+    "SELECT pg_advisory_unlock(72)",
+    "SELECT count(*) FROM pg_locks WHERE objid = 72",
+  ],
+  my: ["SELECT GET_LOCK('l', 60)", "SELECT RELEASE_LOCK('l')", "SELECT COUNT(IS_USED_LOCK('l'))"],
+} as const;
+
+for (const db of both) {
+  const [lock, unlock, holders] = SESSION_LOCKS[db.name];
+  const isFree = async () => (await admin[db.name].values(holders))[0] === "0";
+  const underTheLock = (work: (session: Session) => Promise<unknown>) =>
+    run(async () => {
+      const session = await db.connect();
+      await session.query(lock);
+      await work(session).finally(() => session.query(unlock).finally(() => session.release()));
+    });
+
+  test(`${db.name}: a session lock is not freed before its writes commit, and does not stay in the pool`, async () => {
+    await underTheLock((session) => session.query("SELECT bal FROM acct WHERE id = 22"));
+    const job = new Job();
+    await assert.rejects(
+      underTheLock(() => job.write([both[1]])),
+      isRefusal(/session lock would be freed/),
+    );
+    await job.has([], []);
+    await until("the lock is free", isFree);
+
+    await underTheLock((session) => session.query("SELECT no_such_column")).catch(ignore);
+    await until("the lock is free", isFree);
+  });
+}
+
+test("an upsert or an advisory lock does not pass the lock of another transaction of the work", async () => {
+  const beside = (held: string, wanted: string) =>
+    run(async () => {
+      const session = await both[0].connect();
+      await session.query("BEGIN");
+      await session.query(held);
+      await pgPool.query(wanted, [23]);
+      await session.query("COMMIT");
+      session.release();
+    });
+  const upsert = "INSERT INTO acct VALUES ($1, 0) ON CONFLICT (id) DO UPDATE SET bal = 0";
+  await Promise.all([
+    assert.rejects(beside("SELECT 1 FROM acct WHERE id = 23 FOR UPDATE", upsert), isRefusal(/rows of acct/)),
+    assert.rejects(
+      beside("SELECT pg_advisory_xact_lock(23)", "SELECT pg_advisory_xact_lock($1)"),
+      isRefusal(/advisory key 23/),
+    ),
+    beside("SELECT pg_advisory_xact_lock(24)", "SELECT pg_advisory_xact_lock($1)"),
+  ]);
+});
+
+test("a pool that resets its sessions passes no setting on inside of a transaction", async () => {
+  const pool = closedAtTheEnd(joining("bank_my", mysql.createPool({ ...mySettings, resetOnRelease: true })).promise());
+  await run(async () => {
+    await pool.query("SET time_zone = '+05:00'");
+    assert.deepEqual((await pool.query("SELECT @@time_zone AS zone"))[0], [{ zone: "SYSTEM" }]);
+  });
 });
