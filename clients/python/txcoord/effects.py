@@ -12,7 +12,7 @@ _FLAGS = re.IGNORECASE | re.DOTALL
 _WRITES = re.compile(rf"{_START}(?:{_CHANGE}|copy\s[^;]*\sfrom\s+stdin\b|with\b.*[()]\s*{_CHANGE})", _FLAGS)
 _READS = re.compile(_START + r"(?:select|with|values|table|show|describe|explain|set(?!\s+statement)|reset|use|begin|"
                     r"start|savepoint|release|rollback|commit|listen|unlisten)\b", _FLAGS)
-_MAY_HIDE_A_WRITE = re.compile(rf"(?<!for\s)\b(?:{_CHANGE}|into\b)|;\s*\S", _FLAGS)
+_MAY_HIDE_A_WRITE = re.compile(rf"(?<!for\s)(?<!key\s)\b(?:{_CHANGE}|into\b)|;\s*\S", _FLAGS)
 _CALL = re.compile(r"(\w+)[\"`]?\s*\(")
 # These words before a parenthesis need no question to the server.
 _NO_ROUTINES = {"and", "any", "as", "avg", "cast", "coalesce", "count", "exists", "from", "in", "join", "max", "min",

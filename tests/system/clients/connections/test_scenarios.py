@@ -11,7 +11,7 @@ import pytest
 from cases import slow_except
 from cluster import poll
 from databases import MYSQLD
-from puppets import CLIENTS, DATABASES, reset, stage
+from puppets import CLIENTS, DATABASES, PYTHON, reset, stage
 
 pytestmark = pytest.mark.damages
 
@@ -201,6 +201,8 @@ def test_scenario(puppet, name):
     if puppet.client == "jdbc" and name == "ROLLBACK as SQL in MariaDB":  # A joining pool lets no refusal be ignored.
         scenario = Scenario([P, M, "run my ROLLBACK -> error 1399", f"run my {ADD} -> error"], "rolled back 1399",
                             "0/0")
+    if puppet.client in PYTHON and name == "a failed NOWAIT and an unknown savepoint":  # The program has given work up.
+        scenario = Scenario(scenario.steps, "rolled back", "0/0")
     for database in DATABASES:
         puppet.open(database, *scenario.settings)
     if puppet.client == "jdbc" and "reconnect" in scenario.settings:  # JDBC cannot turn this option off.
