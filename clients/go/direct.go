@@ -23,6 +23,9 @@ func (g *Guard) beforeDirect(text string, m *meaning) error {
 	if running.rollsBack && s.stack.hasOwners.Load() {
 		return s.refuse("a rollback on the branch itself could undo an open transaction of the pool: end that first")
 	}
+	if m.mayWrite {
+		g.branch.tx.mayHaveWritten.Store(true)
+	}
 	if running.mayWrite = m.effect > reads; running.mayWrite {
 		g.direct.hasWritten.Store(true)
 	}

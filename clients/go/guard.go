@@ -97,7 +97,8 @@ func (g *Guard) inspect(text string) (m meaning, err error) {
 	}
 
 	g.learnSyntax()
-	if text != "" && (mayHaveCommand(text) || g.branch.loan.share.stack.hasEntries.Load()) {
+	writeMatters := g.branch.loan.share.stack.hasEntries.Load() || !g.branch.tx.mayHaveWritten.Load()
+	if text != "" && (writeMatters || mayHaveCommand(text)) {
 		m = meaningOf(g.syntax(), Statement{Text: text})
 	}
 	if name := m.end(); name != "" && g.branch.dialect == "postgresql" { // The other servers refuse it themselves.

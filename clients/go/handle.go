@@ -116,6 +116,9 @@ func (h *Handle) Callback(call func()) {
 func (h *Handle) Run(ctx context.Context, batch []Statement, send func() error) (tag string, err error) {
 	m := meaningOf(h.share.loan.guard.syntax(), batch...)
 	h.isEngaged = h.isEngaged || len(m.commands) > 0 || len(m.changes) > 0
+	if m.leavesState {
+		h.share.hasState.Store(true)
+	}
 	err = h.asUser(ctx, m.effect > reads || m.has(verbBegin, verbSavepoint), func() (err error) {
 		if m.statements == 1 && len(m.commands) == 1 {
 			if tag, err = h.imitate(m.commands[0]); tag != "" || err != nil {
@@ -205,6 +208,9 @@ func (h *Handle) checkCommands(m *meaning) error {
 // prepareFor makes the connection look like the handle's own one, or refuses the statements.
 func (h *Handle) prepareFor(m *meaning, batch []Statement) error {
 	if err := h.checkAccess(m, batch); err != nil {
+		return err
+	}
+	if err := h.checkNamedLocks(m); err != nil {
 		return err
 	}
 	if m.has(verbSavepoint, verbRelease, verbRollbackTo) {
@@ -303,13 +309,38 @@ func (h *Handle) bequeath(discards bool) {
 	}
 }
 
+// checkNamedLocks refuses the cases in which an advisory lock, or one of GET_LOCK, would not protect its work.
+func (h *Handle) checkNamedLocks(m *meaning) error {
+	s, tx := h.share, h.share.loan.branch.tx
+	if m.mayWrite {
+		tx.mayHaveWritten.Store(true)
+	}
+	if m.unlocksName && (tx.mayHaveWritten.Load() || tx.lastCall.Load() != nil) {
+		return s.refuse("the global transaction may have written, and others would get the lock before its commit: " +
+			"use pg_advisory_xact_lock or a row lock, or hold the lock around Run on a connection of its own")
+	}
+	if !m.locksName {
+		return nil
+	}
+
+	holdsOne := func(other *Handle) bool { return other != h && other.local != nil && other.local.hasLockedName }
+	if slices.ContainsFunc(s.stack.owners, holdsOne) {
+		return s.refuse("an open transaction of other code has an advisory lock, which does not stop this statement " +
+			"on the same connection: run it inside of that transaction, or after its end")
+	}
+	if h.local != nil {
+		h.local.hasLockedName = true
+	}
+	return nil
+}
+
 // checkAccess refuses a write in a read-only transaction, and one that a lock of another handle should have stopped.
 func (h *Handle) checkAccess(m *meaning, batch []Statement) error {
 	s := h.share
 	if m.effect == writes && h.onlyReads() {
 		return s.refuse("a read-only transaction cannot write or lock rows")
 	}
-	if !m.locksRows && !m.changesRows {
+	if !m.locksRows && !m.changesRows && !m.replacesRows {
 		return nil
 	}
 

@@ -13,12 +13,13 @@ import (
 
 // A localState describes the open transaction of a handle.
 type localState struct {
-	ctx          context.Context // Its end rolls the transaction back.
-	entry        *entry
-	isBySQL      bool // It has begun with the statement BEGIN.
-	isLate       bool // A call has begun between the program's Begin and the savepoint.
-	isReadOnly   bool
-	lockedTables []string
+	ctx           context.Context // Its end rolls the transaction back.
+	entry         *entry
+	isBySQL       bool // It has begun with the statement BEGIN.
+	isLate        bool // A call has begun between the program's Begin and the savepoint.
+	isReadOnly    bool
+	lockedTables  []string
+	hasLockedName bool
 }
 
 func (l *localState) hasLocked(table string) bool { return slices.Contains(l.lockedTables, table) }

@@ -70,7 +70,13 @@ type meaning struct {
 	changes    []change
 
 	locksRows, changesRows bool // by SELECT, and by UPDATE or DELETE
+	replacesRows           bool // as an upsert does
 	hidesSavepoints        bool // in a compound statement of MariaDB
+	mayWrite               bool // It has an effect besides its locks.
+
+	locksName   bool // It takes an advisory lock of PostgreSQL.
+	unlocksName bool // It releases a lock of the session.
+	leavesState bool // in the session, such as a lock or a temporary table
 
 	// The session remembers the results of earlier statements.
 	setsID, readsID, readsStatus  bool
@@ -106,6 +112,7 @@ type scanner struct {
 	meaning
 	position int // of the text in its batch
 	args     []any
+	ofLocks  effect // is kept apart until the end
 }
 
 // meaningOf reads the statements of a batch, or a single one.
@@ -118,6 +125,9 @@ func meaningOf(syntax syntax, batch ...Statement) meaning {
 			s.readStatement()
 		}
 	}
+	s.mayWrite = s.effect > reads
+	s.raise(s.ofLocks)
+	s.leavesState = s.leavesState || len(s.setsVariables) > 0
 	return s.meaning
 }
 
@@ -147,8 +157,14 @@ func (s *scanner) readStatement() {
 	case "SELECT", "WITH", "VALUES", "TABLE", "":
 	case "UPDATE", "DELETE", "MERGE":
 		s.effect, s.changesRows = writes, true
-	case "INSERT", "REPLACE", "ALTER", "DROP", "TRUNCATE", "GRANT", "REVOKE", "LOAD":
+	case "REPLACE", "TRUNCATE", "LOAD":
+		s.effect, s.replacesRows = writes, true
+	case "INSERT", "ALTER", "DROP", "GRANT", "REVOKE":
 		s.effect = writes
+	case "DO":
+		if !isMariaDB { // There it has only expressions.
+			s.raise(acts)
+		}
 	case "SHOW", "DESCRIBE", "DESC":
 		s.readsStatus = s.readsStatus || isMariaDB && s.peek().is("WARNINGS", "ERRORS", "COUNT")
 		return
@@ -174,6 +190,7 @@ func (s *scanner) readStatement() {
 			return
 		}
 		s.raise(acts)
+		s.leavesState = s.leavesState || first.is("PREPARE", "LISTEN", "HANDLER")
 	}
 	s.readExpressions(first, false)
 }
@@ -268,6 +285,7 @@ func (s *scanner) readModes(verb verb) {
 // readCompound reads the rest of the text, because the semicolons of a compound statement end no statement.
 func (s *scanner) readCompound() {
 	s.raise(acts)
+	s.leavesState = true
 	for s.syntax == mariaDB && s.nextStatement() {
 		s.hidesSavepoints = s.next().is("SAVEPOINT", "RELEASE", "ROLLBACK") || s.hidesSavepoints
 	}
@@ -276,6 +294,12 @@ func (s *scanner) readCompound() {
 // readCreate also passes the body of a routine, whose END ends no transaction.
 func (s *scanner) readCreate() {
 	s.effect = writes
+	if s.take("OR") {
+		s.take("REPLACE")
+	}
+	s.take("GLOBAL", "LOCAL")
+	s.leavesState = s.leavesState || s.take("TEMPORARY", "TEMP")
+
 	if s.syntax == mariaDB {
 		for t := s.next(); t.kind != tokenEnd; t = s.next() {
 			if t.is("BEGIN") {
@@ -285,9 +309,6 @@ func (s *scanner) readCreate() {
 		return
 	}
 
-	if s.take("OR") {
-		s.take("REPLACE")
-	}
 	if !s.take("FUNCTION", "PROCEDURE") {
 		return
 	}
@@ -338,13 +359,15 @@ func (s *scanner) readExpressions(first token, stopsAtComma bool) {
 		switch string(capitals(t, &buffer)) {
 		case "INSERT", "UPDATE", "DELETE", "MERGE":
 			if previous.is("FOR", "KEY") && !first.is("INSERT") {
-				s.effect, s.locksRows = writes, true
+				s.ofLocks, s.locksRows = writes, true
+			} else if previous.is("FOR", "KEY", "DO") {
+				s.effect, s.replacesRows = writes, true
 			} else if first.is("WITH") && depthOf(previous) != 0 && !s.peek().is("(") {
 				s.effect, s.changesRows = writes, s.changesRows || !t.is("INSERT")
 			}
 		case "SHARE":
 			if previous.is("FOR", "KEY", "IN") {
-				s.effect, s.locksRows = writes, true
+				s.ofLocks, s.locksRows = writes, true
 			}
 		case "INTO":
 			if isInto = s.peek().kind == tokenVariable; !isInto {
@@ -364,6 +387,7 @@ func (s *scanner) readCall(name token) {
 		"DATABASE", "DECIMAL", "EXTRACT", "GENERATE_SERIES", "GREATEST", "GROUP_CONCAT", "IF", "IFNULL", "JSON_AGG",
 		"JSONB_AGG", "LEAST", "LENGTH", "LOWER", "MAX", "MIN", "NOW", "NULLIF", "NUMERIC", "ROUND", "ROW_NUMBER",
 		"STRING_AGG", "SUBSTRING", "SUM", "TRIM", "UNNEST", "UPPER", "VARCHAR", "VERSION":
+	case "CRC32", "HASHTEXT", "HASHTEXTEXTENDED", "MD5", "SHA1": // They often make the name of a lock.
 	case "LAST_INSERT_ID":
 		isRead := s.peek().is(")")
 		s.readsID, s.setsID = s.readsID || isRead, s.setsID || !isRead
@@ -374,9 +398,19 @@ func (s *scanner) readCall(name token) {
 		s.raise(calls)
 	case "ROW_COUNT", "FOUND_ROWS":
 		s.readsStatus = true
-	case "PG_NOTIFY", "PG_ADVISORY_XACT_LOCK", "PG_ADVISORY_XACT_LOCK_SHARED", "PG_TRY_ADVISORY_XACT_LOCK",
-		"PG_TRY_ADVISORY_XACT_LOCK_SHARED":
+	case "PG_NOTIFY":
 		s.raise(acts)
+	case "PG_ADVISORY_XACT_LOCK", "PG_ADVISORY_XACT_LOCK_SHARED", "PG_TRY_ADVISORY_XACT_LOCK",
+		"PG_TRY_ADVISORY_XACT_LOCK_SHARED":
+		s.ofLocks, s.locksName = max(s.ofLocks, acts), true
+	case "PG_ADVISORY_LOCK", "PG_ADVISORY_LOCK_SHARED", "PG_TRY_ADVISORY_LOCK", "PG_TRY_ADVISORY_LOCK_SHARED":
+		s.locksName = true
+		fallthrough
+	case "GET_LOCK":
+		s.ofLocks, s.leavesState = max(s.ofLocks, calls), true
+	case "PG_ADVISORY_UNLOCK", "PG_ADVISORY_UNLOCK_SHARED", "PG_ADVISORY_UNLOCK_ALL", "RELEASE_LOCK",
+		"RELEASE_ALL_LOCKS":
+		s.ofLocks, s.leavesState, s.unlocksName = max(s.ofLocks, calls), true, true
 	case "SET_CONFIG":
 		s.readSetConfig()
 	default:

@@ -27,6 +27,7 @@ type Share struct {
 
 	isClosed    atomic.Bool
 	isDiscarded atomic.Bool
+	hasState    atomic.Bool   // The program has left something in the session that it may want to clean up.
 	halted      chan struct{} // is closed when no statement can run any more
 	halt        func()
 
@@ -320,9 +321,10 @@ func (s *Share) finish() error {
 }
 
 // mustClose returns true if the connection must not go back to its pool. After a rollback, the program's reset of a
-// setting may have been refused or undone.
+// setting, or its other cleanup, may have been refused or undone.
 func (s *Share) mustClose(hasSucceeded bool) bool {
-	return s.isDiscarded.Load() || s.settings.holders > 0 || s.settings.hasChanged && !hasSucceeded
+	needsCleanup := s.settings.hasChanged || s.hasState.Load()
+	return s.isDiscarded.Load() || s.settings.holders > 0 || needsCleanup && (!hasSucceeded || s.failure != nil)
 }
 
 type sharedKey struct{}

@@ -37,6 +37,8 @@ type Tx struct {
 	lastError atomic.Pointer[error]     // of a statement of a Share
 	lastCall  atomic.Pointer[time.Time] // when the latest call of a service has begun
 
+	mayHaveWritten atomic.Bool // in one of its branches
+
 	// Only the transaction's own gateway knows these two as well.
 	lacksReceipt  atomic.Bool // A service has reported success without a receipt, and so may have committed.
 	lacksResponse atomic.Bool // A service may have got a call, and has told nothing of its result.

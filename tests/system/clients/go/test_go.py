@@ -51,7 +51,7 @@ def cluster():
         accounts(cluster)
         table = "CREATE TABLE booked (n int); CREATE INDEX booked_n ON booked (n)"
         cluster.postgres.psql("-c", f"{table}; GRANT ALL ON booked TO app")
-        cluster.mariadb.sql(table)
+        cluster.mariadb.sql(f"{table}; GRANT CREATE TEMPORARY TABLES ON bank.* TO app@localhost")
         cluster.mariadb.sql("DELIMITER //\nCREATE PROCEDURE two_results() BEGIN SELECT 1; SELECT 2 AS b, 3; END //\n"
                             "GRANT EXECUTE ON PROCEDURE two_results TO app@localhost")
         former_my, former_pg = former_mariadb(cluster), former_postgres(cluster)
