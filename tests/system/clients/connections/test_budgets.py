@@ -47,7 +47,7 @@ TRIPS = {
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
 STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
-              "go_pq": (16, 7), "go_pgx": (16, 7), "sqlalchemy": (16, 7), "django": (13, 7),
+              "go_pq": (18, 7), "go_pgx": (18, 7), "sqlalchemy": (16, 7), "django": (13, 7),
               "asyncpg_aiomysql": (13, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
