@@ -397,9 +397,16 @@ static const finding_kind_t s_left_out = {
     .check = "replication",
     .result = RESULT_FAILED,
     .consequence = "commits go on without it, so a failover to it would lose them",
-    .remedy =
-        "repair the standby, or its network, and do not promote it until it has caught up. If it is gone "
-        "for good, restart the agent",
+    .remedy = "repair the standby or its network, and do not promote it until it has kept up for 30 s. If it "
+              "is gone for good, restart the agent; if it is never promoted, name it in the agent's key "
+              "never_promoted",
+};
+static const finding_kind_t s_lagging = {
+    .check = "replication",
+    .result = RESULT_FAILED,
+    .consequence = "commits wait for it, and go on without it after 40 s",
+    .remedy = "repair the standby or its network; if it is never promoted, name it in the agent's key "
+              "never_promoted",
 };
 static const finding_kind_t s_no_progress = {
     .check = "progress",
@@ -609,6 +616,9 @@ static void s_judge_rm (health_findings_t *findings, const survey_t *survey, con
     if (replication && *replication->left_out)
         health_add (findings, &s_left_out, rm->entry.rm, "its standby \"%s\" is far behind",
                     replication->left_out);
+    else if (replication && replication->lagging)
+        health_add (findings, &s_lagging, rm->entry.rm, "its standby \"%s\" does not keep up",
+                    replication->lagging);
 
     s_judge_unlogged (findings, rm);
     if (rm->agent_view)

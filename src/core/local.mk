@@ -97,6 +97,7 @@ agent_sources = \
 	src/core/agent/db_sessions.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/candidates.c src/core/agent/candidates.h \
 	src/core/agent/replication.c src/core/agent/replication.h src/core/agent/servers.c src/core/agent/servers.h \
 	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/view.h \

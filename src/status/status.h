@@ -159,7 +159,9 @@ FIELDS_DECLARE (status_snapshots, STATUS_SNAPSHOTS);
 FIELDS_DECLARE (status_standby, STATUS_STANDBY);
 
 /* A database whose commits wait for its standbys. */
-#define STATUS_REPLICATION(X) X (TEXT, left_out, ) /* a standby for which they no longer wait, or "" */
+#define STATUS_REPLICATION(X)                                                                                \
+    X (TEXT, left_out, )       /* a standby for which they no longer wait, or "" */                          \
+    X (TEXT_IF_ANY, lagging, ) /* a standby that delays them */
 FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
 
 /* A resource manager, as the coordinator sees it. */

@@ -26,7 +26,7 @@ typedef struct watch {
     char scan_error[TEXT_MAX + 1], sweep_error[TEXT_MAX + 1];
     char refusal[TEXT_MAX + 1]; /* why the leader cannot choose this agent, as last logged */
     char unsafe[TEXT_MAX + 1];  /* see scan_t.refusal */
-    char stalled[TEXT_MAX + 1], left_out[TEXT_MAX + 1]; /* standbys of the database */
+    char lagging[TEXT_MAX + 1], left_out[TEXT_MAX + 1]; /* standbys of the database */
     uint8_t rm_state;                                   /* rm_state_t */
     bool gap, has_foreign;
     size_t n_lost, n_unlogged;

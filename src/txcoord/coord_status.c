@@ -53,6 +53,7 @@ static const status_replication_t *s_replication (const rm_entry_t *entry, regio
     if (!entry->is_replicated)
         return NULL;
     status_replication_t *replication = region_alloc (region, 1, sizeof *replication);
+    replication->lagging = *entry->lagging ? region_text (region, entry->lagging) : nullptr;
     replication->left_out = region_text (region, entry->left_out);
     return replication;
 }

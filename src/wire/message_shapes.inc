@@ -67,7 +67,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_U32 (schema_version, schema_version)},
        {SHAPE_BOOL (has_cursor, has_cursor)},
        {SHAPE_U32 (statement_size, statement_size)},
-       {SHAPE_BOOL (commits_alone, commits_alone)})
+       {SHAPE_BOOL (commits_alone, commits_alone)},
+       {SHAPE_TEXT (lagging, lagging, STANDBY_NAME_MAX, PRINTABLE)})
 #undef WIRE
 #undef CORE
 
@@ -1062,10 +1063,8 @@ SHAPE (s_replication_reply, replication_reply,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_I32 (code, replication_reply.code)},
-       {SHAPE_LOAN (error, error, errinfo_t)},
        {SHAPE_U64 (lock, replication_reply.lock)},
-       {SHAPE_U64 (number, replication_reply.number)},
-       {SHAPE_BOOL (is_partial, replication_reply.is_partial)})
+       {SHAPE_U64 (number, replication_reply.number)})
 #undef WIRE
 #undef CORE
 

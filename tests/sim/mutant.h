@@ -84,7 +84,6 @@
     X (BARRIER_OPEN_IN_PAUSE, "a vote that arrives in a snapshot's pause does not wait for standbys")                \
     X (BARRIER_NOT_FOR_LIBRARY, "a vote that a library passes on does not wait for standbys")                        \
     X (BARRIER_NOT_FOR_LAST, "the commit of a last resource does not wait for standbys")                             \
-    X (BARRIER_ABORTS_LAST, "a stalled standby aborts a transaction whose last resource has committed")              \
     X (BARRIER_AWAITS_BACKUP, "votes wait for a backup")                                                             \
     X (BARRIER_BACKUP_CONFIRMS, "a synchronous backup stands in for a standby")                                      \
     X (BARRIER_AWAITS_CATCH_UP, "votes wait for a standby that is catching up")                                      \
@@ -93,7 +92,6 @@
     X (BARRIER_TRUSTS_SYNCHRONOUS, "a branch that is prepared in a synchronous server counts as replicated")         \
     X (BARRIER_DROPS_VANISHED, "a standby stops counting as soon as it leaves the list")                             \
     X (BARRIER_FORGETS_EARLY, "the log forgets an outcome that a standby still needs")                               \
-    X (BARRIER_LEFT_OUT_SERVES, "a standby that was left out is served without consent")                             \
     X (BARRIER_ALLOWS_3PC, "three-phase commit runs with an asynchronous standby")                                   \
     X (BARRIER_KILL_CONFIRMS, "plugin: a wait for a replica that a KILL has ended counts as a confirmation")         \
     X (BARRIER_FALLBACK_CONFIRMS, "plugin: a write counts as replicated after the fallback to asynchronous mode")    \

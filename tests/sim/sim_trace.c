@@ -262,7 +262,6 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
     case MSG_REPLICATION_REPLY:
         s_add_lock (line, m->replication_reply.lock);
         s_add (line, " number=%" PRIu64 " code=%d", m->replication_reply.number, m->replication_reply.code);
-        s_add_bool (line, m->replication_reply.is_partial, "partial");
         break;
     case MSG_SWEEP_REQUEST:
         s_add_lock (line, m->sweep_request.lock);

@@ -84,8 +84,8 @@ typedef struct database_view {
     marker_t restore;       /* the note of a restore (protocol/markers.h); kind 0: there is none */
     bool truncated;         /* the database has more markers than one scan reads */
 
-    /* The name of a standby of the database in each of these states (replication.h), or "". */
-    const char *stalled_standby, *left_out_standby;
+    /* The name of a standby of the database in each of these conditions (candidates.h), or "". */
+    const char *lagging_standby, *left_out_standby;
 } database_view_t;
 
 #endif

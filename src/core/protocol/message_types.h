@@ -197,6 +197,8 @@ typedef struct rm_entry {
     uint32_t statement_size;
     /* with needs_prepare: a sole branch may be prepared and committed without the leader */
     bool commits_alone;
+    /* a standby that delays commits, or empty */
+    char lagging[STANDBY_NAME_MAX + 1];
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
@@ -935,11 +937,10 @@ typedef struct msg_replication_query {
 
 /* REPLICATION_REPLY */
 typedef struct msg_replication_reply {
+    /* with any other code, the leader asks again */
     int32_t code;
     uint64_t lock;
     uint64_t number;
-    /* the agent has not waited for a standby that is absent, or far behind */
-    bool is_partial;
 } msg_replication_reply_t;
 
 /* OUTCOME_NOTICE */

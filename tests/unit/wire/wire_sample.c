@@ -498,8 +498,7 @@ static void s_fill_replication (wire_sample_t *self, msg_type_t type)
     }
     m->replication_reply.lock = s_u64();
     m->replication_reply.number = s_u64();
-    m->replication_reply.is_partial = s_bool();
-    m->error = s_error (self);
+    m->replication_reply.code = TXC_ERMFAIL;
 }
 
 static void s_fill_sweep (wire_sample_t *self, msg_type_t type)

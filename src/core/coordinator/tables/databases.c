@@ -366,15 +366,11 @@ static void s_propose_swept (databases_t *self, const state_rm_t *rm, uint64_t s
     context_propose (self->context, record, lock != 0);
 }
 
-void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial)
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot)
 {
     database_check_t *database = databases_for_sweep (self, rm);
-    if (slot <= database->replicated_slot)
-        return;
-
-    database->replicated_slot = slot;
-    if (is_partial && self->state->version >= CLUSTER_0_7)
-        s_propose_swept (self, rm, slot, database->lock);
+    if (slot > database->replicated_slot)
+        database->replicated_slot = slot;
 }
 
 /* Returns the slot up to which no copy that can replace the database needs the history any more. */

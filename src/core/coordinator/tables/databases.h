@@ -120,9 +120,8 @@ bool databases_is_replicated (const databases_t *self, const state_rm_t *rm);
 /* True if the standbys may lack a sweep that has passed entries of the history. */
 bool databases_has_unreplicated_sweep (const databases_t *self, const state_rm_t *rm);
 
-/* Notes that the standbys have the cursor with this slot.  is_partial: one of them may lack it, because
- * commits go on without that standby.  If it is promoted, it then needs an operator's consent. */
-void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial);
+/* Notes that the standbys have the cursor with this slot. */
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot);
 
 /* True if the history keeps too many entries for the sweep of this database. */
 bool databases_is_overdue (const databases_t *self, const char *name);
