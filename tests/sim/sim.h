@@ -168,12 +168,19 @@ typedef struct sim_stats {
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
 
+/* How often the connection of two processes has broken. */
+typedef struct sim_breaks {
+    uint32_t count;
+    uint64_t next_at; /* us; it cannot break again before */
+} sim_breaks_t;
+
 struct sim {
     uint64_t seed, random;
     uint64_t now;   /* us */
     uint64_t order; /* of the next event */
     sim_event_t **heap;
     size_t n_heap, max_heap;
+    uint32_t n_recent; /* events that have run in the present second */
 
     bool trace;  /* print as it happens */
     bool calm;   /* a seed without faults: everything must succeed */
@@ -202,8 +209,8 @@ struct sim {
     uint32_t n_given;
     uint64_t awaited_at; /* us: a leader said "pending" because a database had not accepted its log */
     uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
-    uint32_t breaks[SIM_PROCS_MAX][SIM_PROCS_MAX];  /* how often the connection of two processes has broken */
     uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
+    sim_breaks_t breaks[SIM_PROCS_MAX][SIM_PROCS_MAX];
 
     uint32_t loser; /* the agent that loses its machine */
     uint32_t n_procs, n_agents, n_rms, n_clients;

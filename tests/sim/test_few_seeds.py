@@ -29,6 +29,8 @@ RUNS = [
     "--seeds 1-30 --crowded --propagation --snapshots",
     "--seeds 471-471 --kv",
     "--seeds 1-20 --cut-link --mode mixed",
+    "--seeds 2710901146-2710901150 --cut-link --standbys",
+    "--seeds 2710904490-2710904494 --standbys --snapshots --lists",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-100 --forger --mode mixed",
     "--seeds 1-100 --revocations",
