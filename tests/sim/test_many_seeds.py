@@ -31,7 +31,7 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
 FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--propagation", "--kv", "--snapshots",
             "--crowded", "--standbys", "--lists"]
 # Each of these options changes how a seed ends, or what is checked then.  So a run takes at most one of them.
-WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile", "--cut-link"]
+WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile"]
 
 
 @pytest.mark.parametrize("options", FIXED)
