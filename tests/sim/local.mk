@@ -26,7 +26,8 @@ SIM_SOURCES = \
 	tests/sim/sim_rm.c tests/sim/sim_rm.h tests/sim/sim_rm_copy.c tests/sim/sim_rm_participants.c tests/sim/sim_rm_run.c tests/sim/sim_service.c tests/sim/sim_run.c \
 	tests/sim/sim_batches.c tests/sim/sim_batches.h tests/sim/sim_lists.c tests/sim/sim_lists.h \
 	tests/sim/sim_revocation.c tests/sim/sim_revocation.h tests/sim/sim_sql.c tests/sim/sim_sql.h \
-	tests/sim/sim_standby.c tests/sim/sim_standby.h \
+	tests/sim/sim_standby.c tests/sim/sim_standby.h tests/sim/sim_standby_faults.c tests/sim/sim_check_standby.c \
+	tests/sim/sim_bad_standby.c tests/sim/sim_bad_standby.h \
 	tests/sim/sim_trace.c tests/sim/sim_trace.h tests/sim/sim_truth.c tests/sim/sim_truth.h \
 	tests/sim/sim_worker.c tests/sim/sim_worker.h tests/sim/sim_workload.c \
 	tests/sim/sim_lasting.c tests/sim/sim_lasting.h tests/sim/sim_world.c tests/sim/sim_world.h

@@ -91,6 +91,16 @@
     X (BARRIER_STAYS_SYNCHRONOUS, "a server that has left its synchronous mode still counts as synchronous")         \
     X (BARRIER_TRUSTS_SYNCHRONOUS, "a branch that is prepared in a synchronous server counts as replicated")         \
     X (BARRIER_DROPS_VANISHED, "a standby stops counting as soon as it leaves the list")                             \
+    X (MAJORITY_OF_PRESENT, "an outvoted standby no longer counts among the servers")                                \
+    X (MAJORITY_NOT_NEEDED, "a minority of the servers suffices")                                                    \
+    X (MAJORITY_NOT_ENOUGH, "votes wait for each standby, although a majority has them")                             \
+    X (MAJORITY_OF_OLD_TIMELINE, "the position of a sender that does not stream counts")                             \
+    X (STANDBY_STAYS_IN_STEP, "a sender that no longer streams stays in step")                                       \
+    X (STANDBY_SILENT_PAYS, "a silent standby is left out for its earlier cost")                                     \
+    X (STANDBY_SILENT_VANISHES, "a silent standby that leaves the list loses its time")                              \
+    X (STANDBY_COST_RESTARTS, "a slow standby's cost starts again after each catch-up")                              \
+    X (STANDBY_RETURNS_WHEN_IDLE, "a slow standby returns because the database is idle")                             \
+    X (STANDBY_PAYS_FOR_POLLS, "a standby is blamed for the time before its position was read")                      \
     X (BARRIER_FORGETS_EARLY, "the log forgets an outcome that a standby still needs")                               \
     X (BARRIER_ALLOWS_3PC, "three-phase commit runs with an asynchronous standby")                                   \
     X (BARRIER_KILL_CONFIRMS, "plugin: a wait for a replica that a KILL has ended counts as a confirmation")         \

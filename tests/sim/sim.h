@@ -86,8 +86,10 @@ enum {
     X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \
     X (RM_FAILOVER, 0, "resource manager came back as a promoted standby")                      \
     X (STANDBY_STALLED, 0, "link to the standby of a database was dead for a while")             \
+    X (STANDBY_SLOW, 0, "standby of a database got each change seconds late")                   \
     X (STANDBY_RESTARTED, 0, "standby of a database was stopped, and caught up again")          \
     X (STANDBY_MODE_CHANGED, 0, "database left its synchronous mode, or returned to it")        \
+    X (RM_CUT_OFF, 0, "primary was cut off with a minority of its standbys")                    \
     X (RM_PUT_BACK, 0, "resource manager came back with an earlier state of its data")          \
     X (RM_LOST_WITH_AGENT, 0, "agent died together with its databases, which failed over")      \
     X (RM_TWO_PRIMARIES, 0, "standby promoted while the old primary kept running")              \
@@ -296,8 +298,12 @@ extern bool sim_forgets;
 /* Applications have a key, and an operator revokes those of the agents (sim_revocation.h). */
 extern bool sim_revocations;
 
-/* Each database has a standby, and most faults concern these (sim_standby.h). */
+/* Each database has standbys, and most faults concern these (sim_standby.h). */
 extern bool sim_standbys;
+
+/* The only fault concerns the standbys of one database, and lasts for a minute or more (sim_bad_standby.h).
+ */
+extern bool sim_bad_standby;
 
 /* Until the faults end, every pre-vote is granted.  Otherwise a candidate that is far behind rarely stands,
  * and the rules for it go untested. */

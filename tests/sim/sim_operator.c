@@ -226,7 +226,7 @@ static void s_accept_database (sim_t *sim, sim_rm_t *rm)
         if (!entry->needs_consent || entry->lock != rm->primary->lock ||
             strcmp (entry->rm, rm->proc.name) != 0)
             continue;
-        if (!rm->has_copy_record && !(rm->went_back && rm->standby.was_unawaited))
+        if (!rm->has_copy_record)
             sim_violation (sim, "needless-consent", "%s needs consent after an ordinary failover", entry->rm);
         event_t event = {.type = EVENT_ACCEPT_DATABASE, .rm = entry->rm, .text = entry->agent};
         if (sim_coordinator_command (sim, leader, &event) != TXC_OK)
@@ -234,7 +234,6 @@ static void s_accept_database (sim_t *sim, sim_rm_t *rm)
         sim_trace (sim, leader->proc.name, "the operator accepts %s at %s", entry->rm, entry->agent);
         sim_waive (sim, NULL, SIM_WAIVER_ACCEPTED_COPY);
         rm->barred = NULL;
-        rm->standby.needs_consent = false;
         return;
     }
 }

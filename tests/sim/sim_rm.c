@@ -23,8 +23,9 @@ void sim_rm_new (sim_t *sim, uint32_t index)
 {
     sim_rm_t *self = mem_calloc (1, sizeof *self);
     self->proc = (sim_proc_t){.kind = SIM_RM, .index = (uint8_t) index, .number = (uint8_t) sim->n_procs};
-    self->service = sim_services && (index == 0 || sim_percent (sim, 25));
-    self->kind = self->service || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
+    self->service = sim_services && !sim_bad_standby && (index == 0 || sim_percent (sim, 25));
+    bool has_bad_standby = sim_bad_standby && index == 0;
+    self->kind = self->service || has_bad_standby || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
     self->markers = !self->service && (sim_percent (sim, 90) || sim_mode == MODE_3PC);
     self->last = s_may_be_last (sim, self) && sim_percent (sim, 20);
     const char *kind = self->kind == SIM_RM_PGSQL ? "pg" : "my";

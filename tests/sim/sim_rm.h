@@ -71,9 +71,9 @@ struct sim_rm {
     uint64_t takeover_us; /* a silent holder loses the lock after this time */
     uint64_t lives;       /* of all its servers so far */
     sim_server_t servers[SIM_SERVERS];
-    sim_server_t *primary; /* new connections lead to this server */
-    sim_standby_t standby; /* of the primary */
-    list_t branches;       /* all that it ever had */
+    sim_server_t *primary;  /* new connections lead to this server */
+    sim_standbys_t standby; /* of the primary */
+    list_t branches;        /* all that it ever had */
     uint32_t n_branches;
     uint32_t chosen;   /* the agents that an Agent record has ever named, one bit for each */
     bool is_on_record; /* the present log has an Agent record of it */

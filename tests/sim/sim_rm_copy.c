@@ -62,8 +62,9 @@ void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo)
         }
     }
     server->forced = n_undo;
-    if (server == server->rm->primary && server->rm->standby.flushed > n_undo)
-        server->rm->standby.flushed = n_undo;
+    SIM_EACH_STANDBY (standby, server->rm)
+        if (server == server->rm->primary && standby->flushed > n_undo)
+            standby->flushed = n_undo;
 }
 
 /* Returns the number of changes that the server had before its last n transactions. */

@@ -219,7 +219,8 @@ struct sim_tx {
     bool was_answered;  /* a daemon has sent its application an outcome, a decision, or the end of a branch */
     bool commit_sent;   /* a COMMIT message left a client */
     bool is_empty;      /* its commit request has no branch, so a three-phase commit has no participants */
-    uint64_t commit_clock;    /* the first one's stamp */
+    uint64_t commit_sent_at;  /* us; when the first one left */
+    uint64_t commit_clock;    /* its stamp */
     bool lease_over;          /* a leader has told an agent that its session's lease is over */
     bool one_phase_sent;      /* a BRANCH_COMMIT left a client */
     bool ap_rollback;         /* the AP rolled back */

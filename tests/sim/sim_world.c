@@ -156,6 +156,12 @@ bool sim_world_step (sim_t *sim)
     return true;
 }
 
+void sim_world_run_for (sim_t *sim, uint64_t us)
+{
+    for (uint64_t until = sim->now + us; !sim->violation && sim->now < until && sim_world_step (sim);)
+        continue;
+}
+
 void sim_world_fini (sim_t *sim)
 {
     for (sim_event_t *event; (event = s_pop (sim)) != NULL;)

@@ -19,9 +19,9 @@ enum {
 typedef enum state : uint8_t { CATCHING_UP, IN_STEP, OUTVOTED, LEFT_OUT } state_t;
 
 typedef struct candidate {
-    standby_t standby; /* as it was last listed */
+    standby_t standby; /* as it was last listed, with the highest position that counts */
     state_t state;
-    uint64_t outvoted_ms;
+    uint64_t connected_ms, progressed_ms;
     uint64_t silent_ms; /* since when it lacks a position, and has made no progress; or NEVER_MS */
     uint64_t missed_ms; /* since when the server's list has lacked it; or NEVER_MS */
     bool is_absent;     /* It no longer counts, because the list lacks it. */
@@ -29,10 +29,10 @@ typedef struct candidate {
     uint64_t cost_ms;    /* the sum of the long waits for it */
     uint64_t charged_ms; /* up to which time that sum goes */
 
-    uint64_t goal;    /* a position that the server has had */
-    uint64_t goal_ms; /* since when it is the goal */
-    bool is_goal_new; /* The server had written since the previous goal. */
-    uint64_t late_ms; /* when the standby was last seen behind */
+    uint64_t listed_position; /* the highest one that the server has had */
+    demand_t goal;            /* a position that the server has had */
+    bool is_goal_new;         /* The listing before had a lower one, so the age of the goal is known. */
+    uint64_t late_ms;         /* when the standby was last seen behind */
     bool is_slow; /* It has got a write late, and no later one promptly.  An idle server proves nothing. */
 } candidate_t;
 
@@ -57,52 +57,69 @@ static bool s_is_voter (const candidate_t *candidate)
     return (candidate->state == IN_STEP || candidate->state == OUTVOTED) && !candidate->is_absent;
 }
 
-static bool s_is_listed (const standbys_t *standbys, uint64_t id)
+static bool s_is_listed (const standbys_t *standbys, const candidate_t *candidate)
 {
     for (uint32_t i = 0; i < standbys->count; i++)
-        if (standbys->list[i].id == id)
+        if (standbys->list[i].id == candidate->standby.id && standbys->list[i].is_server)
             return true;
     return false;
 }
 
-/* A standby that connects again has a new id, and is known by its name.  Several can have the same name. */
-static candidate_t *s_find_or_add (candidates_t *self, const standbys_t *standbys, const standby_t *standby)
+/* A standby that connects again has a new id, and is known by its name.  Several can have the same name, and
+ * then it is taken for the one that has left last. */
+static candidate_t *s_find_or_add (candidates_t *self, const listing_t *listing, const standby_t *standby)
 {
     EACH_CANDIDATE (self, known)
         if (known->standby.id == standby->id)
             return known;
 
+    candidate_t *found = nullptr;
     EACH_CANDIDATE (self, known)
-        if (!s_is_listed (standbys, known->standby.id) && strcmp (known->standby.name, standby->name) == 0) {
-            if (known->is_absent && known->state != LEFT_OUT)
-                known->state = CATCHING_UP;
-            known->standby = *standby;
-            return known;
-        }
+        if (!s_is_listed (listing->standbys, known) && strcmp (known->standby.name, standby->name) == 0 &&
+            (!found || known->missed_ms > found->missed_ms))
+            found = known;
 
-    candidate_t *added = (void *) buffer_extend (&self->list, sizeof *added);
-    *added = (candidate_t){.standby = *standby, .state = CATCHING_UP, .silent_ms = NEVER_MS};
-    return added;
+    if (!found) {
+        found = (void *) buffer_extend (&self->list, sizeof *found);
+        *found = (candidate_t){.state = CATCHING_UP, .silent_ms = NEVER_MS};
+    } else if (found->is_absent && found->state != LEFT_OUT)
+        found->state = CATCHING_UP;
+    found->standby.flushed = 0;
+    found->connected_ms = listing->now_ms;
+    return found;
+}
+
+/* True if the standby seems to have connected again while the server still listed its dead connection. */
+static bool s_has_successor (const candidates_t *self, const candidate_t *candidate)
+{
+    EACH_CANDIDATE (self, other)
+        if (other->missed_ms == NEVER_MS && other->connected_ms > candidate->progressed_ms &&
+            strcmp (other->standby.name, candidate->standby.name) == 0)
+            return true;
+    return false;
 }
 
 /* --- one listing --------------------------------------------------------------------------------- */
 
-/* Adds the time for which commits have waited for the standby, if that is long. */
+/* Adds the time for which commits have waited for the standby, if that is long.  An outvoted one pays for the
+ * time that they would have waited.  The listing proves nothing about the time after its beginning. */
 static void s_charge (candidate_t *candidate, const listing_t *listing)
 {
-    const demand_t *demand = &listing->demand;
-    if (candidate->standby.flushed >= demand->position || listing->began_ms < demand->since_ms + PROMPT_MS)
+    const demand_t *demand = candidate->state == OUTVOTED ? &candidate->goal : &listing->demand;
+    bool is_long = listing->began_ms >= later_ms (demand->since_ms + PROMPT_MS, candidate->charged_ms);
+    if (candidate->standby.flushed >= demand->position || !is_long)
         return;
-    candidate->cost_ms += listing->now_ms - later_ms (demand->since_ms, candidate->charged_ms);
-    candidate->charged_ms = candidate->late_ms = listing->now_ms;
+    candidate->cost_ms += listing->began_ms - later_ms (demand->since_ms, candidate->charged_ms);
+    candidate->charged_ms = listing->began_ms;
+    candidate->late_ms = listing->now_ms;
 }
 
 /* Judges the standby's speed by the positions that the server has had, also while no commit waits for it. */
 static void s_measure (candidate_t *candidate, const listing_t *listing, bool has_progressed)
 {
     const standby_t *standby = &candidate->standby;
-    bool has_goal = standby->flushed >= candidate->goal;
-    bool is_late = listing->began_ms >= candidate->goal_ms + (has_goal ? SCANS_MS : PROMPT_MS) &&
+    bool has_goal = standby->flushed >= candidate->goal.position;
+    bool is_late = listing->began_ms >= candidate->goal.since_ms + (has_goal ? SCANS_MS : PROMPT_MS) &&
                    (!has_goal || candidate->is_goal_new);
     if (is_late || !standby->is_streaming || (has_progressed && standby->lag_ms >= PROMPT_MS)) {
         candidate->late_ms = listing->now_ms;
@@ -111,22 +128,16 @@ static void s_measure (candidate_t *candidate, const listing_t *listing, bool ha
         candidate->is_slow = false;
 
     if (has_goal) {
-        candidate->is_goal_new = listing->standbys->flushed > candidate->goal;
-        candidate->goal = listing->standbys->flushed;
-        candidate->goal_ms = listing->now_ms;
+        candidate->is_goal_new = listing->standbys->flushed > candidate->listed_position;
+        candidate->goal = (demand_t){.position = listing->standbys->flushed, .since_ms = listing->now_ms};
     }
+    if (listing->standbys->flushed > candidate->listed_position)
+        candidate->listed_position = listing->standbys->flushed;
 }
 
 static bool s_is_silent_for (const candidate_t *candidate, const listing_t *listing, uint64_t time_ms)
 {
     return candidate->silent_ms != NEVER_MS && listing->began_ms >= candidate->silent_ms + time_ms;
-}
-
-static bool s_has_had_its_time (const candidate_t *candidate, const listing_t *listing)
-{
-    bool is_long_outvoted =
-        candidate->state == OUTVOTED && listing->began_ms >= candidate->outvoted_ms + LEFT_OUT_MS;
-    return is_long_outvoted || s_is_silent_for (candidate, listing, LEFT_OUT_MS);
 }
 
 /* The server's own measure of the lag spares a new agent the time that its predecessor has waited. */
@@ -143,6 +154,9 @@ static void s_catch_up (candidate_t *candidate, const listing_t *listing)
 
 static void s_judge_listed (candidate_t *candidate, const listing_t *listing, bool has_progressed)
 {
+    /* The progress can lie just after the previous listing, so only the cost up to then counts. */
+    bool has_cost_too_much = has_progressed && candidate->cost_ms >= LEFT_OUT_MS;
+
     if (candidate->standby.flushed >= listing->standbys->flushed)
         candidate->silent_ms = NEVER_MS;
     else if (has_progressed || candidate->silent_ms == NEVER_MS)
@@ -151,9 +165,8 @@ static void s_judge_listed (candidate_t *candidate, const listing_t *listing, bo
         s_charge (candidate, listing);
     s_measure (candidate, listing, has_progressed);
 
-    if (candidate->state == IN_STEP && !candidate->standby.is_streaming)
-        candidate->state = CATCHING_UP;
-    bool has_cost_too_much = has_progressed && candidate->cost_ms >= LEFT_OUT_MS;
+    if (s_is_voter (candidate) && !candidate->standby.is_streaming)
+        candidate->state = candidate->state == IN_STEP ? CATCHING_UP : LEFT_OUT;
     bool has_kept_up = listing->began_ms >= candidate->late_ms + KEPT_UP_MS && !candidate->is_slow;
 
     if (candidate->state == CATCHING_UP)
@@ -161,12 +174,12 @@ static void s_judge_listed (candidate_t *candidate, const listing_t *listing, bo
     else if (has_kept_up) {
         candidate->state = IN_STEP;
         candidate->cost_ms = 0;
-    } else if (has_cost_too_much || s_has_had_its_time (candidate, listing))
+    } else if (has_cost_too_much || s_is_silent_for (candidate, listing, LEFT_OUT_MS))
         candidate->state = LEFT_OUT;
 }
 
-/* Moves a standby on that the server has not listed.  Returns false if it can be forgotten. */
-static bool s_judge_missed (candidate_t *candidate, const listing_t *listing)
+/* Moves a standby on that the server has not listed. */
+static void s_judge_missed (candidate_t *candidate, const listing_t *listing)
 {
     if (candidate->missed_ms == NEVER_MS) {
         candidate->missed_ms = listing->now_ms;
@@ -177,31 +190,45 @@ static bool s_judge_missed (candidate_t *candidate, const listing_t *listing)
 
     if (candidate->silent_ms != NEVER_MS && s_is_voter (candidate)) {
         s_charge (candidate, listing);
-        if (!s_has_had_its_time (candidate, listing))
-            return true;
+        if (!s_is_silent_for (candidate, listing, LEFT_OUT_MS))
+            return;
         candidate->state = LEFT_OUT;
     }
     if (listing->began_ms < candidate->missed_ms + VANISHED_MS)
-        return true;
+        return;
 
     candidate->is_absent = true;
     if (candidate->state == OUTVOTED || candidate->cost_ms >= LAGGING_MS)
         candidate->state = LEFT_OUT;
+}
+
+static bool s_can_be_forgotten (const candidates_t *self, const candidate_t *candidate, uint64_t now_ms)
+{
+    if (!s_is_candidate (self, &candidate->standby))
+        return true;
+    if (!candidate->is_absent)
+        return false;
     uint64_t memory_ms = candidate->state == LEFT_OUT ? LOST_MS : CANDIDATE_ABSENT_MS;
-    return listing->began_ms < candidate->missed_ms + memory_ms;
+    return now_ms >= candidate->missed_ms + memory_ms || s_has_successor (self, candidate);
 }
 
 static void s_take_listed (candidates_t *self, const listing_t *listing, const standby_t *standby)
 {
-    candidate_t *candidate = s_find_or_add (self, listing->standbys, standby);
+    candidate_t *candidate = s_find_or_add (self, listing, standby);
     uint64_t flushed = candidate->standby.flushed;
     candidate->standby = *standby;
-    if (flushed > standby->flushed) /* A scan can return after a poll that began later. */
+
+    /* A sender that does not stream can report a position of an old timeline.  A scan can return after a poll
+     * that began later. */
+    bool has_progressed = standby->is_streaming && standby->flushed > flushed;
+    if (has_progressed)
+        candidate->progressed_ms = listing->now_ms;
+    else
         candidate->standby.flushed = flushed;
 
     candidate->missed_ms = NEVER_MS;
     candidate->is_absent = false;
-    s_judge_listed (candidate, listing, standby->flushed > flushed);
+    s_judge_listed (candidate, listing, has_progressed);
 }
 
 void candidates_take (candidates_t *self, const listing_t *listing)
@@ -224,14 +251,15 @@ void candidates_take (candidates_t *self, const listing_t *listing)
         if (s_is_candidate (self, &standbys->list[i]))
             s_take_listed (self, &own, &standbys->list[i]);
 
+    EACH_CANDIDATE (self, candidate)
+        if (!s_is_listed (standbys, candidate))
+            s_judge_missed (candidate, &own);
+
     candidate_t *kept = (void *) self->list.bytes;
     size_t n_kept = 0;
-    EACH_CANDIDATE (self, candidate) {
-        if (!s_is_candidate (self, &candidate->standby))
-            continue;
-        if (s_is_listed (standbys, candidate->standby.id) || s_judge_missed (candidate, &own))
+    EACH_CANDIDATE (self, candidate)
+        if (!s_can_be_forgotten (self, candidate, listing->began_ms))
             kept[n_kept++] = *candidate;
-    }
     self->list.size = n_kept * sizeof *kept;
 }
 
@@ -246,10 +274,9 @@ bool candidates_confirm (candidates_t *self, const listing_t *listing)
     uint32_t n_voters = 0, n_holders = 0;
     bool is_unanimous = true;
     EACH_CANDIDATE (self, candidate) {
-        bool holds = candidate->standby.flushed >= listing->demand.position;
-        bool helps = holds && candidate->standby.is_streaming && !candidate->is_absent;
-        n_voters += s_is_voter (candidate) || helps;
-        n_holders += holds && (s_is_voter (candidate) || helps);
+        bool holds = candidate->standby.flushed >= listing->demand.position && !candidate->is_absent;
+        n_voters += s_is_voter (candidate) || holds;
+        n_holders += holds;
         is_unanimous &= holds || candidate->state != IN_STEP || candidate->is_absent;
     }
 
@@ -259,11 +286,8 @@ bool candidates_confirm (candidates_t *self, const listing_t *listing)
 
     EACH_CANDIDATE (self, candidate) {
         bool has_left = candidate->missed_ms != NEVER_MS && candidate->silent_ms == NEVER_MS;
-        if (candidate->state == IN_STEP && !has_left &&
-            candidate->standby.flushed < listing->demand.position) {
+        if (candidate->state == IN_STEP && !has_left && candidate->standby.flushed < listing->demand.position)
             candidate->state = OUTVOTED;
-            candidate->outvoted_ms = listing->now_ms;
-        }
     }
     return true;
 }

@@ -10,8 +10,8 @@
  *   outvoted      A majority of the servers had a position, and this standby still lacked it after a second.
  *                 Nobody waits for it, but it counts among the servers of which a majority is needed.
  *                 Otherwise a primary that is cut off with a minority would leave the others out one by one.
- *   left out      Commits go on without it.  It has been silent or outvoted for 40 s, or it has made progress
- *                 after it had delayed commits for that time in all.
+ *   left out      Commits go on without it.  It has been silent for 40 s, or it has made progress after it
+ * had delayed commits for that time in all.  The delays that outvoting has spared count, too.
  *
  * A dead standby cannot be told from a cut link, behind which a manager of failovers promotes it.  The 40 s
  * outlast the time in which the primary then demotes itself, which is 30 s in Patroni.  So a silent standby
@@ -43,7 +43,7 @@ typedef struct candidates {
 /* The commits that wait for a position. */
 typedef struct demand {
     uint64_t position; /* 0: none wait */
-    uint64_t since_ms;
+    uint64_t since_ms; /* The server has had the position since then, or longer. */
 } demand_t;
 
 /* One answer of the server, to a question that began at began_ms. */

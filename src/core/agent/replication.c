@@ -20,7 +20,7 @@ enum {
 typedef struct query {
     uint64_t number; /* 0: there is none */
     epoch_t epoch;
-    uint64_t repeated_ms;
+    uint64_t arrived_ms, repeated_ms;
     demand_t demand;   /* Its position is 0 until a poll has read it. */
     uint32_t n_polls;  /* that have begun after the query had arrived */
     uint64_t poll_ms;  /* when the next one is due */
@@ -153,8 +153,8 @@ void replication_query (replication_t *self, const msg_t *query)
 
     self->query = (query_t){.number = query->replication_query.number,
                             .epoch = query->epoch,
-                            .repeated_ms = now_ms,
-                            .demand.since_ms = now_ms};
+                            .arrived_ms = now_ms,
+                            .repeated_ms = now_ms};
     if (self->may_split)
         s_reply (self);
     else
@@ -174,8 +174,8 @@ static void s_polled (replication_t *self, const work_done_t *done, uint64_t beg
     }
 
     query->failure = (errinfo_t){.code = TXC_OK};
-    if (query->demand.position == 0)
-        query->demand.position = done->standbys.flushed;
+    if (query->demand.position == 0) /* The standbys are not to blame for the time until now. */
+        query->demand = (demand_t){.position = done->standbys.flushed, .since_ms = now_ms};
     listing_t listing = s_take_standbys (self, &done->standbys, began_ms);
 
     /* A server without senders has no position, and a standby that has just left may lack anything. */
@@ -188,7 +188,7 @@ static void s_polled (replication_t *self, const work_done_t *done, uint64_t beg
     }
 
     /* A healthy standby needs about as long as a poll.  Later pauses add a quarter to the time. */
-    uint64_t pause_ms = earlier_ms (1 + (now_ms - query->demand.since_ms) / 4, POLL_MOST_MS);
+    uint64_t pause_ms = earlier_ms (1 + (now_ms - query->arrived_ms) / 4, POLL_MOST_MS);
     query->poll_ms = now_ms + (query->n_polls < QUICK_POLLS ? 0 : pause_ms);
 }
 
@@ -233,7 +233,7 @@ static bool s_is_failing (const replication_t *self)
 {
     const query_t *query = &self->query;
     return query->number != 0 && query->failure.code != TXC_OK &&
-           self->context->now_ms >= query->demand.since_ms + FAILING_MS;
+           self->context->now_ms >= query->arrived_ms + FAILING_MS;
 }
 
 unsigned replication_summary (const replication_t *self)
@@ -266,5 +266,5 @@ void replication_describe (const replication_t *self, rm_entry_t *entry)
     error_set (&error, TXC_ERMFAIL, "commits wait, because a failover could lose them: %s",
                self->query.failure.text);
     copy_text (entry->last_error, sizeof entry->last_error, error.text);
-    entry->last_error_ms = self->context->now_ms - self->query.demand.since_ms;
+    entry->last_error_ms = self->context->now_ms - self->query.arrived_ms;
 }

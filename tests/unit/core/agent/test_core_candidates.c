@@ -11,7 +11,9 @@ enum { POLL_MS = 50, SECOND_MS = 1000, HISTORY = 20000 };
 
 typedef struct link {
     uint64_t lag_ms;
-    bool is_cut, is_closed;
+    bool is_cut, is_closed, is_backup;
+    uint64_t connection;
+    const char *name; /* NULL: its own */
     uint64_t flushed, reported_lag_ms;
 } link_t;
 
@@ -46,12 +48,12 @@ static bool s_step (demand_t demand)
             link->reported_lag_ms = link->lag_ms;
         }
         standby_t *standby = &list[standbys.count++];
-        *standby = (standby_t){.id = i + 1,
+        *standby = (standby_t){.id = 4 * link->connection + i + 1,
                                .flushed = link->flushed,
                                .lag_ms = link->reported_lag_ms,
-                               .is_server = true,
+                               .is_server = !link->is_backup,
                                .is_streaming = true};
-        strcpy (standby->name, names[i]);
+        strcpy (standby->name, link->name ? link->name : names[i]);
     }
 
     listing_t listing = {.standbys = &standbys, .began_ms = w.now_ms, .now_ms = w.now_ms, .demand = demand};
@@ -194,6 +196,69 @@ static void a_standby_that_was_only_silent_returns_to_an_idle_server (void **)
     assert_int_equal (w.n_changes, 2);
 }
 
+static void an_outvoted_standby_that_falls_silent_gets_its_time (void **)
+{
+    s_start (3);
+    w.links[0].lag_ms = 6 * SECOND_MS;
+    s_work (30);
+    w.links[0].is_cut = w.links[1].is_cut = true;
+    assert_int_equal (s_commit(), 40);
+}
+
+static void an_outvoted_standby_that_stays_slow_is_left_out (void **)
+{
+    s_start (3);
+    w.links[0].lag_ms = 6 * SECOND_MS;
+    assert_int_equal (s_work (50), 1);
+    w.links[1].is_cut = true;
+    assert_int_equal (s_work (50), 1);
+}
+
+static void an_outvoted_standby_that_has_caught_up_still_counts (void **)
+{
+    s_start (3);
+    w.links[0].is_cut = true;
+    s_work (25);
+    w.links[0].is_cut = false;
+    s_work (20);
+    w.links[0].is_cut = w.links[1].is_cut = true;
+    assert_int_equal (s_commit(), 40);
+}
+
+static void a_dead_connection_is_forgotten_if_its_standby_is_back (void **)
+{
+    s_start (1);
+    w.links[0].is_cut = true;
+    s_work (45);
+    w.links[w.n_links++].name = "a";
+    s_work (15);
+    w.links[0].is_closed = true;
+    s_work (2);
+    assert_false (w.is_named);
+}
+
+static void a_restart_does_not_inherit_the_state_of_a_namesake (void **)
+{
+    s_start (2);
+    w.links[1].name = "a";
+    w.links[0].is_cut = true;
+    s_work (60);
+    w.links[0].is_closed = true;
+    s_work (10);
+
+    w.links[1].connection++;
+    s_work (2);
+    w.links[1].is_cut = true;
+    assert_int_equal (s_commit(), 40);
+}
+
+static void a_sender_that_turns_out_to_be_a_backup_stops_counting (void **)
+{
+    s_start (1);
+    w.links[0].is_backup = true;
+    assert_int_equal (s_work (10), 1);
+}
+
 int main (void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +271,12 @@ int main (void)
         cmocka_unit_test (a_link_that_the_server_gives_up_keeps_its_time),
         cmocka_unit_test (a_standby_helps_before_it_has_returned),
         cmocka_unit_test (a_standby_that_was_only_silent_returns_to_an_idle_server),
+        cmocka_unit_test (an_outvoted_standby_that_falls_silent_gets_its_time),
+        cmocka_unit_test (an_outvoted_standby_that_stays_slow_is_left_out),
+        cmocka_unit_test (an_outvoted_standby_that_has_caught_up_still_counts),
+        cmocka_unit_test (a_dead_connection_is_forgotten_if_its_standby_is_back),
+        cmocka_unit_test (a_restart_does_not_inherit_the_state_of_a_namesake),
+        cmocka_unit_test (a_sender_that_turns_out_to_be_a_backup_stops_counting),
     };
     int n_failed = cmocka_run_group_tests (tests, NULL, NULL);
     candidates_clear (&w.candidates);
