@@ -325,8 +325,15 @@ static const finding_kind_t s_other_database = {
     .check = "identity",
     .result = RESULT_FAILED,
     .consequence = "that agent does not serve it",
-    .remedy = "correct the agent's configuration, or promote a newer standby. If that database is the right "
-              "one, although it can lack commits",
+    .remedy = "correct the agent's configuration. If that database is the right one, although it can lack "
+              "commits",
+};
+
+static const finding_kind_t s_held = {
+    .check = "identity",
+    .result = RESULT_FAILED,
+    .consequence = "it takes no new transactions",
+    .remedy = "promote a newer standby, or restore a newer backup. To go on without these commits",
 };
 static const finding_kind_t s_stuck_branches = {
     .check = "stuck",
@@ -468,7 +475,7 @@ static void s_add_other_database (health_findings_t *findings, const char *name,
                                   const char *endpoint)
 {
     health_add (findings, &s_other_database, name,
-                "agent %s at %s has reached another database or copy than the one on record, or an older one",
+                "agent %s at %s has reached another database or copy than the one on record",
                 agent, endpoint);
     s_advise (findings, "txctl accept-database %s %s", name, agent);
 }
@@ -500,7 +507,11 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
     else if (rm->condition == CONDITION_AGENT_SILENT)
         health_add (findings, &s_without_agent, entry->rm, "%s (%s at %s)", rm->state, entry->agent,
                     entry->endpoint);
-    else if (entry->needs_consent)
+    else if (entry->held) {
+        health_add (findings, &s_held, entry->rm, "agent %s has reached a copy that lacks commits",
+                    entry->agent);
+        s_advise (findings, "txctl accept-database %s %s", entry->rm, entry->agent);
+    } else if (entry->needs_consent)
         s_add_other_database (findings, entry->rm, entry->agent, entry->endpoint);
     else if (s_is_dropped (survey, entry)) {
         health_add (findings, &s_not_offered, entry->rm, "%s", rm->state);

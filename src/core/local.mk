@@ -59,6 +59,7 @@ coordinator_sources = \
 	src/core/coordinator/handlers/settle.c src/core/coordinator/handlers/settle.h \
 	src/core/coordinator/tables/abandoned.c src/core/coordinator/tables/abandoned.h \
 	src/core/coordinator/tables/unrecorded.c src/core/coordinator/tables/unrecorded.h \
+	src/core/coordinator/handlers/expected.c src/core/coordinator/handlers/expected.h \
 	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
 	src/core/coordinator/handlers/verdict.c src/core/coordinator/handlers/verdict.h \
 	src/core/coordinator/handlers/votes.c src/core/coordinator/handlers/votes.h \
@@ -93,6 +94,7 @@ src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
+	src/core/agent/verification.c src/core/agent/verification.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
 	src/core/agent/db_sessions.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \

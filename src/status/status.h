@@ -175,7 +175,8 @@ FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
     X (COUNT, error_ms, )  /* how long the error has lasted */                                               \
     X (COUNT, silent_ms, ) /* 0: the agent is not silent */                                                  \
     X (CHOICE, rm_state, status_rm_state)                                                                    \
-    X (FLAG, needs_consent, ) /* the agent has reached another database than the log names */                \
+    X (FLAG, needs_consent, ) /* it is held, or is another database than the log names */                    \
+    X (FLAG, held, )          /* this copy lacks commits, and takes no new branches */                       \
     X (TEXT, objection, )     /* why the database rejects or questions the log */                            \
     X (TEXT, unexplained, )   /* the gtrid of a marker that the log cannot explain */                        \
     X (FLAG, retired, )       /* coordinator/retired names it */                                             \

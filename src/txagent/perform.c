@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
+#include "txagent/copy.h"
 #include "txagent/execute.h"
 #include "txagent/participants.h"
 #include "txagent/recovery.h"
@@ -206,6 +207,8 @@ static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_RECOVER] = recovery_scan,
                                                      [WORK_SCAN] = recovery_scan,
                                                      [WORK_FORGET] = s_forget,
+                                                     [WORK_VERIFY] = copy_verify,
+                                                     [WORK_HOLD] = copy_write_hold,
                                                      [WORK_SWEEP] = recovery_sweep,
                                                      [WORK_END_SESSION] = s_end_session,
                                                      [WORK_LOCK_WAITS] = recovery_lock_waits,

@@ -173,7 +173,7 @@ static void s_swept (watch_t *self, const work_done_t *done)
 
 void watch_result (watch_t *self, item_t *item)
 {
-    if (item->done.op == WORK_SWEEP)
+    if (work_is_of_sweep (item->done.op))
         s_swept (self, &item->done);
     else if (item->done.status == WORK_OK)
         s_scanned (self, item);
@@ -268,11 +268,24 @@ static void s_tell_standbys (watch_t *self, const database_view_t *view)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: no standby is behind any more", self->rm);
 }
 
+static void s_tell_hold (watch_t *self, const database_view_t *view)
+{
+    if (!s_is_news (self->hold, view->hold))
+        return;
+    if (*view->hold)
+        report_line (REPORT_ERROR, NULL, "resource manager %s takes no new branches: %s", self->rm,
+                     view->hold);
+    else
+        report_line (REPORT_NOTICE, NULL, "resource manager %s no longer waits for consent", self->rm);
+}
+
 void watch_view (watch_t *self, const database_view_t *view)
 {
     s_tell_standbys (self, view);
     s_tell_rm_state (self, view);
     s_tell_refusal (self, view);
-    if (view->attached)
+    if (view->attached) {
         s_tell_lost (self, view);
+        s_tell_hold (self, view);
+    }
 }

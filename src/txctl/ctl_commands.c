@@ -141,7 +141,8 @@ const ctl_command_t ctl_commands[] = {
     {"accept-database", "RM AGENT", CTL_TOPIC_REPAIR, REMOTE, ctl_accept_database,
      "waiting until the agent holds its lock",
      "use another database or copy under this name",
-     "The database that this agent has reached replaces the one on record.\n" CONFIRMS,
+     "The database that this agent has reached replaces the one on record, and\n"
+     "takes new transactions even if it lacks commits.\n" CONFIRMS,
      "accept-database bank_pg db2"},
     {"lock list", "", CTL_TOPIC_KV, REMOTE, ctl_lock, ASKING,
      "the holders of named locks, and who waits", NULL,

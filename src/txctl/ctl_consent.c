@@ -114,11 +114,9 @@ ctl_status_t ctl_accept_database (const ctl_options_t *options)
 {
     char question[512];
     snprintf (question, sizeof question,
-              "From now on, all work for %.31s goes to the database that agent %.31s has reached. What was "
-              "committed\n"
-              "only in the present one will be missing there, and branches that are prepared in the present "
-              "one stay\n"
-              "prepared.",
+              "From now on, all work for %.31s goes to the database that agent %.31s has reached.\n"
+              "New transactions will not see the commits that it lacks, and branches that are prepared in\n"
+              "another copy stay prepared.",
               options->words[0], options->words[1]);
     if (!ctl_confirm (options, question))
         return CTL_USAGE;

@@ -68,7 +68,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (has_cursor, has_cursor)},
        {SHAPE_U32 (statement_size, statement_size)},
        {SHAPE_BOOL (commits_alone, commits_alone)},
-       {SHAPE_TEXT (lagging, lagging, STANDBY_NAME_MAX, PRINTABLE)})
+       {SHAPE_TEXT (lagging, lagging, STANDBY_NAME_MAX, PRINTABLE)},
+       {SHAPE_BOOL (is_held, is_held)})
 #undef WIRE
 #undef CORE
 
@@ -758,7 +759,10 @@ SHAPE (s_sweep_request, sweep_request,
        {SHAPE_SUB (cursor, sweep_request.cursor, cursor_t)},
        {SHAPE_BOOL (has_markers, sweep_request.has_markers)},
        {SHAPE_U64 (outlived, sweep_request.outlived)},
-       {SHAPE_BOOL (is_blocked, sweep_request.is_blocked)})
+       {SHAPE_BOOL (is_blocked, sweep_request.is_blocked)},
+       {SHAPE_BOOL (verifies, sweep_request.verifies)},
+       {SHAPE_BOOL (is_verified, sweep_request.is_verified)},
+       {SHAPE_SUB (accepted, sweep_request.accepted, cursor_t)})
 #undef WIRE
 #undef CORE
 
@@ -946,7 +950,9 @@ SHAPE (s_sweep, sweep,
        {SHAPE_U64 (era, sweep.era)},
        {SHAPE_U64 (rival, sweep.rival)},
        {SHAPE_U64 (take_over, sweep.take_over)},
-       {SHAPE_BOOL (is_vacant, sweep.is_vacant)})
+       {SHAPE_BOOL (is_vacant, sweep.is_vacant)},
+       {SHAPE_BOOL (has_forgotten, sweep.has_forgotten)},
+       {SHAPE_BOOL (is_accepted, sweep.is_accepted)})
 #undef WIRE
 #undef CORE
 

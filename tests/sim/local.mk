@@ -15,6 +15,7 @@ SIM_SOURCES = \
 	tests/sim/mutant.h tests/sim/sim.h tests/sim/sim_alone.c tests/sim/sim_alone.h tests/sim/sim_agent.c tests/sim/sim_agent.h \
 	tests/sim/sim_check.c tests/sim/sim_check.h tests/sim/sim_check_branch.c tests/sim/sim_check_snapshot.c tests/sim/sim_check_end.c tests/sim/sim_check_health.c tests/sim/sim_check_participant.c \
 	tests/sim/sim_abandon.c tests/sim/sim_abandon.h \
+	tests/sim/sim_outdated.c tests/sim/sim_outdated.h \
 	tests/sim/sim_old_disk.c tests/sim/sim_old_disk.h \
 	tests/sim/sim_operator.c tests/sim/sim_operator.h tests/sim/sim_restore.c tests/sim/sim_restore.h \
 	tests/sim/sim_plots.c tests/sim/sim_plots.h tests/sim/sim_reader.c tests/sim/sim_reader.h tests/sim/sim_rm_markers.c tests/sim/sim_waiver.h \

@@ -14,6 +14,14 @@
 
 /* clang-format off */
 #define MUTANT_MAP(X)                                                                                                \
+    X (COPY_SERVES_AT_ONCE, "a database takes new branches before it is compared with the log")                      \
+    X (COPY_NEEDS_ONLY_ENDED, "a copy is not asked for the commits that have not ended")                             \
+    X (COPY_IGNORES_VOTES, "a yes under a former lock commits, although the served copy lacks its branch")           \
+    X (COPY_MAY_LACK_COMMITS, "a copy that lacks an ended commit needs no consent")                                  \
+    X (COPY_MAY_HAVE_GAP, "a copy that is older than the history needs no consent")                                  \
+    X (COPY_PREPARED_IS_LOST, "a copy that has a commit as a prepared branch needs consent")                         \
+    X (COPY_HELD_IN_MEMORY, "only the memory of the agent knows that a copy needs consent")                          \
+    X (COPY_HELD_GETS_NO_ORDERS, "the prepared branches of a copy wait for consent, too")                            \
     X (ABANDONED_KEEPS_LEASE, "a prepared branch of a disconnected session waits for the lease")                     \
     X (ABANDONED_STAYS_OPEN, "an open branch of a disconnected session waits for the lease")                         \
     X (SETTLE_ABORTS_OPEN, "a question about an open branch of a disconnected session proves its rollback")          \

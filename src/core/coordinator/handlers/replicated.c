@@ -3,7 +3,6 @@
 
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/protocols/last.h"
-#include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/tables/barriers.h"
 
 /* Takes the first wait off the list, and returns its branch; NULL if the list is empty.  A transaction that
@@ -35,12 +34,6 @@ void replicated_tick (leadership_t *self)
     list_init (&stale);
     barriers_tick (self->barriers, &stale);
 
-    /* The new lock can be on a promoted standby, which may lack the branch.  Only that server can tell. */
-    for (gtx_branch_t *branch; (branch = s_take_branch (&stale)) != NULL;) {
-        branch->ref.vote = VOTE_YES;
-        branch->vote = VOTE_NONE;
-        branch->has_committed = false;
-        branch->retry = (retry_t){0};
-        orders_send_due (self, branch->barrier.gtx);
-    }
+    for (gtx_branch_t *branch; (branch = s_take_branch (&stale)) != NULL;)
+        votes_void (self, branch->barrier.gtx, branch);
 }

@@ -166,6 +166,7 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
      * single branch. */
     outcome->multi_branch = record->type == REC_COMMIT || record->abort.multi_branch;
     outcome->time_ms = record->time_ms;
+    outcome->slot = slot == 0 && outcome->commit ? record->commit.slot : slot;
     outcome->n_branches = refused ? 0 : record->n_branches;
     outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
     memcpy (outcome->branches, record->branches, outcome->n_branches * sizeof *outcome->branches);
@@ -262,7 +263,7 @@ static state_rm_t *s_rm_add (state_t *self, const char *name)
 
 static void s_forget_copies (state_rm_t *rm)
 {
-    rm->lock = rm->floor = rm->least_lock = rm->least_slot = 0;
+    rm->lock = rm->floor = 0;
     rm->rival[0] = '\0';
 }
 
@@ -314,10 +315,7 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         rm->replaced_slot = slot;
         s_forget_copies (rm);
     }
-    if (slot == 0 || record->agent.consent) { /* Both are 0 outside of a checkpoint. */
-        rm->least_slot = record->agent.low;
-        rm->least_lock = record->agent.lock;
-    }
+    rm->chosen_slot = slot;
     if (record->agent.database != 0)
         rm->database = record->agent.database;
 
@@ -347,10 +345,6 @@ static bool s_apply_swept (state_t *self, const rec_t *record)
         return false;
 
     history_swept (&self->history, rm->number, record->swept.slot);
-    if (record->swept.lock != 0) {
-        rm->least_slot = record->swept.slot;
-        rm->least_lock = record->swept.lock;
-    }
     return true;
 }
 
