@@ -475,8 +475,8 @@ static void s_add_other_database (health_findings_t *findings, const char *name,
                                   const char *endpoint)
 {
     health_add (findings, &s_other_database, name,
-                "agent %s at %s has reached another database or copy than the one on record",
-                agent, endpoint);
+                "agent %s at %s has reached another database or copy than the one on record", agent,
+                endpoint);
     s_advise (findings, "txctl accept-database %s %s", name, agent);
 }
 

@@ -90,8 +90,8 @@ static uint64_t s_hold_key (const job_t *job)
 txc_rm_status_t copy_read_hold (job_t *job)
 {
     txc_rm_cursor_t hold = {};
-    txc_rm_status_t status = job->target->plugin->markers->list_markers (job->conn, s_hold_key (job), &hold, 0,
-                                                                         nullptr, nullptr, &job->error);
+    txc_rm_status_t status = job->target->plugin->markers->list_markers (job->conn, s_hold_key (job), &hold,
+                                                                         0, nullptr, nullptr, &job->error);
     job->item->done.scan.hold = target_cursor_from_plugin (&hold);
     return status;
 }

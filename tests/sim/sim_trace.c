@@ -74,8 +74,9 @@ static void s_add_cursor (s_line_t *line, const char *name, const cursor_t *curs
 
 static void s_add_markers (s_line_t *line, const blob_t *markers)
 {
-    static const char *const kinds[] = {"",         "committed", "one-phase", "lost",   "unsure",   "heuristic",
-                                        "unlogged", "repaired",  "open",      "member", "expected", "voted"};
+    static const char *const kinds[] = {"",       "committed", "one-phase", "lost",
+                                        "unsure", "heuristic", "unlogged",  "repaired",
+                                        "open",   "member",    "expected",  "voted"};
     for (size_t i = 0; markers_are_valid (markers) && i < markers_count (markers); i++) {
         marker_t marker = markers_at (markers, i);
         s_add (line, " [%s .%" PRIx64 ".%" PRIx64 "%c]", kinds[marker.kind], marker.session, marker.n,

@@ -150,11 +150,11 @@ struct sim_branch {
     bool vanished;    /* a copy of the database lacks the prepare, or the one-phase commit */
     bool failed_over; /* it has vanished in a failover to a standby for which txcoord had to wait */
     bool is_loss_accepted; /* an operator has accepted a copy that lacks it */
-    bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */
-    bool unlogged;    /* an agent has shown operators its marker as one without an outcome */
-    bool hazard;      /* a Heuristic record says that this member of a three-phase commit may be lost */
-    bool missed;      /* the library's commit has not found the prepared branch */
-    bool presumed;    /* an agent has acknowledged its commit without finding it */
+    bool was_listed;       /* a Commit record has listed it, even if the log has lost this record since */
+    bool unlogged;         /* an agent has shown operators its marker as one without an outcome */
+    bool hazard;           /* a Heuristic record says that this member of a three-phase commit may be lost */
+    bool missed;           /* the library's commit has not found the prepared branch */
+    bool presumed;         /* an agent has acknowledged its commit without finding it */
 
     /* Messages about the branch that have left their senders. */
     bool voted_yes, voted_read_only, voted_no;

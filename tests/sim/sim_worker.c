@@ -65,7 +65,8 @@ static void s_note_lock (sim_t *sim, const s_job_t *job)
     const sim_request_t *request = &job->request;
     sim_link_t *link = &job->agent->links[request->work.id.rm];
     work_op_t op = (work_op_t) request->work.op;
-    bool is_kept = work_is_of_sweep (op) ? request->result.status != WORK_LOST : request->result.status == WORK_OK;
+    bool is_kept =
+        work_is_of_sweep (op) ? request->result.status != WORK_LOST : request->result.status == WORK_OK;
     if (op == WORK_RECOVER && is_kept)
         *link = request->link;
     if (is_kept && op != WORK_RELEASE)

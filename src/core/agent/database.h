@@ -87,8 +87,8 @@ void database_hurry (database_t *self);
 /* An application may have left branches on its own connections: scans soon. */
 void database_search (database_t *self);
 
-/* Deletes the markers that an operator was shown, clears the gap, and releases the hold.  The database must be
- * ACCEPTED and verified. */
+/* Deletes the markers that an operator was shown, clears the gap, and releases the hold.  The database must
+ * be ACCEPTED and verified. */
 void database_repaired (database_t *self);
 
 /* Returns the code with which a heartbeat keeps new branches away although the agent holds its lock, or

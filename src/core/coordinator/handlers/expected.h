@@ -13,6 +13,7 @@
 
 /* Adds markers of the kinds EXPECTED and VOTED to the array of marker_t.  An operator has accepted what the
  * copy lacks of the commits up to accepted_slot, so these are left out. */
-void expected_list (const leadership_t *self, const state_rm_t *rm, uint64_t accepted_slot, buffer_t *markers);
+void expected_list (const leadership_t *self, const state_rm_t *rm, uint64_t accepted_slot,
+                    buffer_t *markers);
 
 #endif

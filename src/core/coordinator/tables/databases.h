@@ -33,8 +33,8 @@ typedef enum check {
 
 enum { UNEXPLAINED_MAX = 64 };
 
-/* An operator's consent for the copy with this lock.  The leader only passes it on: the agent stores it in the
- * database. */
+/* An operator's consent for the copy with this lock.  The leader only passes it on: the agent stores it in
+ * the database. */
 typedef struct consent {
     uint64_t lock; /* 0: there is none, or the agent has taken it */
     uint64_t slot; /* of its Agent record */
