@@ -22,11 +22,6 @@ enum {
 
 /* --- the account -------------------------------------------------------------------------------- */
 
-void sim_standby_stop_awaiting (sim_standby_t *self)
-{
-    self->awaited_at = SIM_NEVER;
-}
-
 /* Returns since when the standby has lacked its next change. */
 static uint64_t s_lacks_since (const sim_standby_t *self)
 {
@@ -51,7 +46,7 @@ void sim_standby_note_wait (sim_standby_t *self, uint64_t until, bool arrives)
     bool may_have_cost_too_much = self->late_at != SIM_NEVER && until >= self->late_at + LEFT_OUT_MS * SIM_MS;
     bool has_had_its_time = s_is_silent_for (self, until, LEFT_OUT_MS * SIM_MS);
     if (sim_standby_can_be_left_out (self->rm) && (has_had_its_time || (arrives && may_have_cost_too_much)))
-        sim_standby_stop_awaiting (self);
+        self->awaited_at = SIM_NEVER;
 }
 
 void sim_standby_note_link (const sim_t *sim, sim_standby_t *self)
@@ -66,7 +61,7 @@ void sim_standby_note_link (const sim_t *sim, sim_standby_t *self)
     bool is_given_up =
         self->link == SIM_LINK_ABSENT && sim->quiet && s_is_silent_for (self, sim->now, SILENT_S * SIM_S);
     if (sim_standby_can_be_left_out (self->rm) && !is_given_up)
-        sim_standby_stop_awaiting (self);
+        self->awaited_at = SIM_NEVER;
 }
 
 /* An agent whose clock has jumped takes a short delay of a standby for a long one. */
@@ -78,7 +73,7 @@ static void s_watch_clock (sim_rm_t *rm, const sim_proc_t *asker)
         SIM_EACH_STANDBY (standby, rm) {
             standby->may_be_blamed = true;
             if (sim_standby_can_be_left_out (rm))
-                sim_standby_stop_awaiting (standby);
+                standby->awaited_at = SIM_NEVER;
         }
     self->asker = asker;
     self->asker_life = asker->life;
@@ -91,7 +86,7 @@ static void s_note_first_scan (const sim_t *sim, sim_standby_t *self)
     bool is_listed = self->link == SIM_LINK_STREAMING || self->link == SIM_LINK_STALLED;
     bool is_far_behind = self->behind_ms > 0 || self->delay_us >= LEFT_OUT_MS * SIM_MS;
     if (sim_standby_can_be_left_out (self->rm) && (!is_listed || is_far_behind))
-        sim_standby_stop_awaiting (self);
+        self->awaited_at = SIM_NEVER;
     else if (self->awaited_at > sim->now && !sim_rm_other (self->rm))
         self->awaited_at = sim->now;
 }

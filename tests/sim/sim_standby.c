@@ -64,6 +64,9 @@ void sim_standby_set_link (sim_t *sim, sim_standby_t *self, sim_standby_link_t l
     s_receive (sim, self);
     if (self->link == SIM_LINK_CATCHING_UP)
         self->caught_up_at = sim->now;
+
+    /* An agent that has not asked for seconds cannot tell whether the standby was silent before it left. */
+    self->may_be_blamed |= link == SIM_LINK_ABSENT && !sim->quiet;
     self->link = link;
     self->link_at = sim->now;
     self->behind_ms = 0;
@@ -159,7 +162,6 @@ void sim_standby_init (sim_t *sim, sim_rm_t *rm)
         sim_percent (sim, 15)) {
         sim_standby_t *first = self->list;
         sim_standby_set_link (sim, first, SIM_LINK_STALLED);
-        sim_standby_stop_awaiting (first);
         first->behind_ms = 120000;
         first->late_at = 0;
         first->may_be_blamed = true;
@@ -301,5 +303,5 @@ void sim_standby_rebuild (sim_t *sim, sim_rm_t *rm)
 {
     s_attach (sim, rm, rm->primary->forced);
     SIM_EACH_STANDBY (standby, rm)
-        sim_standby_stop_awaiting (standby);
+        standby->may_be_blamed = true; /* It has left the list of an old primary. */
 }

@@ -88,7 +88,7 @@ void sim_standby_receive (const sim_t *sim, sim_rm_t *rm);
 
 void sim_standby_set_lag (sim_t *sim, sim_standby_t *self, uint64_t lag_us);
 
-/* Changes the link, and lets the checker know nothing of it. */
+/* Changes the link without telling the checker. */
 void sim_standby_set_link (sim_t *sim, sim_standby_t *self, sim_standby_link_t link);
 
 /* Changes the link after this time, unless it changes before.  From a link that does not stream, the standby
@@ -150,8 +150,6 @@ void sim_standby_note_request (const sim_t *sim, const struct sim_request *reque
 
 /* The manager's choice is promoted with so many changes.  Returns true if txcoord had to wait for it. */
 bool sim_standby_note_promotion (sim_rm_t *rm, size_t flushed);
-
-void sim_standby_stop_awaiting (sim_standby_t *self);
 
 /* Checks that the branch of this request may begin. */
 void sim_standby_check_begin (sim_t *sim, const struct sim_request *request);

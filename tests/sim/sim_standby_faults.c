@@ -86,7 +86,8 @@ static void s_on_partition_over (sim_t *sim, sim_event_t *event)
     sim_rm_t *rm = stalled->rm;
     if (event->a != stalled->changes)
         return;
-    if (!sim->healed && sim_percent (sim, 70))
+
+    if (!sim->healed && sim->enabled[SIM_FAULT_RM_FAILOVER] && sim_percent (sim, 70))
         sim_rm_fail_over (sim, rm);
     else
         SIM_EACH_STANDBY (standby, rm) {
@@ -123,7 +124,7 @@ static void s_change_mode (sim_t *sim, sim_standby_t *only)
 
     /* A standby that has left while it was late must keep up for a while before it counts again. */
     if (was_synchronous && only->late_at < only->caught_up_at)
-        sim_standby_stop_awaiting (only);
+        only->awaited_at = SIM_NEVER;
     if (was_synchronous && sim_percent (sim, 70))
         s_stall (sim, only);
 }
@@ -137,7 +138,7 @@ static bool s_can_strike (const sim_t *sim, const sim_standby_t *standby, sim_fa
         return rm->kind == SIM_RM_PGSQL && rm->standby.count == 1;
 
     /* In a seed without faults, the server's own commits must not wait. */
-    bool needs_asynchronous = sim->calm || fault == SIM_FAULT_STANDBY_SLOW;
+    bool needs_asynchronous = sim->calm || fault == SIM_FAULT_STANDBY_SLOW || fault == SIM_FAULT_RM_CUT_OFF;
     return !needs_asynchronous || rm->standby.kind == SIM_STANDBY_ASYNCHRONOUS;
 }
 
@@ -152,8 +153,7 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
         return;
 
     if (fault == SIM_FAULT_RM_CUT_OFF) {
-        if (sim->enabled[SIM_FAULT_RM_FAILOVER] && rm->standby.count > 1)
-            s_partition (sim, rm);
+        s_partition (sim, rm);
         return;
     }
 

@@ -21,7 +21,8 @@ typedef enum state : uint8_t { CATCHING_UP, IN_STEP, OUTVOTED, LEFT_OUT } state_
 typedef struct candidate {
     standby_t standby; /* as it was last listed, with the highest position that counts */
     state_t state;
-    uint64_t connected_ms, progressed_ms;
+    uint64_t joined_ms; /* when it has connected, or has ended catching up */
+    uint64_t progressed_ms;
     uint64_t silent_ms; /* since when it lacks a position, and has made no progress; or NEVER_MS */
     uint64_t missed_ms; /* since when the server's list has lacked it; or NEVER_MS */
     bool is_absent;     /* It no longer counts, because the list lacks it. */
@@ -85,7 +86,7 @@ static candidate_t *s_find_or_add (candidates_t *self, const listing_t *listing,
     } else if (found->is_absent && found->state != LEFT_OUT)
         found->state = CATCHING_UP;
     found->standby.flushed = 0;
-    found->connected_ms = listing->now_ms;
+    found->joined_ms = listing->now_ms;
     return found;
 }
 
@@ -93,7 +94,7 @@ static candidate_t *s_find_or_add (candidates_t *self, const listing_t *listing,
 static bool s_has_successor (const candidates_t *self, const candidate_t *candidate)
 {
     EACH_CANDIDATE (self, other)
-        if (other->missed_ms == NEVER_MS && other->connected_ms > candidate->progressed_ms &&
+        if (other->missed_ms == NEVER_MS && other->joined_ms > candidate->progressed_ms &&
             strcmp (other->standby.name, candidate->standby.name) == 0)
             return true;
     return false;
@@ -101,15 +102,27 @@ static bool s_has_successor (const candidates_t *self, const candidate_t *candid
 
 /* --- one listing --------------------------------------------------------------------------------- */
 
+/* A standby is not to blame for the wait before it has joined. */
+static uint64_t s_awaited_since (const candidate_t *candidate, const demand_t *demand)
+{
+    return later_ms (demand->since_ms, candidate->joined_ms);
+}
+
+static bool s_has_delayed (const candidate_t *candidate, const listing_t *listing, const demand_t *demand)
+{
+    return candidate->standby.flushed < demand->position &&
+           listing->began_ms >= s_awaited_since (candidate, demand) + PROMPT_MS;
+}
+
 /* Adds the time for which commits have waited for the standby, if that is long.  An outvoted one pays for the
  * time that they would have waited.  The listing proves nothing about the time after its beginning. */
 static void s_charge (candidate_t *candidate, const listing_t *listing)
 {
     const demand_t *demand = candidate->state == OUTVOTED ? &candidate->goal : &listing->demand;
-    bool is_long = listing->began_ms >= later_ms (demand->since_ms + PROMPT_MS, candidate->charged_ms);
-    if (candidate->standby.flushed >= demand->position || !is_long)
+    if (!s_has_delayed (candidate, listing, demand) || listing->began_ms < candidate->charged_ms)
         return;
-    candidate->cost_ms += listing->began_ms - later_ms (demand->since_ms, candidate->charged_ms);
+    candidate->cost_ms +=
+        listing->began_ms - later_ms (s_awaited_since (candidate, demand), candidate->charged_ms);
     candidate->charged_ms = listing->began_ms;
     candidate->late_ms = listing->now_ms;
 }
@@ -148,7 +161,7 @@ static void s_catch_up (candidate_t *candidate, const listing_t *listing)
     candidate->silent_ms = lacks_position ? listing->now_ms : NEVER_MS;
     if (standby->is_streaming) {
         candidate->state = lacks_position && standby->lag_ms >= LEFT_OUT_MS ? LEFT_OUT : IN_STEP;
-        candidate->late_ms = listing->now_ms;
+        candidate->joined_ms = candidate->late_ms = listing->now_ms;
     }
 }
 
@@ -286,7 +299,7 @@ bool candidates_confirm (candidates_t *self, const listing_t *listing)
 
     EACH_CANDIDATE (self, candidate) {
         bool has_left = candidate->missed_ms != NEVER_MS && candidate->silent_ms == NEVER_MS;
-        if (candidate->state == IN_STEP && !has_left && candidate->standby.flushed < listing->demand.position)
+        if (candidate->state == IN_STEP && !has_left && s_has_delayed (candidate, listing, &listing->demand))
             candidate->state = OUTVOTED;
     }
     return true;

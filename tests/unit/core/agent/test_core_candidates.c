@@ -259,6 +259,22 @@ static void a_sender_that_turns_out_to_be_a_backup_stops_counting (void **)
     assert_int_equal (s_work (10), 1);
 }
 
+static void a_new_standby_is_not_blamed_for_an_old_wait (void **)
+{
+    s_start (1);
+    w.links[0].is_cut = true;
+    demand_t demand = {.position = ++w.position, .since_ms = w.now_ms};
+    while (w.now_ms < demand.since_ms + 20 * SECOND_MS)
+        assert_false (s_step (demand));
+
+    w.links[w.n_links++].is_cut = true;
+    assert_false (s_step (demand));
+    assert_false (s_step (demand));
+    w.links[1].is_cut = false;
+    assert_true (s_step (demand));
+    assert_string_equal (candidates_lagging (&w.candidates), "");
+}
+
 int main (void)
 {
     const struct CMUnitTest tests[] = {
@@ -277,6 +293,7 @@ int main (void)
         cmocka_unit_test (a_dead_connection_is_forgotten_if_its_standby_is_back),
         cmocka_unit_test (a_restart_does_not_inherit_the_state_of_a_namesake),
         cmocka_unit_test (a_sender_that_turns_out_to_be_a_backup_stops_counting),
+        cmocka_unit_test (a_new_standby_is_not_blamed_for_an_old_wait),
     };
     int n_failed = cmocka_run_group_tests (tests, NULL, NULL);
     candidates_clear (&w.candidates);
