@@ -26,7 +26,7 @@ OPTIONS = {
     "--group-gone --mode 3pc": "REFUSAL_AFTER_PRECOMMIT",
     "--standbys --crowded": "BARRIER_OPEN_AT_STOP",
     "--standbys --snapshots": "BARRIER_OPEN_IN_PAUSE",
-    "--standbys --forgets": "BARRIER_FORGETS_EARLY",
+    "--standbys --forgets": "BARRIER_FORGETS_EARLY COPY_IGNORES_VOTES",
     "--standbys": "MAJORITY_OF_OLD_TIMELINE STANDBY_PAYS_FOR_POLLS BARRIER_*",
     "--forgets --mode mixed": "COPY_*",
     "--members-alone": "LAST_ATTEMPT_IGNORED ANY_NUMBER_ATTEMPTS LOWER_NUMBER_GRANTED",

@@ -159,6 +159,7 @@ def test_the_owner_dumps_and_restores(site):
         {MY_SHELL} -e 'DROP DATABASE bank; CREATE DATABASE bank'; {MY_SHELL} bank <bank.sql""", "owner")
     site.start_agents()
     assert "1 committed transaction is lost" in site.txctl("lost", "bank_my")[1], "the markers went back with the data"
+    follow_until_healthy(site)
     assert site.transfer()
 
 
