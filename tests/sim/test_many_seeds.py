@@ -22,7 +22,7 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "1-190 --propagation --hostile",
          "14001-15500 --standbys --mode mixed", "15501-15690 --standbys --forgets",
          "15701-15890 --standbys --goes-back --enlisted", "15901-16090 --standbys --snapshots --crowded",
-         "21-400 --bad-standby", "401-500 --bad-standby --enlisted --mode mixed",
+         "17-400 --bad-standby", "401-500 --bad-standby --enlisted --mode mixed",
          "17001-18000 --lists", "18001-18300 --lists --enlisted --propagation", "1-190 --lists --snapshots --crowded",
          "18301-18490 --lists --standbys --mode mixed", "18501-18690 --lists --services --kv",
          "18701-18890 --lists --standbys --snapshots",
