@@ -507,7 +507,7 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
     else if (rm->condition == CONDITION_AGENT_SILENT)
         health_add (findings, &s_without_agent, entry->rm, "%s (%s at %s)", rm->state, entry->agent,
                     entry->endpoint);
-    else if (entry->held) {
+    else if (entry->hold) {
         health_add (findings, &s_held, entry->rm, "agent %s has reached a copy that lacks commits",
                     entry->agent);
         s_advise (findings, "txctl accept-database %s %s", entry->rm, entry->agent);

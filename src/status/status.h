@@ -176,7 +176,7 @@ FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
     X (COUNT, silent_ms, ) /* 0: the agent is not silent */                                                  \
     X (CHOICE, rm_state, status_rm_state)                                                                    \
     X (FLAG, needs_consent, ) /* it is held, or is another database than the log names */                    \
-    X (FLAG, held, )          /* this copy lacks commits, and takes no new branches */                       \
+    X (TEXT_IF_ANY, hold, )   /* this copy lacks commits, and so takes no new branches */                    \
     X (TEXT, objection, )     /* why the database rejects or questions the log */                            \
     X (TEXT, unexplained, )   /* the gtrid of a marker that the log cannot explain */                        \
     X (FLAG, retired, )       /* coordinator/retired names it */                                             \

@@ -153,7 +153,7 @@ static progress_t s_ask_progress (const instance_t *self, const database_t *data
         s_refuse_unsafe_setting (rm);
         progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
         progress.needs_consent = rm->entry.needs_consent;
-        progress.is_held = rm->entry.held;
+        progress.is_held = rm->entry.hold != nullptr;
         progress.is_locked_out = rm->agent_view && rm->agent_view->locked_out;
         snprintf (progress.error, sizeof progress.error, "%s", rm->entry.error);
     }

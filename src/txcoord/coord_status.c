@@ -72,7 +72,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
                          .silent_ms = entry->silent_ms,
                          .rm_state = view.rm_state,
                          .needs_consent = entry->needs_consent,
-                         .held = entry->is_held,
+                         .hold = entry->is_held ? region_text (region, entry->last_error) : nullptr,
                          .objection = region_text (region, view.why),
                          .unexplained = region_gtrid (region, &view.unexplained),
                          .retired = s_is_retired (self, entry->rm),
