@@ -175,6 +175,8 @@ static void s_loss (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t *
 static void s_heuristic (sim_t *sim, sim_tx_t *tx, const rec_t *record)
 {
     sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, record->rm, record->token);
+    if (branch && record->heuristic.unseen && record->heuristic.heur == HEUR_ROLLED_BACK)
+        branch->is_loss_accepted = true; /* The operator has ordered its rollback. */
     bool agrees = record->heuristic.heur == HEUR_COMMITTED && tx->logged == SIM_OUTCOME_COMMIT &&
                   sim_check_is_listed (tx, record->token);
     /* An old copy, or a very late request, can have a marker that no sweep lists any more.  Such a record
