@@ -356,12 +356,12 @@ static bool s_is_ahead (const leadership_t *self, const cursor_t *cursor)
     return order > 0 || (order == 0 && cursor->slot > self->state->applied_slot);
 }
 
-/* True if the agent has verified its copy before the log last chose that agent.  Another copy may have been
- * served in between, without the agent's knowledge.  The answer STANDBY makes it verify again. */
+/* True if the log has found a reason to doubt the copy since its agent has verified it.  The answer STANDBY
+ * makes the agent verify again. */
 static bool s_is_verification_stale (const leadership_t *self, const state_rm_t *rm,
                                      const msg_sweep_request_t *request)
 {
-    return request->is_verified && s_slot_in_log (self->state, &request->cursor) < rm->chosen_slot;
+    return request->is_verified && s_slot_in_log (self->state, &request->cursor) < rm->doubt_slot;
 }
 
 /* Notes the copy that is served from now on.  Returns true if it may be another one than before. */

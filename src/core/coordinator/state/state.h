@@ -106,8 +106,10 @@ typedef struct state_rm {
     char rm[RM_NAME_MAX + 1];
     char agent[AGENT_NAME_MAX + 1]; /* "": the resource manager was removed */
     uint64_t database;              /* its identity, which stays when the resource manager is removed */
-    uint64_t chosen_slot;           /* of its latest Agent record; 0: that precedes the checkpoint */
     uint64_t replaced_slot;         /* at which the identity last changed to another one; 0: never */
+
+    /* A copy that was verified before this slot must be verified again.  Checkpoints do not keep it. */
+    uint64_t doubt_slot;
 
     /* Once two writable copies were seen, only one of them is served.  At first it is known by this lock.
      * Only this copy is swept from then on, so later it is known by a cursor beyond `floor`, the position of

@@ -315,7 +315,7 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         rm->replaced_slot = slot;
         s_forget_copies (rm);
     }
-    rm->chosen_slot = slot;
+    rm->doubt_slot = slot; /* Another copy may have been served meanwhile. */
     if (record->agent.database != 0)
         rm->database = record->agent.database;
 
@@ -502,6 +502,17 @@ static bool s_is_decided (const state_t *self, uint64_t slot, const rec_t *recor
     return slot != 0 && state_recall (self, &record->gtrid, &decision);
 }
 
+/* The log can learn a three-phase commit from its participants, when the verification of a copy is over.  If
+ * that copy then lacks its branch, no verification has looked for it. */
+static void s_doubt_copy (state_t *self, uint64_t slot, const outcome_t *outcome, const rec_t *record)
+{
+    int index = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
+    bool is_learned = index >= 0 && outcome->gtrid.mode == MODE_3PC && !outcome->branches[index].marked;
+    state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
+    if (rm && is_learned && record->heuristic.heur == HEUR_ROLLED_BACK)
+        rm->doubt_slot = slot;
+}
+
 /* Applies a Heuristic record.  *outcome is the transaction's entry in the table, or NULL.  It becomes NULL if
  * the entry moves to the history. */
 static void s_take_heuristic (state_t *self, uint64_t slot, const rec_t *record, outcome_t **outcome)
@@ -516,8 +527,10 @@ static void s_take_heuristic (state_t *self, uint64_t slot, const rec_t *record,
         return;
     }
 
-    if (is_from_log)
+    if (is_from_log) {
         state_history_heuristic (self, *outcome, record);
+        s_doubt_copy (self, slot, *outcome, record);
+    }
 
     /* A branch can be reported twice, so the counter takes the difference. */
     self->heuristics -= (*outcome)->heuristics;
