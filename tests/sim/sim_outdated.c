@@ -18,6 +18,8 @@ static bool s_is_lost (const sim_t *sim, const sim_server_t *server, const sim_b
         return false;
     if (tx->gtrid.session < sim->reflog->lost)
         return false; /* The commit is only perhaps lost. */
+    if (branch->by_hand && !branch->committed)
+        return false; /* No copy has lost it: a person has rolled it back. */
 
     uint64_t voted_at = branch->rm->last ? branch->ended_at : branch->prepared_at;
     return branch->vanished && s_lacks (server, branch) && voted_at != 0 && voted_at < server->locked_at;
