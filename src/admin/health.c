@@ -333,7 +333,8 @@ static const finding_kind_t s_held = {
     .check = "identity",
     .result = RESULT_FAILED,
     .consequence = "it takes no new transactions",
-    .remedy = "promote a newer standby, or restore a newer backup. To go on without these commits",
+    .remedy = "stop this server, and then promote a newer standby or restore a newer backup. To go on "
+              "without these commits",
 };
 static const finding_kind_t s_stuck_branches = {
     .check = "stuck",
@@ -405,15 +406,15 @@ static const finding_kind_t s_left_out = {
     .result = RESULT_FAILED,
     .consequence = "commits go on without it, so a failover to it would lose them",
     .remedy = "repair the standby or its network, and do not promote it until it has kept up for 30 s. If it "
-              "is gone for good, restart the agent; if it is never promoted, name it in the agent's key "
-              "never_promoted",
+              "is never promoted, name it in the agent's key never_promoted, and restart the agent. If it is "
+              "gone for good, restart the agent once pg_stat_replication lacks it",
 };
 static const finding_kind_t s_lagging = {
     .check = "replication",
     .result = RESULT_FAILED,
     .consequence = "commits wait for it, and go on without it after 40 s",
     .remedy = "repair the standby or its network; if it is never promoted, name it in the agent's key "
-              "never_promoted",
+              "never_promoted, and restart the agent",
 };
 static const finding_kind_t s_no_progress = {
     .check = "progress",
