@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * copy.h - the work that verifies a copy of a database (core/agent/verification.h).
+ * copy.h - the work that verifies a copy of a database (core/agent/database/verification.h).
  *
  * The plugin stores the hold as the cursor of a name that no resource manager can have.
  */

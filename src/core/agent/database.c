@@ -9,7 +9,7 @@
 #include "base/heap.h"
 #include "base/mem.h"
 #include "core/agent/servers.h"
-#include "core/agent/verification.h"
+#include "core/agent/database/verification.h"
 
 enum {
     ATTACH_LEAST_MS = 50, /* the pause after a failure, which doubles */

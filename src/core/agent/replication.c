@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/mem.h"
-#include "core/agent/candidates.h"
+#include "core/agent/replication/candidates.h"
 
 enum {
     FAILING_MS = 5000,   /* operators are told of polls that have failed for this time */

@@ -3,8 +3,8 @@
  * expected.h - lists the markers that a copy of a database must have, although no sweep is due for them.
  *
  * The due markers cover the commits that have ended.  An agent that verifies its copy
- * (core/agent/verification.h) must also know the other commits, and the transactions that can still commit
- * without asking its database again.
+ * (core/agent/database/verification.h) must also know the other commits, and the transactions that can still
+ * commit without asking its database again.
  */
 #ifndef CORE_COORDINATOR_HANDLERS_EXPECTED_H
 #define CORE_COORDINATOR_HANDLERS_EXPECTED_H

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/heap.h"
-#include "core/agent/candidates.h"
+#include "core/agent/replication/candidates.h"
 
 enum { POLL_MS = 50, SECOND_MS = 1000, HISTORY = 20000 };
 

@@ -23,8 +23,8 @@
  * its other sessions.  One that was silent before it left keeps its 40 s, because the server may have given
  * up a cut link.
  */
-#ifndef CORE_AGENT_CANDIDATES_H
-#define CORE_AGENT_CANDIDATES_H
+#ifndef CORE_AGENT_REPLICATION_CANDIDATES_H
+#define CORE_AGENT_REPLICATION_CANDIDATES_H
 
 #include "base/buffer.h"
 #include "core/protocol/work.h"

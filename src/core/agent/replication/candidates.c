@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/agent/candidates.h"
+#include "core/agent/replication/candidates.h"
 
 #include <stdlib.h>
 #include <string.h>

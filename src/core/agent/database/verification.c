@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/agent/verification.h"
+#include "core/agent/database/verification.h"
 
 #include <stdlib.h>
 

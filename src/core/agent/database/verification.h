@@ -16,8 +16,8 @@
  *
  * database.c runs the work that this machine asks for.
  */
-#ifndef CORE_AGENT_VERIFICATION_H
-#define CORE_AGENT_VERIFICATION_H
+#ifndef CORE_AGENT_DATABASE_VERIFICATION_H
+#define CORE_AGENT_DATABASE_VERIFICATION_H
 
 #include "core/agent/context.h"
 
