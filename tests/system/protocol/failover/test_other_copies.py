@@ -45,8 +45,7 @@ def nothing_is_open(cluster, server):
 
 @pytest.fixture(scope="module")
 def cluster():
-    """The servers that take turns lack each other's commits, which the operator has accepted."""
-    with Cluster(settings={"lease": "60s", "connections": 4, "accept_my": ["asynchronous_failover"]}) as cluster:
+    with Cluster(settings={"lease": "60s", "connections": 4}) as cluster:
         yield cluster
 
 
