@@ -14,6 +14,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/branch/branch.h plugins/pgsql/branch/branch.c plugins/pgsql/branch/prepare.c \
 	plugins/pgsql/branch/snapshot.c plugins/pgsql/branch/result.c plugins/pgsql/branch/copy.c plugins/pgsql/admin/admin.h \
 	plugins/pgsql/admin/check.c plugins/pgsql/admin/examine.c plugins/pgsql/admin/jobs.c \
+	plugins/pgsql/admin/failover.c \
 	plugins/pgsql/admin/setup.c plugins/pgsql/admin/remove.c plugins/pgsql/admin/administrator.c \
 	plugins/pgsql/admin/administrator.h plugins/shared/cursor.h plugins/shared/directions.h \
 	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \

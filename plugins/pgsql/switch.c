@@ -23,6 +23,7 @@
 
 static const char *const s_keys[] = {
     "conninfo",               /* libpq's connection string or URI, without a password */
+    "never_promoted",         /* the standbys that are never promoted, separated by commas */
     "password_file",          /* a file with the password in its first line */
     "recovery_user",          /* the recovery role [the work role's name + _recovery] */
     "recovery_password_file", /* the file with that role's password */
@@ -207,6 +208,7 @@ static void s_close (txc_rm_t **rm_p)
     free (rm->database);
     free (rm->recovery_user);
     free (rm->standbys);
+    free (rm->never_promoted);
     free (rm->password_files[TXC_RM_WORK]);
     free (rm->password_files[TXC_RM_RECOVERY]);
     free (rm);
@@ -228,6 +230,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
     rm.standbys = s_copy (config (arg, "standbys"));
+    rm.never_promoted = s_copy (config (arg, "never_promoted"));
     s_draw_application (&rm);
 
     *rm_p = mem_alloc (sizeof **rm_p);

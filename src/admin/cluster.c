@@ -240,7 +240,7 @@ static void s_add_rm_state (search_t *self, const status_rm_t *rm)
         status_rm_list_add (&self->found->rejected, *rm, self->region);
 
     answer_unserved_t database = {.rm = rm->rm};
-    if (!*rm->endpoint || rm->needs_consent)
+    if (!*rm->endpoint || (rm->needs_consent && !rm->hold))
         database.error = "no agent serves it under this name: see txctl status";
     else if (rm->rm_state == RM_STATE_CHECKING) {
         database.error = "its markers are not compared with the coordinator's log yet";

@@ -325,8 +325,16 @@ static const finding_kind_t s_other_database = {
     .check = "identity",
     .result = RESULT_FAILED,
     .consequence = "that agent does not serve it",
-    .remedy = "correct the agent's configuration, or promote a newer standby. If that database is the right "
-              "one, although it can lack commits",
+    .remedy = "correct the agent's configuration. If that database is the right one, although it can lack "
+              "commits",
+};
+
+static const finding_kind_t s_held = {
+    .check = "identity",
+    .result = RESULT_FAILED,
+    .consequence = "it takes no new transactions",
+    .remedy = "stop this server, and then promote a newer standby or restore a newer backup. To go on "
+              "without these commits",
 };
 static const finding_kind_t s_stuck_branches = {
     .check = "stuck",
@@ -397,9 +405,16 @@ static const finding_kind_t s_left_out = {
     .check = "replication",
     .result = RESULT_FAILED,
     .consequence = "commits go on without it, so a failover to it would lose them",
-    .remedy =
-        "repair the standby, or its network, and do not promote it until it has caught up. If it is gone "
-        "for good, restart the agent",
+    .remedy = "repair the standby or its network, and do not promote it until it has kept up for 30 s. If it "
+              "is never promoted, name it in the agent's key never_promoted, and restart the agent. If it is "
+              "gone for good, restart the agent once pg_stat_replication lacks it",
+};
+static const finding_kind_t s_lagging = {
+    .check = "replication",
+    .result = RESULT_FAILED,
+    .consequence = "commits wait for it, and go on without it after 40 s",
+    .remedy = "repair the standby or its network; if it is never promoted, name it in the agent's key "
+              "never_promoted, and restart the agent",
 };
 static const finding_kind_t s_no_progress = {
     .check = "progress",
@@ -461,8 +476,8 @@ static void s_add_other_database (health_findings_t *findings, const char *name,
                                   const char *endpoint)
 {
     health_add (findings, &s_other_database, name,
-                "agent %s at %s has reached another database or copy than the one on record, or an older one",
-                agent, endpoint);
+                "agent %s at %s has reached another database or copy than the one on record", agent,
+                endpoint);
     s_advise (findings, "txctl accept-database %s %s", name, agent);
 }
 
@@ -493,7 +508,11 @@ static void s_judge_served (health_findings_t *findings, const survey_t *survey,
     else if (rm->condition == CONDITION_AGENT_SILENT)
         health_add (findings, &s_without_agent, entry->rm, "%s (%s at %s)", rm->state, entry->agent,
                     entry->endpoint);
-    else if (entry->needs_consent)
+    else if (entry->hold) {
+        health_add (findings, &s_held, entry->rm, "agent %s has reached a copy that lacks commits",
+                    entry->agent);
+        s_advise (findings, "txctl accept-database %s %s", entry->rm, entry->agent);
+    } else if (entry->needs_consent)
         s_add_other_database (findings, entry->rm, entry->agent, entry->endpoint);
     else if (s_is_dropped (survey, entry)) {
         health_add (findings, &s_not_offered, entry->rm, "%s", rm->state);
@@ -609,6 +628,9 @@ static void s_judge_rm (health_findings_t *findings, const survey_t *survey, con
     if (replication && *replication->left_out)
         health_add (findings, &s_left_out, rm->entry.rm, "its standby \"%s\" is far behind",
                     replication->left_out);
+    else if (replication && replication->lagging)
+        health_add (findings, &s_lagging, rm->entry.rm, "its standby \"%s\" does not keep up",
+                    replication->lagging);
 
     s_judge_unlogged (findings, rm);
     if (rm->agent_view)

@@ -59,6 +59,7 @@ coordinator_sources = \
 	src/core/coordinator/handlers/settle.c src/core/coordinator/handlers/settle.h \
 	src/core/coordinator/tables/abandoned.c src/core/coordinator/tables/abandoned.h \
 	src/core/coordinator/tables/unrecorded.c src/core/coordinator/tables/unrecorded.h \
+	src/core/coordinator/handlers/expected.c src/core/coordinator/handlers/expected.h \
 	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
 	src/core/coordinator/handlers/verdict.c src/core/coordinator/handlers/verdict.h \
 	src/core/coordinator/handlers/votes.c src/core/coordinator/handlers/votes.h \
@@ -93,10 +94,12 @@ src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
+	src/core/agent/database/verification.c src/core/agent/database/verification.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
 	src/core/agent/db_sessions.h \
 	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/replication/candidates.c src/core/agent/replication/candidates.h \
 	src/core/agent/replication.c src/core/agent/replication.h src/core/agent/servers.c src/core/agent/servers.h \
 	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/view.h \

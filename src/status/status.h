@@ -159,7 +159,9 @@ FIELDS_DECLARE (status_snapshots, STATUS_SNAPSHOTS);
 FIELDS_DECLARE (status_standby, STATUS_STANDBY);
 
 /* A database whose commits wait for its standbys. */
-#define STATUS_REPLICATION(X) X (TEXT, left_out, ) /* a standby for which they no longer wait, or "" */
+#define STATUS_REPLICATION(X)                                                                                \
+    X (TEXT, left_out, )       /* a standby for which they no longer wait, or "" */                          \
+    X (TEXT_IF_ANY, lagging, ) /* a standby that delays them */
 FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
 
 /* A resource manager, as the coordinator sees it. */
@@ -173,7 +175,8 @@ FIELDS_DECLARE (status_replication, STATUS_REPLICATION);
     X (COUNT, error_ms, )  /* how long the error has lasted */                                               \
     X (COUNT, silent_ms, ) /* 0: the agent is not silent */                                                  \
     X (CHOICE, rm_state, status_rm_state)                                                                    \
-    X (FLAG, needs_consent, ) /* the agent has reached another database than the log names */                \
+    X (FLAG, needs_consent, ) /* it is held, or is another database than the log names */                    \
+    X (TEXT_IF_ANY, hold, )   /* this copy lacks commits, and so takes no new branches */                    \
     X (TEXT, objection, )     /* why the database rejects or questions the log */                            \
     X (TEXT, unexplained, )   /* the gtrid of a marker that the log cannot explain */                        \
     X (FLAG, retired, )       /* coordinator/retired names it */                                             \

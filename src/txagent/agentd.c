@@ -454,7 +454,7 @@ static void s_tell_core (agentd_t *self, item_t *item)
         agent_each (self->agent, s_clear_suspect, item);
     if (op == WORK_RECOVER || op == WORK_SCAN)
         s_complete_scan (self, rm, &item->done.scan);
-    if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
+    if (op == WORK_RECOVER || op == WORK_SCAN || work_is_of_sweep (op))
         watch_result (&rm->watch, item);
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});
 

@@ -719,8 +719,8 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
             rc, "older branches in this database are still in doubt: end them first (txctl in-doubt)");
     if (rc != TXC_OK)
         return s_refusal (rc,
-                          "the database has not accepted the coordinator's log, or this agent does not serve "
-                          "it now; txctl status tells why");
+                          "the database is not compared with the coordinator's log yet, has not accepted it, "
+                          "or this agent does not serve it now; txctl status tells why");
 
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",

@@ -44,8 +44,7 @@ void item_destroy (item_t **self_p)
 
 bool item_is_for_recovery_worker (const item_t *self)
 {
-    work_op_t op = self->work.op;
-    return op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP || op == WORK_RELEASE;
+    return work_has_lock (self->work.op);
 }
 
 void item_rewind (item_t *self)

@@ -74,7 +74,7 @@ typedef struct finding {
     char text[2 * TEXT_MAX], consequence[TEXT_MAX + 1], remedy[TEXT_MAX + 1], failover[TEXT_MAX + 1];
 } finding_t;
 
-enum { SCOPES = TXC_RM_ACCOUNTS + 1 };
+enum { SCOPES = TXC_RM_HOSTS + 1 };
 
 typedef struct item {
     list_t node;  /* in a queue of the pool */

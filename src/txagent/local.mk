@@ -15,6 +15,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/lookout.c src/txagent/lookout.h src/txagent/safety.c src/txagent/safety.h \
 	src/txagent/logins.c src/txagent/logins.h \
 	src/txagent/agentd_config.c src/txagent/agentd_config.h \
+	src/txagent/copy.c src/txagent/copy.h \
 	src/txagent/recovery.c src/txagent/recovery.h \
 	src/txagent/target.c src/txagent/target.h \
 	src/txagent/waits.c src/txagent/waits.h \

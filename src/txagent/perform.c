@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
+#include "txagent/copy.h"
 #include "txagent/execute.h"
 #include "txagent/participants.h"
 #include "txagent/recovery.h"
@@ -180,14 +181,14 @@ static txc_rm_status_t s_test_lock (job_t *job)
         "another agent serves this database; this one can take over when that agent ends or falls silent");
 }
 
-/* Collects the findings for txctl status and txctl doctor: all of them when the agent takes a database over
- * or an operator asks, and only those about its rights in the regular probe. */
+/* Collects the findings for txctl status and txctl doctor: all of them when an operator asks, those about
+ * this server when the agent takes a database over, and only those about its rights in the regular probe. */
 static void s_examine (const job_t *job)
 {
     item_t *item = job->item;
-    bool is_whole = item->work.op == WORK_RECOVER || item->purpose == ITEM_EXAMINE;
     for (txc_rm_scope_t scope = 0; scope < (txc_rm_scope_t) SCOPES; scope++)
-        if (is_whole || (item->purpose == ITEM_PROBE && scope == TXC_RM_RIGHTS))
+        if (item->purpose == ITEM_EXAMINE || (item->work.op == WORK_RECOVER && scope != TXC_RM_HOSTS) ||
+            (item->purpose == ITEM_PROBE && scope == TXC_RM_RIGHTS))
             recovery_examine (job->target, job->conn, scope, item);
 }
 
@@ -206,6 +207,8 @@ static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_RECOVER] = recovery_scan,
                                                      [WORK_SCAN] = recovery_scan,
                                                      [WORK_FORGET] = s_forget,
+                                                     [WORK_VERIFY] = copy_verify,
+                                                     [WORK_HOLD] = copy_write_hold,
                                                      [WORK_SWEEP] = recovery_sweep,
                                                      [WORK_END_SESSION] = s_end_session,
                                                      [WORK_LOCK_WAITS] = recovery_lock_waits,

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "txagent/copy.h"
 
 /* Limits of the waits that are read.  Each waiter for a row waits for all that came before it, so there can
  * be far more waits than sessions. */
@@ -309,8 +310,7 @@ static txc_rm_status_t s_list_markers (job_t *job)
     txc_rm_status_t status = job->target->plugin->markers->list_markers (
         job->conn, rm_key (s_cluster (item), job->target->name), &cursor, MARKERS_MAX + 1,
         item->work.read_markers ? s_add_marker : NULL, &listing, &job->error);
-    item->done.scan.cursor = (cursor_t){
-        .epoch = {.round = cursor.round, .replica = cursor.replica}, .slot = cursor.slot, .gap = cursor.gap};
+    item->done.scan.cursor = target_cursor_from_plugin (&cursor);
     item->done.scan.truncated = listing.n_markers > MARKERS_MAX;
     return job->target->keeps_cluster && cursor.is_foreign ? s_refuse_cluster (job) : status;
 }
@@ -441,6 +441,8 @@ txc_rm_status_t recovery_scan (job_t *job)
         status = s_scan_server (job);
     if (status == TXC_RM_OK)
         status = s_list_standbys (job);
+    if (status == TXC_RM_OK && item->work.reads_hold && job->target->plugin->markers && s_cluster (item))
+        status = copy_read_hold (job);
     if (status == TXC_RM_OK)
         status = s_go_on_if_blocked (job, s_list_markers (job));
     if (status == TXC_RM_OK)
@@ -492,14 +494,6 @@ static const txc_rm_marker_kind_t s_swept_as[MARKER_KINDS] = {[MARKER_COMMITTED]
                                                               [MARKER_HEURISTIC] = TXC_RM_MARKER_HEURISTIC,
                                                               [MARKER_REPAIRED] = TXC_RM_MARKER_REPAIRED};
 
-static txc_rm_cursor_t s_cursor (const cursor_t *cursor)
-{
-    return (txc_rm_cursor_t){.round = cursor->epoch.round,
-                             .replica = cursor->epoch.replica,
-                             .slot = cursor->slot,
-                             .gap = cursor->gap};
-}
-
 txc_rm_status_t recovery_sweep (job_t *job)
 {
     const work_t *work = &job->item->work;
@@ -517,7 +511,7 @@ txc_rm_status_t recovery_sweep (job_t *job)
                 (txc_rm_marker_t){{rm, one.session, one.n, one.token, one.letter}, s_swept_as[one.kind]};
     }
 
-    txc_rm_cursor_t from = s_cursor (&work->from), to = s_cursor (&work->to);
+    txc_rm_cursor_t from = target_cursor_to_plugin (&work->from), to = target_cursor_to_plugin (&work->to);
     txc_rm_status_t status =
         job->target->plugin->markers->sweep (job->conn, rm, &from, &to, n, markers, &job->error);
     free (markers);

@@ -85,6 +85,21 @@ static uint8_t s_heur (int native)
     }
 }
 
+cursor_t target_cursor_from_plugin (const txc_rm_cursor_t *cursor)
+{
+    return (cursor_t){.epoch = {.round = cursor->round, .replica = cursor->replica},
+                      .slot = cursor->slot,
+                      .gap = cursor->gap};
+}
+
+txc_rm_cursor_t target_cursor_to_plugin (const cursor_t *cursor)
+{
+    return (txc_rm_cursor_t){.round = cursor->epoch.round,
+                             .replica = cursor->epoch.replica,
+                             .slot = cursor->slot,
+                             .gap = cursor->gap};
+}
+
 void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, const txc_rm_error_t *error)
 {
     work_done_t *done = &item->done;

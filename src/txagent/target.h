@@ -73,6 +73,9 @@ txc_rm_status_t job_await_replicas (job_t *self);
 /* Reads a branch that the plugin lists.  Returns false if txcoord has not made this branch. */
 bool target_parse (const txc_rm_found_t *branch, listed_t *listed);
 
+cursor_t target_cursor_from_plugin (const txc_rm_cursor_t *cursor);
+txc_rm_cursor_t target_cursor_to_plugin (const cursor_t *cursor);
+
 /* Stores the plugin's answer in item->done.  The error is stored only if the status is no success.
  * TXC_RM_LOST also sets done.connection_lost. */
 void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, const txc_rm_error_t *error);

@@ -173,7 +173,7 @@ static void s_swept (watch_t *self, const work_done_t *done)
 
 void watch_result (watch_t *self, item_t *item)
 {
-    if (item->done.op == WORK_SWEEP)
+    if (work_is_of_sweep (item->done.op))
         s_swept (self, &item->done);
     else if (item->done.status == WORK_OK)
         s_scanned (self, item);
@@ -255,18 +255,28 @@ static void s_tell_lost (watch_t *self, const database_view_t *view)
 
 static void s_tell_standbys (watch_t *self, const database_view_t *view)
 {
-    bool has_stalled = s_is_news (self->stalled, view->stalled_standby);
+    bool has_lagging = s_is_news (self->lagging, view->lagging_standby);
     bool has_left_out = s_is_news (self->left_out, view->left_out_standby);
-    if (has_stalled && *self->stalled)
+    if (has_lagging && *self->lagging)
         report_line (REPORT_ERROR, NULL,
-                     "resource manager %s: new transactions wait for its standby \"%s\", which "
-                     "does not keep up",
-                     self->rm, self->stalled);
+                     "resource manager %s: commits wait for its standby \"%s\", which does not keep up",
+                     self->rm, self->lagging);
     else if (has_left_out && *self->left_out)
         report_line (REPORT_ERROR, NULL, "resource manager %s: commits go on without its standby \"%s\"",
                      self->rm, self->left_out);
-    else if ((has_stalled || has_left_out) && !*self->stalled && !*self->left_out && view->attached)
+    else if ((has_lagging || has_left_out) && !*self->lagging && !*self->left_out && view->attached)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: no standby is behind any more", self->rm);
+}
+
+static void s_tell_hold (watch_t *self, const database_view_t *view)
+{
+    if (!s_is_news (self->hold, view->hold))
+        return;
+    if (*view->hold)
+        report_line (REPORT_ERROR, NULL, "resource manager %s takes no new branches: %s", self->rm,
+                     view->hold);
+    else
+        report_line (REPORT_NOTICE, NULL, "resource manager %s no longer waits for consent", self->rm);
 }
 
 void watch_view (watch_t *self, const database_view_t *view)
@@ -274,6 +284,8 @@ void watch_view (watch_t *self, const database_view_t *view)
     s_tell_standbys (self, view);
     s_tell_rm_state (self, view);
     s_tell_refusal (self, view);
-    if (view->attached)
+    if (view->attached) {
         s_tell_lost (self, view);
+        s_tell_hold (self, view);
+    }
 }

@@ -25,8 +25,9 @@ typedef struct watch {
     /* The state that was logged last. */
     char scan_error[TEXT_MAX + 1], sweep_error[TEXT_MAX + 1];
     char refusal[TEXT_MAX + 1]; /* why the leader cannot choose this agent, as last logged */
+    char hold[TEXT_MAX + 1];    /* see database_view_t */
     char unsafe[TEXT_MAX + 1];  /* see scan_t.refusal */
-    char stalled[TEXT_MAX + 1], left_out[TEXT_MAX + 1]; /* standbys of the database */
+    char lagging[TEXT_MAX + 1], left_out[TEXT_MAX + 1]; /* standbys of the database */
     uint8_t rm_state;                                   /* rm_state_t */
     bool gap, has_foreign;
     size_t n_lost, n_unlogged;
@@ -36,7 +37,7 @@ typedef struct watch {
 void watch_init (watch_t *self, const char *rm);
 void watch_fini (watch_t *self);
 
-/* Takes the result of a RECOVER, SCAN or SWEEP, and the item's lists of foreign branches and sessions. */
+/* Takes the result of a scan or a step of a sweep, and the item's lists of foreign branches and sessions. */
 void watch_result (watch_t *self, item_t *item);
 
 /* Logs what has changed in the core's view of the database. */

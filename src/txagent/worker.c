@@ -579,7 +579,7 @@ static void s_run_with_lock (worker_t *self, item_t *item)
         return;
     }
 
-    bool keeps_lock = work->op == WORK_SWEEP ? done->status != WORK_LOST : done->status == WORK_OK;
+    bool keeps_lock = work_is_of_sweep (work->op) ? done->status != WORK_LOST : done->status == WORK_OK;
     s_set_outage (s_outage (self), keeps_lock ? "" : done->error.text);
     bool stands_by = work->op == WORK_RECOVER && done->error.code == TXC_ELOCKED && !done->connection_lost;
     if (keeps_lock || stands_by)

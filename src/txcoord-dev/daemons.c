@@ -115,7 +115,7 @@ static void s_start_gateway (instance_t *self)
 /* What the daemons say about a database.  All is zero while they are still starting. */
 typedef struct progress {
     bool is_served; /* the coordinator lets applications use the database */
-    bool needs_consent, is_locked_out;
+    bool needs_consent, is_held, is_locked_out;
     char error[TEXT_MAX + 1];
 } progress_t;
 
@@ -153,6 +153,7 @@ static progress_t s_ask_progress (const instance_t *self, const database_t *data
         s_refuse_unsafe_setting (rm);
         progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
         progress.needs_consent = rm->entry.needs_consent;
+        progress.is_held = rm->entry.hold != nullptr;
         progress.is_locked_out = rm->agent_view && rm->agent_view->locked_out;
         snprintf (progress.error, sizeof progress.error, "%s", rm->entry.error);
     }
@@ -185,12 +186,17 @@ static void s_release_forgotten (const instance_t *self)
     region_clear (&region);
 }
 
-/* A developer often drops a database, and creates it again.  The URL that was given for it is the consent. */
-static void s_accept_new_database (const instance_t *self, const database_t *database)
+/* A developer often drops a database, and creates or restores it again.  The URL that was given for it is the
+ * consent. */
+static void s_accept_database (const instance_t *self, const database_t *database, bool is_held)
 {
     json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", database->name,
                                  "agent", AGENT_NAME, "operator", "txcoord dev");
-    if (s_command (self, request))
+    if (!s_command (self, request))
+        return;
+    if (is_held)
+        dev_say ("%s is an older copy, and lacks commits: see txctl lost %s", database->name, database->name);
+    else
         dev_say ("%s is a new database, and replaces the one of the last start", database->name);
 }
 
@@ -242,7 +248,7 @@ static void s_await (const instance_t *self, const database_t *database)
 
         s_refuse_peer_authentication (self, database, why);
         if (database->url && progress.needs_consent)
-            s_accept_new_database (self, database);
+            s_accept_database (self, database, progress.is_held);
         if (progress.is_locked_out && now_ms - fine_ms > LOCKED_MS)
             s_refuse_standby (self, database);
 

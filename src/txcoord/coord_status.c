@@ -53,6 +53,7 @@ static const status_replication_t *s_replication (const rm_entry_t *entry, regio
     if (!entry->is_replicated)
         return NULL;
     status_replication_t *replication = region_alloc (region, 1, sizeof *replication);
+    replication->lagging = *entry->lagging ? region_text (region, entry->lagging) : nullptr;
     replication->left_out = region_text (region, entry->left_out);
     return replication;
 }
@@ -71,6 +72,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
                          .silent_ms = entry->silent_ms,
                          .rm_state = view.rm_state,
                          .needs_consent = entry->needs_consent,
+                         .hold = entry->is_held ? region_text (region, entry->last_error) : nullptr,
                          .objection = region_text (region, view.why),
                          .unexplained = region_gtrid (region, &view.unexplained),
                          .retired = s_is_retired (self, entry->rm),

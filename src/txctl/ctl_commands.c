@@ -131,7 +131,8 @@ const ctl_command_t ctl_commands[] = {
     {"lost", "RM [repaired]", CTL_TOPIC_REPAIR, REMOTE, ctl_lost, "comparing the database with the log",
      "commits that this database has lost",
      "Run it after a failover or a restore. Exit status 3: it found something.\n"
-     "\"repaired\" deletes the list, after you have entered the missing parts again.\n" CONFIRMS,
+     "\"repaired\" deletes the list, after you have entered the missing parts again.\n"
+     "A database that waits for consent then takes transactions again.\n" CONFIRMS,
      "lost bank_pg"},
     {"accept-log", "", CTL_TOPIC_REPAIR, REMOTE, ctl_accept_log, ASKING,
      "go on with a log that lacks commits",
@@ -141,7 +142,8 @@ const ctl_command_t ctl_commands[] = {
     {"accept-database", "RM AGENT", CTL_TOPIC_REPAIR, REMOTE, ctl_accept_database,
      "waiting until the agent holds its lock",
      "use another database or copy under this name",
-     "The database that this agent has reached replaces the one on record.\n" CONFIRMS,
+     "The database that this agent has reached replaces the one on record, and\n"
+     "takes new transactions even if it lacks commits.\n" CONFIRMS,
      "accept-database bank_pg db2"},
     {"lock list", "", CTL_TOPIC_KV, REMOTE, ctl_lock, ASKING,
      "the holders of named locks, and who waits", NULL,

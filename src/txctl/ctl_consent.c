@@ -110,15 +110,40 @@ static ctl_status_t s_do_in_turn (const ctl_options_t *options, json_t *request)
     }
 }
 
+/* True if the agent has stored the consent, or if the database has a problem that consent does not solve. */
+static bool s_has_taken_consent (const status_directory_t *directory, const char *name, const char *agent)
+{
+    for (size_t i = 0; i < directory->rms.n; i++) {
+        const status_rm_t *rm = &directory->rms.items[i];
+        if (strcmp (rm->rm, name) == 0 && strcmp (rm->agent, agent) == 0)
+            return rm->up || (*rm->error && !rm->needs_consent);
+    }
+    return false;
+}
+
+/* The consent is for the agent's present lock.  It outlasts that lock only when the database has it. */
+static ctl_status_t s_await_consent (const ctl_options_t *options, const char *name, const char *agent)
+{
+    enum { WAIT_MS = 30000, PAUSE_MS = 50 };
+    uint64_t until_ms = clock_ms() + (options->request_ms ? options->request_ms : WAIT_MS);
+    do {
+        ctl_status_t status;
+        const status_directory_t *directory = ctl_ask_directory (options, &status);
+        if (!directory || s_has_taken_consent (directory, name, agent))
+            return status;
+        poll (nullptr, 0, PAUSE_MS);
+    } while (clock_ms() < until_ms);
+    return ctl_fail (CTL_REFUSED, "%s is not served yet: txctl status tells whether to repeat this command",
+                     name);
+}
+
 ctl_status_t ctl_accept_database (const ctl_options_t *options)
 {
     char question[512];
     snprintf (question, sizeof question,
-              "From now on, all work for %.31s goes to the database that agent %.31s has reached. What was "
-              "committed\n"
-              "only in the present one will be missing there, and branches that are prepared in the present "
-              "one stay\n"
-              "prepared.",
+              "From now on, all work for %.31s goes to the database that agent %.31s has reached.\n"
+              "New transactions will not see the commits that it lacks, and branches that are prepared in\n"
+              "another copy stay prepared.",
               options->words[0], options->words[1]);
     if (!ctl_confirm (options, question))
         return CTL_USAGE;
@@ -127,7 +152,7 @@ ctl_status_t ctl_accept_database (const ctl_options_t *options)
                                  options->words[0], "agent", options->words[1], "operator", ctl_operator());
     ctl_status_t status = s_do_in_turn (options, request);
     json_decref (request);
-    return status;
+    return status == CTL_OK ? s_await_consent (options, options->words[0], options->words[1]) : status;
 }
 
 /* --- damage ----------------------------------------------------------------------- */

@@ -82,7 +82,7 @@ static ctl_status_t s_look (report_t *self)
 static const status_losses_t *s_ask_other (const report_t *self, const status_rm_t *rm)
 {
     ctl_status_t status;
-    return rm->up ? s_ask_losses (self->options, rm->endpoint, rm->rm, &status) : NULL;
+    return rm->up || rm->hold ? s_ask_losses (self->options, rm->endpoint, rm->rm, &status) : NULL;
 }
 
 /* Returns the gtrids that are certainly lost, as the keys of an object in the region.  losses may be NULL. */

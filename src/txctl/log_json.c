@@ -177,7 +177,6 @@ static void s_set_specific (json_t *line, const rec_t *record)
         break;
     case REC_SWEPT:
         s_set_number (line, "swept_slot", record->swept.slot);
-        s_set_hex (line, "lock", record->swept.lock);
         break;
     case REC_AGENT:
         s_set_text (line, "agent", record->agent.name);

@@ -67,7 +67,9 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_U32 (schema_version, schema_version)},
        {SHAPE_BOOL (has_cursor, has_cursor)},
        {SHAPE_U32 (statement_size, statement_size)},
-       {SHAPE_BOOL (commits_alone, commits_alone)})
+       {SHAPE_BOOL (commits_alone, commits_alone)},
+       {SHAPE_TEXT (lagging, lagging, STANDBY_NAME_MAX, PRINTABLE)},
+       {SHAPE_BOOL (is_held, is_held)})
 #undef WIRE
 #undef CORE
 
@@ -757,7 +759,10 @@ SHAPE (s_sweep_request, sweep_request,
        {SHAPE_SUB (cursor, sweep_request.cursor, cursor_t)},
        {SHAPE_BOOL (has_markers, sweep_request.has_markers)},
        {SHAPE_U64 (outlived, sweep_request.outlived)},
-       {SHAPE_BOOL (is_blocked, sweep_request.is_blocked)})
+       {SHAPE_BOOL (is_blocked, sweep_request.is_blocked)},
+       {SHAPE_BOOL (verifies, sweep_request.verifies)},
+       {SHAPE_BOOL (is_verified, sweep_request.is_verified)},
+       {SHAPE_SUB (accepted, sweep_request.accepted, cursor_t)})
 #undef WIRE
 #undef CORE
 
@@ -945,7 +950,9 @@ SHAPE (s_sweep, sweep,
        {SHAPE_U64 (era, sweep.era)},
        {SHAPE_U64 (rival, sweep.rival)},
        {SHAPE_U64 (take_over, sweep.take_over)},
-       {SHAPE_BOOL (is_vacant, sweep.is_vacant)})
+       {SHAPE_BOOL (is_vacant, sweep.is_vacant)},
+       {SHAPE_BOOL (has_forgotten, sweep.has_forgotten)},
+       {SHAPE_BOOL (is_accepted, sweep.is_accepted)})
 #undef WIRE
 #undef CORE
 
@@ -1062,10 +1069,8 @@ SHAPE (s_replication_reply, replication_reply,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_I32 (code, replication_reply.code)},
-       {SHAPE_LOAN (error, error, errinfo_t)},
        {SHAPE_U64 (lock, replication_reply.lock)},
-       {SHAPE_U64 (number, replication_reply.number)},
-       {SHAPE_BOOL (is_partial, replication_reply.is_partial)})
+       {SHAPE_U64 (number, replication_reply.number)})
 #undef WIRE
 #undef CORE
 

@@ -100,7 +100,7 @@ SHAPE (s_rec_empty, record, HEAD)
 SHAPE (s_rec_branch, record, HEAD, BRANCH, OWN_BRANCHES)
 SHAPE (s_rec_lapse, record, HEAD, SESSION (true))
 #define PART commit.
-SHAPE (s_rec_commit, record, HEAD, GTRID, OWN_BRANCHES, ITEMS, BOOL (by_operator))
+SHAPE (s_rec_commit, record, HEAD, GTRID, OWN_BRANCHES, ITEMS, BOOL (by_operator), U64 (slot))
 #undef PART
 #define PART barrier.
 SHAPE (s_rec_barrier, record, HEAD, U64 (number))
@@ -152,11 +152,10 @@ SHAPE (s_rec_participant, record, HEAD, GTRID, ID (number), VOTE (vote), OWN_BRA
 SHAPE (s_rec_age, record, HEAD, U64 (max_history))
 #undef PART
 #define PART swept.
-SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot), U64 (lock))
+SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
 #undef PART
 #define PART agent.
-SHAPE (s_rec_agent, record, HEAD, RM, OPT_NAME (name), U64 (database), U64 (slot), U64 (low), U64 (lock),
-       BOOL (consent))
+SHAPE (s_rec_agent, record, HEAD, RM, OPT_NAME (name), U64 (database), U64 (slot), BOOL (consent))
 #undef PART
 #define PART kv.
 SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)

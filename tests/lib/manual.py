@@ -83,7 +83,7 @@ class Machine:
     def variables(self):
         cluster = self.cluster
         return {"PGDATA": cluster.postgres.data, "MYDATA": cluster.mariadb.data, "LOG": cluster.group.log(1),
-                "BACKUP": cluster.path("backup"), "STANDBY": cluster.path("pg2"),
+                "BACKUP": cluster.path("backup"), "STANDBY": cluster.path("pg2"), "AGENT": f"agent_{self.agent}",
                 "REPLICA": f"--socket={cluster.path('my2/sock')}", "TXCOORD": cluster.endpoint,
                 "PGHOST": cluster.postgres.folder, "PGUSER": "postgres", "PGDATABASE": "bank",
                 "MYSQL_UNIX_PORT": cluster.mariadb.socket,

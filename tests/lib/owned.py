@@ -108,10 +108,14 @@ class Owned(Cluster):
         poll(lambda: not self.postgres.rows("SELECT pid FROM pg_stat_activity WHERE usename LIKE 'txagent%'"), 30,
              "the sessions end")
 
-    def start_agents(self):
+    def start_agents(self, lack_commits=False):
         for kind in KINDS:
             self.start_agent(kind)
-        self.wait_ready()
+        if lack_commits:
+            poll(lambda: [rm["needs_consent"] for rm in self.rms().values()] == [True] * len(KINDS), 60,
+                 "the databases wait for consent")
+        else:
+            self.wait_ready()
 
     def transfer(self, account=3):
         """True if a transfer commits."""

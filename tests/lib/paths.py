@@ -11,6 +11,7 @@ TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 PYTHONPATH = f"{TOP}/tests/lib:{TOP}/clients/python"
 COMMIT_OF_0_5 = "fa36e23d"
 COMMIT_OF_0_6 = "91935651"
+COMMIT_OF_0_7 = "9b282b49"
 
 
 def copy_sources(directory):

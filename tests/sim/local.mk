@@ -15,6 +15,7 @@ SIM_SOURCES = \
 	tests/sim/mutant.h tests/sim/sim.h tests/sim/sim_alone.c tests/sim/sim_alone.h tests/sim/sim_agent.c tests/sim/sim_agent.h \
 	tests/sim/sim_check.c tests/sim/sim_check.h tests/sim/sim_check_branch.c tests/sim/sim_check_snapshot.c tests/sim/sim_check_end.c tests/sim/sim_check_health.c tests/sim/sim_check_participant.c \
 	tests/sim/sim_abandon.c tests/sim/sim_abandon.h \
+	tests/sim/sim_outdated.c tests/sim/sim_outdated.h \
 	tests/sim/sim_old_disk.c tests/sim/sim_old_disk.h \
 	tests/sim/sim_operator.c tests/sim/sim_operator.h tests/sim/sim_restore.c tests/sim/sim_restore.h \
 	tests/sim/sim_plots.c tests/sim/sim_plots.h tests/sim/sim_reader.c tests/sim/sim_reader.h tests/sim/sim_rm_markers.c tests/sim/sim_waiver.h \
@@ -26,7 +27,8 @@ SIM_SOURCES = \
 	tests/sim/sim_rm.c tests/sim/sim_rm.h tests/sim/sim_rm_copy.c tests/sim/sim_rm_participants.c tests/sim/sim_rm_run.c tests/sim/sim_service.c tests/sim/sim_run.c \
 	tests/sim/sim_batches.c tests/sim/sim_batches.h tests/sim/sim_lists.c tests/sim/sim_lists.h \
 	tests/sim/sim_revocation.c tests/sim/sim_revocation.h tests/sim/sim_sql.c tests/sim/sim_sql.h \
-	tests/sim/sim_standby.c tests/sim/sim_standby.h \
+	tests/sim/sim_standby.c tests/sim/sim_standby.h tests/sim/sim_standby_faults.c tests/sim/sim_check_standby.c \
+	tests/sim/sim_bad_standby.c tests/sim/sim_bad_standby.h \
 	tests/sim/sim_trace.c tests/sim/sim_trace.h tests/sim/sim_truth.c tests/sim/sim_truth.h \
 	tests/sim/sim_worker.c tests/sim/sim_worker.h tests/sim/sim_workload.c \
 	tests/sim/sim_lasting.c tests/sim/sim_lasting.h tests/sim/sim_world.c tests/sim/sim_world.h

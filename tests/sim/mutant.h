@@ -14,6 +14,14 @@
 
 /* clang-format off */
 #define MUTANT_MAP(X)                                                                                                \
+    X (COPY_SERVES_AT_ONCE, "a database takes new branches before it is compared with the log")                      \
+    X (COPY_NEEDS_ONLY_ENDED, "a copy is not asked for the commits that have not ended")                             \
+    X (COPY_IGNORES_VOTES, "a yes under a former lock commits, although the served copy lacks its branch")           \
+    X (COPY_MAY_LACK_COMMITS, "a copy that lacks an ended commit needs no consent")                                  \
+    X (COPY_MAY_HAVE_GAP, "a copy that is older than the history needs no consent")                                  \
+    X (COPY_PREPARED_IS_LOST, "a copy that has a commit as a prepared branch needs consent")                         \
+    X (COPY_HELD_IN_MEMORY, "only the memory of the agent knows that a copy needs consent")                          \
+    X (COPY_HELD_GETS_NO_ORDERS, "the prepared branches of a copy wait for consent, too")                            \
     X (ABANDONED_KEEPS_LEASE, "a prepared branch of a disconnected session waits for the lease")                     \
     X (ABANDONED_STAYS_OPEN, "an open branch of a disconnected session waits for the lease")                         \
     X (SETTLE_ABORTS_OPEN, "a question about an open branch of a disconnected session proves its rollback")          \
@@ -84,7 +92,6 @@
     X (BARRIER_OPEN_IN_PAUSE, "a vote that arrives in a snapshot's pause does not wait for standbys")                \
     X (BARRIER_NOT_FOR_LIBRARY, "a vote that a library passes on does not wait for standbys")                        \
     X (BARRIER_NOT_FOR_LAST, "the commit of a last resource does not wait for standbys")                             \
-    X (BARRIER_ABORTS_LAST, "a stalled standby aborts a transaction whose last resource has committed")              \
     X (BARRIER_AWAITS_BACKUP, "votes wait for a backup")                                                             \
     X (BARRIER_BACKUP_CONFIRMS, "a synchronous backup stands in for a standby")                                      \
     X (BARRIER_AWAITS_CATCH_UP, "votes wait for a standby that is catching up")                                      \
@@ -92,8 +99,17 @@
     X (BARRIER_STAYS_SYNCHRONOUS, "a server that has left its synchronous mode still counts as synchronous")         \
     X (BARRIER_TRUSTS_SYNCHRONOUS, "a branch that is prepared in a synchronous server counts as replicated")         \
     X (BARRIER_DROPS_VANISHED, "a standby stops counting as soon as it leaves the list")                             \
+    X (MAJORITY_OF_PRESENT, "an outvoted standby no longer counts among the servers")                                \
+    X (MAJORITY_NOT_NEEDED, "a minority of the servers suffices")                                                    \
+    X (MAJORITY_NOT_ENOUGH, "votes wait for each standby, although a majority has them")                             \
+    X (MAJORITY_OF_OLD_TIMELINE, "the position of a sender that does not stream counts")                             \
+    X (STANDBY_STAYS_IN_STEP, "a sender that no longer streams stays in step")                                       \
+    X (STANDBY_SILENT_PAYS, "a silent standby is left out for its earlier cost")                                     \
+    X (STANDBY_SILENT_VANISHES, "a silent standby that leaves the list loses its time")                              \
+    X (STANDBY_COST_RESTARTS, "a slow standby's cost starts again after each catch-up")                              \
+    X (STANDBY_RETURNS_WHEN_IDLE, "a slow standby returns because the database is idle")                             \
+    X (STANDBY_PAYS_FOR_POLLS, "a standby is blamed for the time before its position was read")                      \
     X (BARRIER_FORGETS_EARLY, "the log forgets an outcome that a standby still needs")                               \
-    X (BARRIER_LEFT_OUT_SERVES, "a standby that was left out is served without consent")                             \
     X (BARRIER_ALLOWS_3PC, "three-phase commit runs with an asynchronous standby")                                   \
     X (BARRIER_KILL_CONFIRMS, "plugin: a wait for a replica that a KILL has ended counts as a confirmation")         \
     X (BARRIER_FALLBACK_CONFIRMS, "plugin: a write counts as replicated after the fallback to asynchronous mode")    \

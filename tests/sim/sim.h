@@ -86,8 +86,10 @@ enum {
     X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \
     X (RM_FAILOVER, 0, "resource manager came back as a promoted standby")                      \
     X (STANDBY_STALLED, 0, "link to the standby of a database was dead for a while")             \
+    X (STANDBY_SLOW, 0, "standby of a database got each change seconds late")                   \
     X (STANDBY_RESTARTED, 0, "standby of a database was stopped, and caught up again")          \
     X (STANDBY_MODE_CHANGED, 0, "database left its synchronous mode, or returned to it")        \
+    X (RM_CUT_OFF, 0, "primary was cut off with a minority of its standbys")                    \
     X (RM_PUT_BACK, 0, "resource manager came back with an earlier state of its data")          \
     X (RM_LOST_WITH_AGENT, 0, "agent died together with its databases, which failed over")      \
     X (RM_TWO_PRIMARIES, 0, "standby promoted while the old primary kept running")              \
@@ -168,12 +170,19 @@ typedef struct sim_stats {
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
 
+/* How often the connection of two processes has broken. */
+typedef struct sim_breaks {
+    uint32_t count;
+    uint64_t next_at; /* us; it cannot break again before */
+} sim_breaks_t;
+
 struct sim {
     uint64_t seed, random;
     uint64_t now;   /* us */
     uint64_t order; /* of the next event */
     sim_event_t **heap;
     size_t n_heap, max_heap;
+    uint32_t n_recent; /* events that have run in the present second */
 
     bool trace;  /* print as it happens */
     bool calm;   /* a seed without faults: everything must succeed */
@@ -202,8 +211,8 @@ struct sim {
     uint32_t n_given;
     uint64_t awaited_at; /* us: a leader said "pending" because a database had not accepted its log */
     uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
-    uint32_t breaks[SIM_PROCS_MAX][SIM_PROCS_MAX];  /* how often the connection of two processes has broken */
     uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
+    sim_breaks_t breaks[SIM_PROCS_MAX][SIM_PROCS_MAX];
 
     uint32_t loser; /* the agent that loses its machine */
     uint32_t n_procs, n_agents, n_rms, n_clients;
@@ -289,8 +298,12 @@ extern bool sim_forgets;
 /* Applications have a key, and an operator revokes those of the agents (sim_revocation.h). */
 extern bool sim_revocations;
 
-/* Each database has a standby, and most faults concern these (sim_standby.h). */
+/* Each database has standbys, and most faults concern these (sim_standby.h). */
 extern bool sim_standbys;
+
+/* The only fault concerns the standbys of one database, and lasts for a minute or more (sim_bad_standby.h).
+ */
+extern bool sim_bad_standby;
 
 /* Until the faults end, every pre-vote is granted.  Otherwise a candidate that is far behind rarely stands,
  * and the rules for it go untested. */

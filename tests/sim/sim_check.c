@@ -752,8 +752,10 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
         if (tx->ap_rollback)
             sim_violation (sim, "commit-after-own-rollback", "%s is sent for commit after it was rolled back",
                            s_gtrid (&message->gtrid));
-        if (!tx->commit_sent)
+        if (!tx->commit_sent) {
+            tx->commit_sent_at = sim->now;
             tx->commit_clock = message->clock;
+        }
         tx->commit_sent = true;
         tx->is_empty = message->commit.n_branches == 0;
         s_library_votes (sim, message, message->commit.branches, message->commit.n_branches);

@@ -86,9 +86,11 @@ static void s_check_waiting (sim_t *sim, sim_branch_t *branch)
 static void s_on_look (sim_t *sim, sim_event_t *event)
 {
     (void) event;
-    for (uint32_t i = 0; i < sim->n_rms; i++)
+    for (uint32_t i = 0; i < sim->n_rms; i++) {
+        sim_standby_check_status (sim, sim->rms[i]);
         SIM_EACH_RM_BRANCH (branch, sim->rms[i])
             s_check_waiting (sim, branch);
+    }
     sim_check_health_watch (sim);
 }
 

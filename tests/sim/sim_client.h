@@ -123,6 +123,7 @@ struct sim_client {
     uint64_t operations;
     uint64_t keyring;      /* the revision of the agents' keys that it uses, see sim_revocation.h */
     uint64_t committed_at; /* when it last learned that a transaction of several branches had committed */
+    uint64_t closed_at;    /* when it last began to close its client */
 
     bool open, closing, gone; /* gone: it will not come back */
     bool auditor;             /* asks for every outcome and does nothing else */

@@ -24,7 +24,7 @@ void sim_faults_draw (sim_t *sim)
 {
     static const uint32_t most[] = {SIM_FAULT_MAP (FAULT_RATE)};
     uint32_t share = sim_below (sim, 5) * 20; /* of the kinds that are enabled; some seeds have none */
-    if (sim_cut_link)
+    if (sim_cut_link || sim_bad_standby)
         share = 0;
     sim->calm = share == 0 && !sim_stopped && !sim_lasting;
     /* Other faults mostly spoil a plot, so some seeds with readers have nothing but plots. */

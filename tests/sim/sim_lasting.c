@@ -35,12 +35,6 @@ void sim_lasting_plan (sim_t *sim)
 
 /* --- watching the leader ------------------------------------------------------------------- */
 
-static void s_run_for (sim_t *sim, uint64_t us)
-{
-    for (uint64_t until = sim->now + us; !sim->violation && sim->now < until && sim_world_step (sim);)
-        continue;
-}
-
 /* Returns the epoch of the latest leader that serves.  Its replica is 0 if there is none. */
 static epoch_t s_leadership (const sim_t *sim)
 {
@@ -53,7 +47,7 @@ static epoch_t s_leadership (const sim_t *sim)
 static sim_coordinator_t *s_await_leader (sim_t *sim, const sim_coordinator_t *useless, uint32_t seconds)
 {
     for (uint64_t until = sim->now + seconds * SIM_S; !sim->violation && sim->now < until;
-         s_run_for (sim, 1)) {
+         sim_world_run_for (sim, 1)) {
         uint32_t id = s_leadership (sim).replica;
         if (id != 0 && sim->coordinators[id - 1] != useless)
             return sim->coordinators[id - 1];
@@ -153,8 +147,8 @@ void sim_lasting_check (sim_t *sim)
 {
     static void (*const faults[]) (sim_t *, sim_coordinator_t *) = {s_slow_disks, s_slow_links, s_hung_disk,
                                                                     s_cut_from_replicas};
-    s_run_for (sim,
-               2 * REST_S * SIM_S); /* A restarted replica may have learned late of an earlier handover. */
+    sim_world_run_for (
+        sim, 2 * REST_S * SIM_S); /* A restarted replica may have learned late of an earlier handover. */
     sim_coordinator_t *leader = s_await_leader (sim, NULL, HANDOVER_S);
     if (!leader)
         return;
@@ -170,7 +164,7 @@ static void s_run_until_all_commit (sim_t *sim, uint32_t seconds, const char *vi
     for (uint32_t i = 0; i < sim->n_clients; i++) {
         while (!sim->violation && sim->clients[i]->committed_at <= since &&
                sim->now < since + seconds * SIM_S)
-            s_run_for (sim, SIM_MS);
+            sim_world_run_for (sim, SIM_MS);
         if (!sim->violation && sim->clients[i]->committed_at <= since)
             sim_violation (sim, violation, "%s has not committed for %u s", sim->clients[i]->proc.name,
                            seconds);
@@ -181,7 +175,7 @@ void sim_lasting_cut_link (sim_t *sim)
 {
     enum { START_S = 20, GAP_S = 5, ROUNDS = 4 };
     s_run_until_all_commit (sim, START_S, "no-commit");
-    s_run_for (sim, sim_below (sim, SIM_S));
+    sim_world_run_for (sim, sim_below (sim, SIM_S));
 
     const sim_proc_t *one = &sim_coordinator_leader (sim)->proc, *other;
     if (sim_percent (sim, 20))
@@ -201,17 +195,17 @@ void sim_lasting_cut_link (sim_t *sim)
     /* A client needs its link to each agent that it uses, so it can commit again only after the repair. */
     if (one->kind == SIM_AGENT && other->kind == SIM_CLIENT) {
         sim->calm = false;
-        s_run_for (sim, START_S * SIM_S);
+        sim_world_run_for (sim, START_S * SIM_S);
         sim->cut[one->number][other->number] = sim->cut[other->number][one->number] = 0;
         s_run_until_all_commit (sim, START_S, "repaired-link-stops-commits");
         return;
     }
 
     /* The first second can still bring the answers that were on their way. */
-    s_run_for (sim, SIM_S);
+    sim_world_run_for (sim, SIM_S);
     s_run_until_all_commit (sim, GAP_S - 1, "cut-link-stops-commits");
     for (int round = 0; round < ROUNDS; round++) {
-        s_run_for (sim, SIM_S);
+        sim_world_run_for (sim, SIM_S);
         s_run_until_all_commit (sim, GAP_S - 1, "cut-link-stops-commits");
     }
 }

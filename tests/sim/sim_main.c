@@ -49,7 +49,7 @@ static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
-           "[--any-candidate] [--standbys] "
+           "[--any-candidate] [--standbys] [--bad-standby] "
            "[--forger] [--revocations] "
            "[--services] [--propagation] [--lists] "
            "[--kv] [--snapshots] [--crowded] [--lasting] [--cut-link] [--mutant NAME] [--trace] [--verbose]\n"
@@ -231,6 +231,7 @@ int main (int argc, char **argv)
         OPT_ANY_CANDIDATE,
         OPT_MAINTENANCE,
         OPT_STANDBYS,
+        OPT_BAD_STANDBY,
         OPT_ALONE,
         OPT_HOSTILE,
         OPT_FORGER,
@@ -263,6 +264,7 @@ int main (int argc, char **argv)
                                           {"any-candidate", no_argument, NULL, OPT_ANY_CANDIDATE},
                                           {"maintenance", no_argument, NULL, OPT_MAINTENANCE},
                                           {"standbys", no_argument, NULL, OPT_STANDBYS},
+                                          {"bad-standby", no_argument, NULL, OPT_BAD_STANDBY},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"forger", no_argument, NULL, OPT_FORGER},
                                           {"revocations", no_argument, NULL, OPT_REVOCATIONS},
@@ -321,6 +323,9 @@ int main (int argc, char **argv)
             break;
         case OPT_STANDBYS:
             sim_standbys = true;
+            break;
+        case OPT_BAD_STANDBY:
+            sim_standbys = sim_bad_standby = true;
             break;
         case OPT_ANY_CANDIDATE:
             sim_any_candidate = true;
@@ -397,7 +402,7 @@ int main (int argc, char **argv)
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
     bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile ||
-                   sim_with_kv || sim_lasting || sim_cut_link;
+                   sim_with_kv || sim_lasting || sim_cut_link || sim_bad_standby;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     if (sim_stopped) {

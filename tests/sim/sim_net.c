@@ -52,7 +52,21 @@ static uint64_t s_connection (const sim_t *sim, const sim_proc_t *client, const 
     if (!agent || !agent->up || sim->cut[client->number][agent->number] ||
         sim->cut[agent->number][client->number])
         return 0;
-    return (agent->life + 1) << 32 | sim->breaks[client->number][agent->number];
+    return (agent->life + 1) << 32 | sim->breaks[client->number][agent->number].count;
+}
+
+/* Replaces the connection of two processes.  A socket waits for RECONNECT_MS before it connects again
+ * (src/net/socket.c), so there is no further connection that could break in this time. */
+static void s_break (sim_t *sim, const sim_proc_t *one, const sim_proc_t *other)
+{
+    enum { RECONNECT_MS = 20 };
+    sim_breaks_t *breaks = &sim->breaks[one->number][other->number];
+    if (sim->now < breaks->next_at)
+        return;
+
+    breaks->count++;
+    breaks->next_at = sim->now + RECONNECT_MS * SIM_MS;
+    sim->breaks[other->number][one->number] = *breaks;
 }
 
 bool sim_net_link_news (sim_t *sim, const sim_client_t *client, client_event_t *news)
@@ -240,10 +254,8 @@ static void s_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t route
         sim_trace (sim, "network", "loses it");
 
         /* A message is lost with its connection, or else by a process that lacks memory. */
-        if (sim_percent (sim, 70)) {
-            sim->breaks[from->number][to->number]++;
-            sim->breaks[to->number][from->number]++;
-        }
+        if (sim_percent (sim, 70))
+            s_break (sim, from, to);
         return;
     }
     s_launch (sim, from, to, route, message, false);

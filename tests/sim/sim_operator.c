@@ -7,6 +7,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_outdated.h"
 #include "sim_reflog.h"
 #include "sim_trace.h"
 
@@ -55,7 +56,9 @@ void sim_operator_repair (sim_t *sim, const sim_rm_t *rm)
     if (!agent)
         return;
     sim_trace (sim, agent->proc.name, "the operator says that %s is repaired", rm->proc.name);
-    sim_agent_command (sim, agent, &event);
+    const sim_server_t *server = agent->links[event.id.rm].server;
+    if (sim_agent_command (sim, agent, &event) == TXC_OK && server && server->hold.gap)
+        sim_outdated_accept (server);
 }
 
 /* --- the operator as a fault ------------------------------------------------------------- */
@@ -212,6 +215,15 @@ static void s_commit_unexplained (sim_t *sim, const sim_rm_t *rm)
     sim_coordinator_command (sim, leader, &event);
 }
 
+/* The procedures for a restore give consent only after the commits have ended. */
+static bool s_has_commit_to_end (const sim_t *sim, const sim_rm_t *rm)
+{
+    SIM_EACH_RM_BRANCH (branch, rm)
+        if (s_is_prepared (branch) && branch->tx->logged == SIM_OUTCOME_COMMIT && !sim->restored)
+            return true;
+    return false;
+}
+
 /* When only one copy is left, and an agent needs consent for it, the operator gives it. */
 static void s_accept_database (sim_t *sim, sim_rm_t *rm)
 {
@@ -226,15 +238,21 @@ static void s_accept_database (sim_t *sim, sim_rm_t *rm)
         if (!entry->needs_consent || entry->lock != rm->primary->lock ||
             strcmp (entry->rm, rm->proc.name) != 0)
             continue;
-        if (!rm->has_copy_record && !(rm->went_back && rm->standby.was_unawaited))
+        if (!rm->has_copy_record && !entry->is_held)
             sim_violation (sim, "needless-consent", "%s needs consent after an ordinary failover", entry->rm);
+        if (entry->is_held && s_has_commit_to_end (sim, rm))
+            return;
+        if (entry->is_held && sim_percent (sim, 30)) {
+            sim_operator_repair (sim, rm);
+            return;
+        }
         event_t event = {.type = EVENT_ACCEPT_DATABASE, .rm = entry->rm, .text = entry->agent};
         if (sim_coordinator_command (sim, leader, &event) != TXC_OK)
             return;
         sim_trace (sim, leader->proc.name, "the operator accepts %s at %s", entry->rm, entry->agent);
         sim_waive (sim, NULL, SIM_WAIVER_ACCEPTED_COPY);
         rm->barred = NULL;
-        rm->standby.needs_consent = false;
+        sim_outdated_accept (rm->primary);
         return;
     }
 }

@@ -116,13 +116,18 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
     tx->n_listed = record->n_branches;
     for (uint32_t i = 0; i < record->n_branches; i++) {
         const branch_ref_t *listed = &record->branches[i];
-        const sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, listed->rm, listed->token);
+        sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, listed->rm, listed->token);
         if (listed->read_only && branch && branch->wrote)
             sim_violation (sim, "writer-called-read-only",
                            "the log says that %s has only read, but it has written",
                            sim_branch_name (branch));
         if (branch && !tx->operated && !tx->by_hand && !record->commit.by_operator)
             sim_standby_check_commit (sim, branch);
+
+        /* An operator has committed the transaction although this branch is missing. */
+        if (branch && tx->operated &&
+            branch->rows[branch->rm->primary->index].state == SIM_BRANCH_ROLLED_BACK)
+            branch->is_loss_accepted = true;
         tx->listed[i] = listed->token;
     }
     SIM_EACH_BRANCH (branch, tx)
@@ -175,6 +180,8 @@ static void s_loss (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t *
 static void s_heuristic (sim_t *sim, sim_tx_t *tx, const rec_t *record)
 {
     sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, record->rm, record->token);
+    if (branch && record->heuristic.unseen && record->heuristic.heur == HEUR_ROLLED_BACK)
+        branch->is_loss_accepted = true; /* The operator has ordered its rollback. */
     bool agrees = record->heuristic.heur == HEUR_COMMITTED && tx->logged == SIM_OUTCOME_COMMIT &&
                   sim_check_is_listed (tx, record->token);
     /* An old copy, or a very late request, can have a marker that no sweep lists any more.  Such a record

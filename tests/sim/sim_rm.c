@@ -23,8 +23,9 @@ void sim_rm_new (sim_t *sim, uint32_t index)
 {
     sim_rm_t *self = mem_calloc (1, sizeof *self);
     self->proc = (sim_proc_t){.kind = SIM_RM, .index = (uint8_t) index, .number = (uint8_t) sim->n_procs};
-    self->service = sim_services && (index == 0 || sim_percent (sim, 25));
-    self->kind = self->service || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
+    self->service = sim_services && !sim_bad_standby && (index == 0 || sim_percent (sim, 25));
+    bool has_bad_standby = sim_bad_standby && index == 0;
+    self->kind = self->service || has_bad_standby || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
     self->markers = !self->service && (sim_percent (sim, 90) || sim_mode == MODE_3PC);
     self->last = s_may_be_last (sim, self) && sim_percent (sim, 20);
     const char *kind = self->kind == SIM_RM_PGSQL ? "pg" : "my";
@@ -40,6 +41,7 @@ void sim_rm_new (sim_t *sim, uint32_t index)
     list_init (&self->branches);
     self->proc.sim = sim;
     sim_standby_init (sim, self);
+    self->may_split = self->standby.kind == SIM_STANDBY_UNSEEN && (self->database & 24) == 24;
     sim->procs[sim->n_procs++] = &self->proc;
     sim->rms[index] = self;
     sim_rm_start (sim, self);
@@ -112,9 +114,18 @@ void sim_rm_set_participant (sim_server_t *server, sim_branch_t *branch, sim_par
 
 void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor)
 {
-    s_remember (server, (sim_undo_t){.cursor = server->cursor, .had_gap = server->had_gap, .first = true});
+    s_remember (server, (sim_undo_t){.cursor = server->cursor,
+                                     .hold = server->hold,
+                                     .had_gap = server->had_gap,
+                                     .first = true});
     server->cursor = cursor;
     server->had_gap |= cursor.gap;
+}
+
+void sim_rm_set_hold (sim_server_t *server, cursor_t hold)
+{
+    sim_rm_set_cursor (server, server->cursor);
+    server->hold = hold;
 }
 
 static void s_set_state (sim_server_t *server, sim_branch_t *branch, sim_row_t row)

@@ -27,12 +27,12 @@
 
 typedef enum sim_rm_kind { SIM_RM_PGSQL, SIM_RM_MYSQL } sim_rm_kind_t;
 
-/* The old value of one row, or of the cursor. */
+/* The old value of one row, or of the cursor and the hold. */
 typedef struct sim_undo {
     sim_branch_t *branch; /* NULL: the cursor */
     sim_row_t row;
     sim_participant_t participant;
-    cursor_t cursor;
+    cursor_t cursor, hold;
     bool had_gap;
     bool first;  /* this change begins a transaction */
     uint64_t at; /* us */
@@ -44,11 +44,15 @@ struct sim_server {
     bool exists;
     uint64_t life; /* unique within the resource manager; 0: the server is down */
     cursor_t cursor;
-    bool had_gap; /* the cursor has a gap, or had one until an operator cleared it */
+    cursor_t hold; /* see scan_t */
+    bool had_gap;  /* the cursor has a gap, or had one until an operator cleared it */
     sim_undo_t *undo;
     size_t n_undo, max_undo;
     size_t forced;            /* so many changes survive a crash */
     uint64_t lock;            /* the agent's lock; 0: nobody holds one */
+    uint64_t locked_at;       /* us; when the latest lock was granted */
+    uint64_t held_lock;       /* the latest one that was granted while the server was held */
+    uint64_t blocked_lock;    /* the latest one under which maintenance has blocked the agent */
     uint64_t lock_used_at;    /* us; when the connection with the lock last sent something */
     const sim_agent_t *agent; /* the last agent that took the lock, */
     uint64_t agent_life;      /* and its life at that time */
@@ -65,15 +69,16 @@ struct sim_rm {
     bool commits_alone;   /* with a binary log: see txc_rm_identity_t */
     bool last;            /* a last resource: a PostgreSQL that cannot prepare */
     bool service;         /* its branches are calls (sim_service.c) */
+    bool may_split;       /* see scan_t */
     bool went_back;       /* a copy has lacked something, or there were two primaries */
     uint32_t agents;      /* one bit for each agent that is configured for it */
     uint64_t database;    /* see rm_entry_t */
     uint64_t takeover_us; /* a silent holder loses the lock after this time */
     uint64_t lives;       /* of all its servers so far */
     sim_server_t servers[SIM_SERVERS];
-    sim_server_t *primary; /* new connections lead to this server */
-    sim_standby_t standby; /* of the primary */
-    list_t branches;       /* all that it ever had */
+    sim_server_t *primary;  /* new connections lead to this server */
+    sim_standbys_t standby; /* of the primary */
+    list_t branches;        /* all that it ever had */
     uint32_t n_branches;
     uint32_t chosen;   /* the agents that an Agent record has ever named, one bit for each */
     bool is_on_record; /* the present log has an Agent record of it */
@@ -141,6 +146,7 @@ void sim_rm_set_row (sim_server_t *server, sim_branch_t *branch, sim_row_t row, 
 void sim_rm_set_participant (sim_server_t *server, sim_branch_t *branch, sim_participant_t participant,
                              bool first);
 void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor);
+void sim_rm_set_hold (sim_server_t *server, cursor_t hold);
 
 /* Changes the state of a branch, and checks that this is allowed.  by_op: a request does it. */
 void sim_rm_prepare (sim_t *sim, sim_server_t *server, sim_branch_t *branch);
@@ -193,6 +199,8 @@ enum { SIM_GOES_ON = UINT8_MAX };
 uint8_t sim_rm_recover (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_scan (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_verify (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_hold (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_end_session (sim_t *sim, sim_request_t *request);
 

@@ -58,12 +58,14 @@ void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo)
             s_undo_row (sim, server, undo);
         else {
             server->cursor = undo->cursor;
+            server->hold = undo->hold;
             server->had_gap = undo->had_gap;
         }
     }
     server->forced = n_undo;
-    if (server == server->rm->primary && server->rm->standby.flushed > n_undo)
-        server->rm->standby.flushed = n_undo;
+    SIM_EACH_STANDBY (standby, server->rm)
+        if (server == server->rm->primary && standby->flushed > n_undo)
+            standby->flushed = n_undo;
 }
 
 /* Returns the number of changes that the server had before its last n transactions. */
@@ -153,6 +155,7 @@ void sim_rm_fork (sim_t *sim, sim_rm_t *self)
     self->barred = NULL;
     copy->life = ++self->lives;
     copy->cursor = old->cursor;
+    copy->hold = old->hold;
     copy->had_gap = old->had_gap;
     copy->n_undo = old->n_undo;
     copy->max_undo = old->n_undo + 1;

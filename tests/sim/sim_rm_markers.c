@@ -12,6 +12,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_forger.h"
+#include "sim_outdated.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -145,6 +146,7 @@ static bool s_is_blocked (const sim_t *sim, sim_request_t *request)
         mix64 (sim->seed ^ mix64 (request->rm->database + sim->now / PERIOD_US)) % 3 != 0)
         return false;
     request->result.is_blocked = true;
+    request->link.server->blocked_lock = request->link.lock;
     return true;
 }
 
@@ -165,8 +167,11 @@ static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
         scan->needs_prepare = request->rm->binary_log;
         scan->commits_alone = request->rm->commits_alone;
         sim_standby_list (sim, request);
+        scan->may_split = request->rm->may_split;
         if (reads_table)
             scan->cursor = server->cursor;
+        if (reads_table && request->work.reads_hold)
+            scan->hold = server->hold;
         return SIM_GOES_ON;
     case 1:
         if (reads_table && request->work.read_markers && !s_is_blocked (sim, request))
@@ -237,7 +242,8 @@ uint8_t sim_rm_recover (sim_t *sim, sim_request_t *request)
     sim_trace (sim, request->rm->proc.name, "server %u gives the lock %04" PRIx64 " to %s", server->index,
                request->link.lock & 0xffff, request->sender->name);
     server->lock = request->link.lock;
-    server->lock_used_at = sim->now;
+    server->locked_at = server->lock_used_at = sim->now;
+    server->held_lock = server->hold.gap ? server->lock : 0;
     s_end_predecessors (sim, request);
     s_attract_administrators (sim, server);
     return SIM_GOES_ON;
@@ -314,11 +320,6 @@ uint8_t sim_rm_end_session (sim_t *sim, sim_request_t *request)
 
 /* --- sweeps --------------------------------------------------------------------------------- */
 
-static bool s_cursor_equal (const cursor_t *a, const cursor_t *b)
-{
-    return epoch_compare (a->epoch, b->epoch) == 0 && a->slot == b->slot && a->gap == b->gap;
-}
-
 static sim_branch_t *s_listed (sim_t *sim, const sim_request_t *request, const marker_t *marker)
 {
     gtrid_t gtrid = marker_gtrid (marker, request->work.id.gtrid.cluster);
@@ -373,16 +374,54 @@ static void s_sweep_branch (sim_t *sim, sim_server_t *server, sim_branch_t *bran
         s_set_marker (sim, server, branch, SIM_MARKER_UNSURE);
 }
 
-uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request)
+/* Begins a step of a sweep, for which the database must have `from` as this cursor. */
+static uint8_t s_begin_step (sim_t *sim, sim_request_t *request, const cursor_t *cursor)
 {
     sim_server_t *server = request->link.server;
     ASSERT (request->rm->markers);
     if (server->lock != request->link.lock)
         return WORK_LOST;
     server->lock_used_at = sim->now;
-    if (!s_cursor_equal (&server->cursor, &request->work.from) && !MUTANT (SWEEP_FOR_ANY_CURSOR))
+    if (!cursor_equal (cursor, &request->work.from) && !MUTANT (SWEEP_FOR_ANY_CURSOR))
         return WORK_RETRY;
-    if (s_is_blocked (sim, request) || s_must_wait (sim, request) || sim_strikes (sim, SIM_FAULT_RM_RETRY))
+    return s_is_blocked (sim, request) || sim_strikes (sim, SIM_FAULT_RM_RETRY) ? WORK_RETRY : WORK_OK;
+}
+
+uint8_t sim_rm_verify (sim_t *sim, sim_request_t *request)
+{
+    const sim_server_t *server = request->link.server;
+    uint8_t status = s_begin_step (sim, request, &server->cursor);
+    for (size_t i = 0; status == WORK_OK && i < markers_count (request->work.body); i++) {
+        marker_t marker = markers_at (request->work.body, i);
+        const sim_branch_t *branch = s_listed (sim, request, &marker);
+        if (branch->rows[server->index].marker == SIM_MARKER_COMMITTED)
+            continue;
+        copy_state_t copy = marker_shows (marker.kind, s_is_busy (server, branch));
+        if (copy > request->result.copy)
+            request->result.copy = copy;
+    }
+    return status;
+}
+
+uint8_t sim_rm_hold (sim_t *sim, sim_request_t *request)
+{
+    sim_server_t *server = request->link.server;
+    uint8_t status = s_begin_step (sim, request, &server->hold);
+    if (status != WORK_OK)
+        return status;
+    if (request->work.to.gap)
+        sim_outdated_check_hold (sim, server);
+    sim_rm_set_hold (server, request->work.to);
+    return WORK_OK;
+}
+
+uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request)
+{
+    sim_server_t *server = request->link.server;
+    uint8_t status = s_begin_step (sim, request, &server->cursor);
+    if (status != WORK_OK)
+        return status;
+    if (s_must_wait (sim, request))
         return WORK_RETRY;
     sim_check_cursor (sim, server, &request->work.to);
     sim_rm_set_cursor (server, request->work.to);

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "sim_check.h"
 #include "sim_forger.h"
+#include "sim_outdated.h"
 #include "sim_rm.h"
 #include "sim_sql.h"
 #include "sim_trace.h"
@@ -79,6 +80,7 @@ static bool s_begin (sim_t *sim, sim_request_t *request)
     if (branch->server)
         sim_violation (sim, "recreated", "%s is begun again", sim_branch_name (branch));
     sim_standby_check_begin (sim, request);
+    sim_outdated_check_begin (sim, request);
     branch->server = server;
     branch->rows[server->index].state = SIM_BRANCH_ACTIVE;
     branch->owned = owned;
@@ -245,6 +247,10 @@ static uint8_t s_step (sim_t *sim, sim_request_t *request)
         return s_unpin (sim, request);
     case WORK_SETTLE:
         return sim_rm_settle (sim, request);
+    case WORK_VERIFY:
+        return sim_rm_verify (sim, request);
+    case WORK_HOLD:
+        return sim_rm_hold (sim, request);
     case WORK_SWEEP:
         return sim_rm_sweep (sim, request);
     case WORK_REPLICATION:

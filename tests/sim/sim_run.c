@@ -12,6 +12,7 @@
 #include "sim.h"
 #include "sim_abandon.h"
 #include "sim_agent.h"
+#include "sim_bad_standby.h"
 #include "sim_check.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
@@ -39,7 +40,7 @@ enum {
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
 bool sim_any_candidate, sim_calls, sim_lists, sim_crowded, sim_cut_link, sim_forger, sim_forgets,
-    sim_revocations, sim_lasting, sim_maintenance, sim_readers, sim_standbys;
+    sim_revocations, sim_lasting, sim_maintenance, sim_readers, sim_standbys, sim_bad_standby;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -666,6 +667,12 @@ static void s_live (sim_t *sim)
     }
     if (sim_cut_link) {
         sim_lasting_cut_link (sim);
+        return;
+    }
+    if (sim_bad_standby) {
+        sim_operator_watch (sim);
+        sim_bad_standby_run (sim);
+        s_come_to_rest (sim);
         return;
     }
 

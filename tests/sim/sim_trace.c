@@ -74,8 +74,9 @@ static void s_add_cursor (s_line_t *line, const char *name, const cursor_t *curs
 
 static void s_add_markers (s_line_t *line, const blob_t *markers)
 {
-    static const char *const kinds[] = {"",          "committed", "one-phase", "lost", "unsure",
-                                        "heuristic", "unlogged",  "repaired",  "open", "member"};
+    static const char *const kinds[] = {"",       "committed", "one-phase", "lost",
+                                        "unsure", "heuristic", "unlogged",  "repaired",
+                                        "open",   "member",    "expected",  "voted"};
     for (size_t i = 0; markers_are_valid (markers) && i < markers_count (markers); i++) {
         marker_t marker = markers_at (markers, i);
         s_add (line, " [%s .%" PRIx64 ".%" PRIx64 "%c]", kinds[marker.kind], marker.session, marker.n,
@@ -262,12 +263,12 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
     case MSG_REPLICATION_REPLY:
         s_add_lock (line, m->replication_reply.lock);
         s_add (line, " number=%" PRIu64 " code=%d", m->replication_reply.number, m->replication_reply.code);
-        s_add_bool (line, m->replication_reply.is_partial, "partial");
         break;
     case MSG_SWEEP_REQUEST:
         s_add_lock (line, m->sweep_request.lock);
         s_add_cursor (line, "cursor", &m->sweep_request.cursor);
         s_add_bool (line, m->sweep_request.has_markers, "has-markers");
+        s_add_bool (line, m->sweep_request.verifies, "verifies");
         s_add_markers (line, m->body);
         break;
     case MSG_SWEEP:
@@ -277,6 +278,7 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_cursor (line, "from", &m->sweep.from);
         s_add_cursor (line, "to", &m->sweep.to);
         s_add_bool (line, m->sweep.has_markers, "has-markers");
+        s_add_bool (line, m->sweep.is_accepted, "consent");
         s_add_markers (line, m->body);
         break;
     case MSG_PREPARE:
@@ -414,7 +416,7 @@ char *sim_show_work (const work_t *w, const char *rm, char *text)
     s_add_bool (&line, w->refuse, "refuse");
     s_add_bool (&line, w->prepared, "prepared");
     s_add_bool (&line, w->read_markers, "read-markers");
-    if (w->op == WORK_SWEEP) {
+    if (work_is_of_sweep (w->op)) {
         s_add_cursor (&line, "from", &w->from);
         s_add_cursor (&line, "to", &w->to);
         s_add_markers (&line, w->body);

@@ -149,11 +149,12 @@ struct sim_branch {
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
     bool vanished;    /* a copy of the database lacks the prepare, or the one-phase commit */
     bool failed_over; /* it has vanished in a failover to a standby for which txcoord had to wait */
-    bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */
-    bool unlogged;    /* an agent has shown operators its marker as one without an outcome */
-    bool hazard;      /* a Heuristic record says that this member of a three-phase commit may be lost */
-    bool missed;      /* the library's commit has not found the prepared branch */
-    bool presumed;    /* an agent has acknowledged its commit without finding it */
+    bool is_loss_accepted; /* an operator has accepted a copy that lacks it */
+    bool was_listed;       /* a Commit record has listed it, even if the log has lost this record since */
+    bool unlogged;         /* an agent has shown operators its marker as one without an outcome */
+    bool hazard;           /* a Heuristic record says that this member of a three-phase commit may be lost */
+    bool missed;           /* the library's commit has not found the prepared branch */
+    bool presumed;         /* an agent has acknowledged its commit without finding it */
 
     /* Messages about the branch that have left their senders. */
     bool voted_yes, voted_read_only, voted_no;
@@ -219,7 +220,8 @@ struct sim_tx {
     bool was_answered;  /* a daemon has sent its application an outcome, a decision, or the end of a branch */
     bool commit_sent;   /* a COMMIT message left a client */
     bool is_empty;      /* its commit request has no branch, so a three-phase commit has no participants */
-    uint64_t commit_clock;    /* the first one's stamp */
+    uint64_t commit_sent_at;  /* us; when the first one left */
+    uint64_t commit_clock;    /* its stamp */
     bool lease_over;          /* a leader has told an agent that its session's lease is over */
     bool one_phase_sent;      /* a BRANCH_COMMIT left a client */
     bool ap_rollback;         /* the AP rolled back */

@@ -38,7 +38,7 @@
     X (SNAPSHOT_SOLE_WRITER, "a snapshot shows a one-phase commit without another one that it has read")            \
     X (ACCEPTED_OLD_LOG, "the operator accepted a restored log")                                               \
     X (ACCEPTED_BY_HAND, "the operator accepted the log, because a commit by hand has no outcome in it")       \
-    X (ACCEPTED_COPY, "the operator chose one of two writable copies of a database, or one that was left out") \
+    X (ACCEPTED_COPY, "the operator chose one of two writable copies of a database, or one that lacks commits") \
     X (RESOLVED_AFTER_LOSS, "the operator ended a branch that is older than an accepted loss")                 \
     X (RESOLVED_FORGOTTEN, "the operator ended a branch whose outcome the log may have forgotten")             \
     X (RESOLVED_MEMBER, "the operator ended a branch of a three-phase commit that lost its majority")          \

@@ -42,11 +42,6 @@ static bool s_is_alive (const s_job_t *job)
     return job->agent->proc.up && job->agent->proc.life == job->request.sender_life;
 }
 
-static bool s_uses_lock_connection (work_op_t op)
-{
-    return op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP || op == WORK_RELEASE;
-}
-
 /* --- the way back ----------------------------------------------------------------- */
 
 static void s_on_answer (sim_t *sim, sim_event_t *event)
@@ -70,7 +65,8 @@ static void s_note_lock (sim_t *sim, const s_job_t *job)
     const sim_request_t *request = &job->request;
     sim_link_t *link = &job->agent->links[request->work.id.rm];
     work_op_t op = (work_op_t) request->work.op;
-    bool is_kept = op == WORK_SWEEP ? request->result.status != WORK_LOST : request->result.status == WORK_OK;
+    bool is_kept =
+        work_is_of_sweep (op) ? request->result.status != WORK_LOST : request->result.status == WORK_OK;
     if (op == WORK_RECOVER && is_kept)
         *link = request->link;
     if (is_kept && op != WORK_RELEASE)
@@ -101,7 +97,7 @@ static void s_note_lost (sim_t *sim, s_job_t *job)
 
 static void s_answer (sim_t *sim, s_job_t *job)
 {
-    if (s_uses_lock_connection (job->request.work.op))
+    if (work_has_lock (job->request.work.op))
         s_note_lock (sim, job);
     if (job->request.result.status == WORK_LOST)
         s_note_lost (sim, job);
@@ -172,7 +168,7 @@ static void s_check_single (sim_t *sim, const sim_agent_t *agent, const work_t *
         if (!s_is_alive (job) || other->op == WORK_UNPIN || other->id.rm != work->id.rm)
             continue;
         bool same_branch = work->branch && other->branch == work->branch;
-        bool same_connection = s_uses_lock_connection (work->op) && s_uses_lock_connection (other->op);
+        bool same_connection = work_has_lock (work->op) && work_has_lock (other->op);
         if (same_branch || same_connection)
             sim_violation (sim, "two-items-at-once", "%s is requested while %s runs", work_name (work->op),
                            work_name (other->op));
@@ -241,6 +237,7 @@ static bool s_can_be_late (const sim_request_t *request)
     case WORK_COMMIT:
     case WORK_ROLLBACK:
     case WORK_COMMIT_ONE_PHASE:
+    case WORK_HOLD:
     case WORK_SWEEP:
     case WORK_WRITE_ROWS:
         return request->stage == 0;
@@ -284,7 +281,7 @@ static void s_launch (sim_t *sim, s_job_t *job)
         return;
     }
     /* Scans come every second, so at the full rate no agent would keep its lock for long. */
-    bool is_exposed = !s_uses_lock_connection (request->work.op) || sim_percent (sim, 30);
+    bool is_exposed = !work_has_lock (request->work.op) || sim_percent (sim, 30);
     if (is_exposed && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {
         s_lose (sim, job);
         return;

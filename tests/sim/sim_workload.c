@@ -27,14 +27,20 @@ static void s_advance_in (sim_t *sim, sim_client_t *self, uint32_t slot, uint64_
     event->b = sim_client_slot (self, slot)->generation;
 }
 
+/* Returns the time that an application lets pass before its next step. */
+static uint64_t s_pause_us (sim_t *sim, const sim_slot_t *slot)
+{
+    /* Seconds without a commit are blamed on the link, so the application must ask for many in that time. */
+    if (sim_cut_link)
+        return sim_between (sim, 1, sim_percent (sim, 50) ? 500 : 150 * SIM_MS);
+    if (sim_standbys && slot->state == SIM_SLOT_IDLE && sim_percent (sim, 50))
+        return sim_between (sim, SIM_MS, 3 * SIM_S); /* to outlast some stalls */
+    return sim_percent (sim, 90) ? sim_between (sim, 1, 500) : sim_between (sim, SIM_MS, SIM_S);
+}
+
 void sim_client_advance (sim_t *sim, sim_client_t *self, uint32_t slot)
 {
-    if (sim_standbys && sim_client_slot (self, slot)->state == SIM_SLOT_IDLE && sim_percent (sim, 50)) {
-        s_advance_in (sim, self, slot, sim_between (sim, SIM_MS, 3 * SIM_S)); /* to outlast some stalls */
-        return;
-    }
-    s_advance_in (sim, self, slot,
-                  sim_percent (sim, 90) ? sim_between (sim, 1, 500) : sim_between (sim, SIM_MS, SIM_S));
+    s_advance_in (sim, self, slot, s_pause_us (sim, sim_client_slot (self, slot)));
 }
 
 /* --- the plan of a transaction ------------------------------------------------------- */
@@ -115,13 +121,19 @@ static bool s_only_reads (const sim_slot_t *slot)
     return true;
 }
 
+/* With --cut-link, an application that closes its client again and again would stop its own commits. */
+static bool s_may_close (const sim_t *sim, const sim_client_t *self)
+{
+    return !self->closing && !sim->healed && (!sim_cut_link || self->committed_at > self->closed_at);
+}
+
 static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    if (sim_percent (sim, sim_mode == MODE_3PC ? 6 : 3) && !self->closing &&
-        !sim->healed) { /* with whatever else is open */
-        client_event_t close = {.op = OP_CLOSE};
+    if (sim_percent (sim, sim_mode == MODE_3PC ? 6 : 3) && s_may_close (sim, self)) {
+        client_event_t close = {.op = OP_CLOSE}; /* with whatever else is open */
         self->closing = true;
+        self->closed_at = sim->now;
         sim_client_do (sim, self, &close, SIM_SLOTS, 0, NULL);
         return;
     }

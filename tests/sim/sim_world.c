@@ -120,13 +120,24 @@ static void s_event_destroy (sim_event_t *event)
     free (event);
 }
 
+/* Processes that answer each other without a pause slow virtual time down, so the seed might never end. */
+static void s_pass_time (sim_t *sim, uint64_t until)
+{
+    enum { EVENTS_PER_SECOND_MAX = 200000 };
+    if (until / SIM_S != sim->now / SIM_S)
+        sim->n_recent = 0;
+    sim->now = until;
+    if (++sim->n_recent == EVENTS_PER_SECOND_MAX)
+        sim_violation (sim, "storm", "%u events have run in one second", sim->n_recent);
+}
+
 bool sim_world_step (sim_t *sim)
 {
     sim_event_t *event = s_pop (sim);
     if (!event)
         return false;
     ASSERT (event->at >= sim->now);
-    sim->now = event->at;
+    s_pass_time (sim, event->at);
     sim_proc_t *owner = event->owner;
     if (owner && event->life && (!owner->up || owner->life != event->life)) {
         s_event_destroy (event);
@@ -143,6 +154,12 @@ bool sim_world_step (sim_t *sim)
     event->run (sim, event);
     s_event_destroy (event);
     return true;
+}
+
+void sim_world_run_for (sim_t *sim, uint64_t us)
+{
+    for (uint64_t until = sim->now + us; !sim->violation && sim->now < until && sim_world_step (sim);)
+        continue;
 }
 
 void sim_world_fini (sim_t *sim)
@@ -201,8 +218,8 @@ static void s_violation (sim_t *sim, const char *name, const char *format, va_li
 
 static void s_violation (sim_t *sim, const char *name, const char *format, va_list args)
 {
-    /* Nobody can know better than a peer that lies, so only the death of a process counts then. */
-    if (sim_hostile && strcmp (name, "assertion") != 0) {
+    /* Nobody can know better than a peer that lies, so only a process's death or a storm counts then. */
+    if (sim_hostile && strcmp (name, "assertion") != 0 && strcmp (name, "storm") != 0) {
         sim->lied = true;
         return;
     }

@@ -15,15 +15,17 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "4001-4400 --kv",
          "4401-4600 --kv --mode mixed", "7001-7300 --snapshots --enlisted", "7301-7600 --snapshots --mode mixed",
          "8001-8300 --maintenance --mode mixed", "8301-8490 --maintenance --goes-back",
-         "101-300 --cut-link --mode mixed",
+         "101-300 --cut-link --mode mixed", "301-400 --cut-link --standbys --mode mixed",
          "10001-10500 --crowded --mode mixed", "10501-10800 --crowded --enlisted", "10801-11000 --crowded --kv",
          "1-190 --crowded --snapshots", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
          "12001-13000 --propagation", "13001-13300 --propagation --enlisted", "1-190 --propagation --snapshots",
          "1-190 --propagation --hostile",
          "14001-15500 --standbys --mode mixed", "15501-15690 --standbys --forgets",
          "15701-15890 --standbys --goes-back --enlisted", "15901-16090 --standbys --snapshots --crowded",
+         "17-400 --bad-standby", "401-500 --bad-standby --enlisted --mode mixed",
          "17001-18000 --lists", "18001-18300 --lists --enlisted --propagation", "1-190 --lists --snapshots --crowded",
          "18301-18490 --lists --standbys --mode mixed", "18501-18690 --lists --services --kv",
+         "18701-18890 --lists --standbys --snapshots",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed",
          "1-2000 --revocations"]
 

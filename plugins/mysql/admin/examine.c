@@ -414,6 +414,8 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
         return my_examine_rights (conn, &findings, error);
     if (scope == TXC_RM_ACCOUNTS)
         return my_examine_accounts (conn, &findings, error);
+    if (scope == TXC_RM_HOSTS) /* The configuration has only one. */
+        return TXC_RM_OK;
 
     s_replication_t replication = {0};
     s_examine_version (conn, &findings);

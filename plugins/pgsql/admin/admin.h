@@ -4,6 +4,7 @@
  *
  *     check.c          checks the server and the roles, and identifies the database
  *     examine.c        reports the settings that can lose data
+ *     failover.c       reports what a failover can lose
  *     jobs.c           reports the administrator's jobs that txcoord's tables affect
  *     rights.c         lists the rights that txcoord's roles need
  *     setup.c          runs txctl setup, and creates the schema
@@ -105,6 +106,15 @@ void pg_judge_durability (bool lacks_fsync, bool lacks_full_pages, const finding
     "pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'txagent/') AND usesysid = ANY (ARRAY("  \
     "SELECT objoid FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass AND "                        \
     "starts_with(description, '" PG_LABEL_PREFIX "recovery'))))"
+
+/* --- failover.c ----------------------------------------------------- */
+
+/* A part of `examine` for TXC_RM_SERVER.  sender_timeout_ms is the server's wal_sender_timeout. */
+txc_rm_status_t pg_examine_standbys (txc_rm_conn_t *conn, uint64_t sender_timeout_ms,
+                                     const findings_t *findings, txc_rm_error_t *error);
+
+/* `examine` for TXC_RM_HOSTS. */
+txc_rm_status_t pg_examine_hosts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 
 /* --- jobs.c --------------------------------------------------------- */
 

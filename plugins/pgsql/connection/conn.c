@@ -86,10 +86,23 @@ static bool s_wants_no_options (const txc_rm_t *rm)
     return is_empty;
 }
 
+/* Where a connection goes.  A NULL leaves the choice to conninfo. */
+typedef struct s_route {
+    char *hosts[PG_HOST_LISTS];
+    const char *timeout_s; /* for each host */
+    const char *target_session_attrs;
+} s_route_t;
+
+static void s_free_route (s_route_t *route)
+{
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        free (route->hosts[i]);
+}
+
 /* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
  * those after it.  The server must read statements in UTF-8, as our parser does. */
-PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
-                 txc_rm_error_t *error)
+static PGconn *s_dial (txc_rm_t *rm, txc_rm_account_t account, const s_route_t *route, pg_dial_fn *dial,
+                       txc_rm_error_t *error)
 {
     pg_tls_t tls = pg_tls_choose (rm->conninfo, rm->accepts_plain_text);
     if (*tls.refusal) {
@@ -112,14 +125,12 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         return NULL;
     }
 
-    char *hosts[PG_HOST_LISTS], *session = s_wants_no_options (rm) ? NULL : s_session_options (rm, recovers);
-    for (int i = 0; i < PG_HOST_LISTS; i++)
-        hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
+    char *session = s_wants_no_options (rm) ? NULL : s_session_options (rm, recovers);
 
     /* A machine that is silent for 5 s counts as gone, because a failover takes hardly longer.  Its kernel
      * answers the probes however busy the server is. */
     const char *const options[][2] = {
-        {"connect_timeout", pg_searches_hosts (rm, first_host) ? "2" : "10"}, /* for each host */
+        {"connect_timeout", route->timeout_s},
         {"keepalives_idle", "2"},
         {"keepalives_interval", "1"},
         {"keepalives_count", "3"},
@@ -127,15 +138,15 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         {"dbname", rm->conninfo}, /* libpq expands the first dbname */
         {"dbname", rm->database},
         {"options", session},
-        {"host", hosts[PG_HOST]},
-        {"hostaddr", hosts[PG_HOSTADDR]},
-        {"port", hosts[PG_PORT]},
+        {"host", route->hosts[PG_HOST]},
+        {"hostaddr", route->hosts[PG_HOSTADDR]},
+        {"port", route->hosts[PG_PORT]},
         {"sslmode", tls.sslmode},
         {"user", user},
         {"password", password[0] ? password : NULL},
         {"application_name", rm->application},
         {"client_encoding", "UTF8"},
-        {"target_session_attrs", NULL}, /* This one is the last, because it may be replaced below. */
+        {"target_session_attrs", route->target_session_attrs}, /* the last: it may be replaced below */
     };
 
     enum { N = sizeof options / sizeof *options };
@@ -164,10 +175,37 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
 
     explicit_bzero (password, sizeof password);
     free (session);
-    for (int i = 0; i < PG_HOST_LISTS; i++)
-        free (hosts[i]);
     if (pg == NULL)
         pg_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory for a connection");
+    return pg;
+}
+
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
+                 txc_rm_error_t *error)
+{
+    s_route_t route = {.timeout_s = pg_searches_hosts (rm, first_host) ? "2" : "10"};
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        route.hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
+
+    PGconn *pg = s_dial (rm, account, &route, dial, error);
+    s_free_route (&route);
+    return pg;
+}
+
+PGconn *pg_dial_host (txc_rm_t *rm, uint32_t host, txc_rm_error_t *error)
+{
+    s_route_t route = {.timeout_s = "2", .target_session_attrs = "any"};
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        route.hosts[i] = pg_pick_host (rm->hosts[i], host);
+
+    /* A URL without ports has a list of empty ones.  But libpq ignores an empty value. */
+    if (route.hosts[PG_PORT] && !*route.hosts[PG_PORT]) {
+        free (route.hosts[PG_PORT]);
+        route.hosts[PG_PORT] = mem_strdup ("5432");
+    }
+
+    PGconn *pg = s_dial (rm, TXC_RM_RECOVERY, &route, PQconnectdbParams, error);
+    s_free_route (&route);
     return pg;
 }
 

@@ -73,7 +73,7 @@ struct txc_rm {
     char *database;          /* NULL: libpq finds its name */
     char *address;           /* of the server; see txc_rm_server_t */
     char *recovery_user;
-    char *standbys;                         /* the value of that key, or NULL */
+    char *standbys, *never_promoted;        /* the values of these keys, or NULL */
     bool has_work_account;                  /* false: the configuration names only the recovery role */
     char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
     const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
@@ -208,6 +208,9 @@ typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
                  txc_rm_error_t *error);
 
+/* The same for the recovery role and only this host, which can be a standby.  It waits for at most 2 s. */
+PGconn *pg_dial_host (txc_rm_t *rm, uint32_t host, txc_rm_error_t *error);
+
 /* --- hosts.c -------------------------------------------------------- */
 
 /* True if a connection must search several hosts for the primary. */
@@ -218,6 +221,12 @@ uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
 
 /* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */
 char *pg_rotate_hosts (const char *list, uint32_t first);
+
+/* Returns the item of such a list for this host, which the caller frees; NULL if it has none. */
+char *pg_pick_host (const char *list, uint32_t host);
+
+/* Returns the name or else the address of this host, which the caller frees; NULL after the last host. */
+char *pg_host_name (const txc_rm_t *rm, uint32_t host);
 
 /* Makes new connections try the host of this one first. */
 void pg_prefer_host (txc_rm_conn_t *conn);
@@ -261,6 +270,10 @@ bool pg_flush (PGconn *pg);
 /* Runs a query in a new session of conn's role.  Returns the rows, which the caller clears, or NULL. */
 PGresult *pg_ask_aside (const txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                         const char *const *params);
+
+/* Asks the host at this position of conninfo, as the recovery role.  The result is that of pg_ask_aside. */
+PGresult *pg_ask_host (txc_rm_t *rm, uint32_t host, const char *shape, const char *sql, int n,
+                       const char *const *params);
 
 void pg_cancel (txc_rm_conn_t *conn);
 void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);

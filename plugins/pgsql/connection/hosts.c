@@ -64,6 +64,22 @@ char *pg_rotate_hosts (const char *list, uint32_t first)
     return rotated;
 }
 
+char *pg_pick_host (const char *list, uint32_t host)
+{
+    const char *item = s_from (list, host);
+    if (!item)
+        return NULL;
+
+    char *copy = mem_strdup (item);
+    copy[strcspn (copy, ",")] = '\0';
+    return copy;
+}
+
+char *pg_host_name (const txc_rm_t *rm, uint32_t host)
+{
+    return pg_pick_host (s_names (rm), host);
+}
+
 void pg_prefer_host (txc_rm_conn_t *conn)
 {
     conn->set_first_host = true;

@@ -54,17 +54,22 @@ enum { S_ANSWER_MS = 10000 };
 /* The result has a row for each sender, or else one without a pid.  Only a standby reports a replayed
  * position, and only the sender of a logical subscriber has a database.  The exception is WAL-G, which
  * reports the starts of segments as replayed, under no name or its own.  A role without pg_read_all_stats
- * sees no state, and so cannot count synchronous standbys.  Some managed servers have neither senders nor a
- * position. */
+ * sees no state, so it cannot count synchronous standbys, and knows backups only by their usual names.  Some
+ * managed servers have neither senders nor a position.
+ *
+ * A sender goes on to a new timeline only when it has sent all of the old one.  Until then its standby can
+ * report positions of the old timeline that this server never had, so they count only as far as was sent. */
 #define S_STANDBYS                                                                                           \
     "SELECT CASE WHEN s.pid IS NULL THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END::int8,"               \
     " CASE WHEN names = '' OR (s.pid IS NOT NULL AND s.state IS NULL) THEN 0"                                \
     "      ELSE coalesce(substring(names FROM '([0-9]+) *[(]'), '1')::int END,"                              \
-    " s.pid, application_name, (flush_lsn - '0/0')::int8, (extract(epoch FROM flush_lag) * 1000)::int8,"     \
+    " s.pid, application_name, (least(coalesce(flush_lsn, '0/0'), sent_lsn) - '0/0')::int8,"                 \
+    " (extract(epoch FROM flush_lag) * 1000)::int8,"                                                         \
     " replay_lsn IS NOT NULL AND datid IS NULL"                                                              \
     "  AND NOT (application_name ~* '^(wal.?g.*)?$' AND (replay_lsn - '0/0') % 1048576 = 0),"                \
     " s.state IN ('streaming', 'stopping'),"                                                                 \
-    " sync_state IN ('sync', 'quorum')"                                                                      \
+    " sync_state IN ('sync', 'quorum'), sync_state <> 'async',"                                              \
+    " s.state IS NULL AND datid IS NULL AND application_name !~ '^(pg_basebackup|pg_receivewal|barman_.*)$'" \
     " FROM current_setting('synchronous_standby_names') names"                                               \
     " LEFT JOIN (pg_stat_get_wal_senders() s CROSS JOIN LATERAL pg_stat_get_activity(s.pid) a) ON true"
 
@@ -90,7 +95,7 @@ static const char *const s_own_shapes[PG_OWNS] = {
     [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",
     [PG_CLEAN] = "1TTb",           [PG_CLEAN_THOROUGHLY] = "1TTb",
     [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b",
-    [PG_MARK_SERIALIZABLE] = "1b", [PG_STANDBYS] = "*iiITIIBBB"};
+    [PG_MARK_SERIALIZABLE] = "1b", [PG_STANDBYS] = "*iiITIIBBBBB"};
 
 /* --- sending ------------------------------------------------------------- */
 

@@ -31,14 +31,11 @@ static PGconn *s_connect (const char *const *keys, const char *const *values, in
 
 /* --- asking ------------------------------------------------------------------------- */
 
-/* Returns the rows, which the caller clears, or NULL if the server gives none of this shape in time. */
-static PGresult *s_query (const txc_rm_conn_t *conn, txc_rm_account_t account, const char *shape,
-                          const char *sql, int n, const char *const *params)
+/* Returns the rows, which the caller clears, or NULL if the server gives none of this shape in time.  It
+ * closes pg. */
+static PGresult *s_query_once (PGconn *pg, uint64_t until_ms, const char *shape, const char *sql, int n,
+                               const char *const *params)
 {
-    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
-    txc_rm_error_t ignored;
-    PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
-
     PGresult *result = NULL;
     if (PQstatus (pg) == CONNECTION_OK && PQsendQueryParams (pg, sql, n, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))
@@ -49,6 +46,23 @@ static PGresult *s_query (const txc_rm_conn_t *conn, txc_rm_account_t account, c
         return result;
     PQclear (result);
     return NULL;
+}
+
+static PGresult *s_query (const txc_rm_conn_t *conn, txc_rm_account_t account, const char *shape,
+                          const char *sql, int n, const char *const *params)
+{
+    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
+    txc_rm_error_t ignored;
+    PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
+    return s_query_once (pg, until_ms, shape, sql, n, params);
+}
+
+PGresult *pg_ask_host (txc_rm_t *rm, uint32_t host, const char *shape, const char *sql, int n,
+                       const char *const *params)
+{
+    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
+    txc_rm_error_t ignored;
+    return s_query_once (pg_dial_host (rm, host, &ignored), until_ms, shape, sql, n, params);
 }
 
 typedef struct s_question {

@@ -66,6 +66,30 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
 
 /* --- standbys.c ----------------------------------------------------- */
 
+/* A program that gets the server's log. */
+typedef struct pg_sender {
+    txc_rm_standby_t standby;
+    bool can_confirm; /* synchronous_standby_names matches it */
+    bool is_hidden;   /* It may be a standby, but the role may not see that. */
+} pg_sender_t;
+
+typedef struct pg_senders {
+    txc_rm_log_t log;
+    uint32_t count;
+    pg_sender_t *list;
+    PGresult *result; /* has the names */
+} pg_senders_t;
+
+/* After OK, the caller frees *senders. */
+txc_rm_status_t pg_read_senders (txc_rm_conn_t *conn, pg_senders_t *senders, txc_rm_error_t *error);
+void pg_free_senders (pg_senders_t *senders);
+
+/* Returns the first name of a list with commas, and its length, and moves *names on; NULL at its end. */
+const char *pg_next_name (const char **names, size_t *length);
+
+/* Compares as synchronous_standby_names does: without regard to case.  names can be NULL. */
+bool pg_is_among (const char *names, const char *name);
+
 txc_rm_status_t pg_list_standbys (txc_rm_conn_t *conn, txc_rm_log_t *log, txc_rm_standby_fn *found, void *arg,
                                   txc_rm_error_t *error);
 

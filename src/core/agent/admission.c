@@ -105,7 +105,7 @@ static void s_enqueue (admission_t *self, permit_t *permit)
     list_append (older->next, &permit->link);
     group->bytes += permit->size;
     permit->group = group;
-    permit->granted_ms = NEVER_MS;
+    permit->granted_ms = permit->voted_ms = NEVER_MS;
 }
 
 static void s_remove (permit_t *permit)
@@ -359,6 +359,23 @@ const permit_t *admission_blocker (const admission_t *self, const permit_t *wait
             newcomer = permit;
     }
     return newcomer ? newcomer : own;
+}
+
+void admission_note_vote (permit_t *permit, uint64_t now_ms)
+{
+    permit->voted_ms = now_ms;
+}
+
+bool admission_awaits_decisions (const admission_t *self, uint64_t now_ms)
+{
+    constexpr uint64_t LONG_MS = 1000;
+    uint32_t n_granted = 0, n_waiting = 0;
+    LIST_EACH (&self->granted, link) {
+        const permit_t *permit = CONTAINER (link, permit_t, link);
+        n_granted++;
+        n_waiting += permit->voted_ms != NEVER_MS && now_ms >= permit->voted_ms + LONG_MS;
+    }
+    return n_waiting > 0 && 2 * n_waiting >= n_granted;
 }
 
 const permit_t *admission_oldest (const admission_t *self, uint8_t rm)

@@ -61,6 +61,7 @@ typedef struct permit {
     size_t size; /* the bytes that the request occupies while it waits */
 
     uint64_t granted_ms; /* NEVER_MS: the permit is waiting */
+    uint64_t voted_ms;   /* set by admission_note_vote; NEVER_MS: its branch has not voted */
     struct group *group;
     list_t link;
 } permit_t;
@@ -110,6 +111,12 @@ const permit_t *admission_blocker (const admission_t *self, const permit_t *wait
 
 /* Returns the permit of this resource manager that was granted first, or NULL. */
 const permit_t *admission_oldest (const admission_t *self, uint8_t rm);
+
+/* Notes that the branch of this granted permit waits for its decision from now on. */
+void admission_note_vote (permit_t *permit, uint64_t now_ms);
+
+/* True if half of the granted permits have waited long for their decisions, as in a pause for a standby. */
+bool admission_awaits_decisions (const admission_t *self, uint64_t now_ms);
 
 bool admission_has_waiting_holder (const admission_t *self, uint8_t rm);
 uint32_t admission_capacity (const admission_t *self);

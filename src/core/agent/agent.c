@@ -621,7 +621,7 @@ static void s_database_done (agent_t *self, const work_done_t *result)
         s_scanned (self, &done, news == DATABASE_FIRST_SCAN);
     /* The time 0 says that there is no new list.  resolve.c still frees the branches that it has kept during
      * the work. */
-    else if (done.op != WORK_SWEEP)
+    else if (!work_is_of_sweep (done.op))
         resolve_scanned (self->resolve, rm, 0);
 
     if (news == DATABASE_TAKEN)
@@ -688,6 +688,8 @@ static void s_work_done (agent_t *self, work_done_t *done)
         break;
     case WORK_RECOVER:
     case WORK_SCAN:
+    case WORK_VERIFY:
+    case WORK_HOLD:
     case WORK_SWEEP:
     case WORK_RELEASE:
         s_database_done (self, done);
@@ -793,6 +795,8 @@ static int s_repaired (agent_t *self, uint8_t rm)
      * came with the restored copy, so they are older than the gap. */
     database_view_t view;
     database_view (self->databases[rm], &view);
+    if (!view.is_verified)
+        return TXC_ENOTREADY;
     search_t search = {.rm = rm, .age_ms = view.gap_ms};
     resolve_each (self->resolve, s_find_undecided, &search);
     if (view.cursor.gap && search.found)
@@ -802,6 +806,7 @@ static int s_repaired (agent_t *self, uint8_t rm)
          * markers for which the log has no outcome, and these would reject the next leader's log. */
         return TXC_ENOTREADY;
     database_repaired (self->databases[rm]);
+    s_announce_changes (self, rm);
     return TXC_OK;
 }
 

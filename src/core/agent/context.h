@@ -86,6 +86,9 @@ typedef struct rm_facts {
     gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
     char refusal[TEXT_MAX + 1]; /* see scan_t */
 
+    /* Written by verification.c: */
+    errinfo_t objection; /* why no branch may begin in this copy; TXC_ECONFIG: it is held */
+
     /* Written by replication.c: */
     uint8_t standby_mode; /* standby_mode_t */
     bool awaits_replicas; /* see work_t */

@@ -9,6 +9,7 @@
 #include "base/heap.h"
 #include "base/mem.h"
 #include "core/agent/servers.h"
+#include "core/agent/database/verification.h"
 
 enum {
     ATTACH_LEAST_MS = 50, /* the pause after a failure, which doubles */
@@ -24,7 +25,7 @@ enum {
     LOAN_MS = 1000, /* for this time, a database that has lent its connection does not compete for one */
     LOAN_AGAIN_MS =
         60000, /* A loan does not help if the neighbour has a limit of its own, so loans are rare. */
-    UNSETTLED_LEAST_MS = 10, /* between two requests while the rm_state is STANDBY or CHECKING */
+    UNSETTLED_LEAST_MS = 10, /* between two requests while new branches or orders wait for the answer */
     UNSETTLED_MOST_MS = 250,
     IDLE_SCAN_MOST_MS = 2000, /* the largest agent/sweep, with which the server still sees the agent alive */
     IDLE_CURSOR_MS = 10000, /* Backups wait for the cursor, so an idle database moves it at least so often. */
@@ -33,6 +34,9 @@ enum {
 };
 
 typedef enum state { DETACHED, ATTACHING, IDLE, SCANNING, SWEEPING, RELEASING } state_t;
+
+/* Why the agent gives its lock up. */
+typedef enum release : uint8_t { NOT_CHOSEN, LENDING, RESTORED } release_t;
 
 /* The markers that operators are shown, from the last scan that has read markers. */
 typedef struct findings {
@@ -75,10 +79,7 @@ struct database {
      * succeeded since. */
     bool is_blocked;
 
-    /* The first scan under this lock has found prepared branches, and no sweep has caught up since.  A
-     * failover may have undone commits that applications were told of.  New branches wait, so that they see
-     * these. */
-    bool may_lack_commits;
+    verification_t *verification;
 
     basis_t scan_basis; /* when the latest scan began */
     buffer_t leftovers; /* found_t */
@@ -93,8 +94,8 @@ struct database {
 
     uint64_t take_over; /* the leader's order for the next attempt to attach; see work_t */
 
-    bool is_lending;  /* in the state RELEASING: a neighbour needs the connection */
-    uint64_t loan_ms; /* when the connection may be lent again */
+    release_t release; /* in the state RELEASING */
+    uint64_t loan_ms;  /* when the connection may be lent again */
     uint64_t scan_due_ms;
     uint64_t request_due_ms; /* of the next SWEEP_REQUEST */
     uint64_t markers_due_ms; /* from then on, the next complete sweep is followed by a scan of the markers */
@@ -139,6 +140,7 @@ database_t *database_new (context_t *context, uint8_t rm)
     self->rm = rm;
     self->state = DETACHED;
     self->scanned_ms = NEVER_MS;
+    self->verification = verification_new (context, rm);
     s_lose_rm_state (self);
     servers_plan_attach (context, rm, ATTACH_TRY, 0);
     return self;
@@ -147,14 +149,10 @@ database_t *database_new (context_t *context, uint8_t rm)
 void database_destroy (database_t **self_p)
 {
     s_lose_rm_state (*self_p);
+    verification_destroy (&(*self_p)->verification);
     free ((*self_p)->leftovers.bytes);
     free (*self_p);
     *self_p = NULL;
-}
-
-static bool s_cursor_equal (const cursor_t *a, const cursor_t *b)
-{
-    return epoch_compare (a->epoch, b->epoch) == 0 && a->slot == b->slot && a->gap == b->gap;
 }
 
 static void s_set_cursor (database_t *self, const cursor_t *cursor)
@@ -229,6 +227,7 @@ static void s_submit_scan (database_t *self)
     self->scan_due_ms = context->now_ms + (is_database ? context->config.sweep_ms : context->config.scan_ms);
     self->scan_began_ms = context->now_ms;
     self->scan_rival = self->rival;
+    self->work.reads_hold = self->state == ATTACHING || self->cluster != context->cluster;
     self->scan_basis = context_basis (context, self->rm);
     self->scan_basis.lock = self->work.lock;
     self->facts->scanning = true;
@@ -268,9 +267,15 @@ static void s_sweep (database_t *self, const cursor_t *to, blob_t *markers)
     s_submit (self, markers);
 }
 
-static void s_release (database_t *self, bool is_lending)
+static void s_write_hold (database_t *self)
 {
-    self->is_lending = is_lending;
+    verification_plan_hold (self->verification, &self->cursor, s_plan (self, SWEEPING, WORK_HOLD));
+    s_submit (self, nullptr);
+}
+
+static void s_release (database_t *self, release_t release)
+{
+    self->release = release;
     s_plan (self, RELEASING, WORK_RELEASE);
     s_submit (self, NULL);
 }
@@ -331,7 +336,11 @@ static msg_t *s_request (database_t *self)
 {
     context_t *context = self->context;
     uint8_t rm_state = self->facts->rm_state;
-    if (rm_state_gets_orders (rm_state) || rm_state == RM_STATE_REJECTED)
+    uint64_t urgent_since_ms = verification_urgent_since_ms (self->verification);
+    if (rm_state_gets_orders (rm_state) && urgent_since_ms != NEVER_MS)
+        self->request_due_ms =
+            context_again_ms (context, urgent_since_ms, UNSETTLED_LEAST_MS, UNSETTLED_MOST_MS);
+    else if (rm_state_gets_orders (rm_state) || rm_state == RM_STATE_REJECTED)
         self->request_due_ms = context->now_ms + context->config.sweep_ms;
     else if (self->rm_state_ms == NEVER_MS)
         self->request_due_ms = context->now_ms + UNSETTLED_MOST_MS;
@@ -345,6 +354,7 @@ static msg_t *s_request (database_t *self)
     request->sweep_request.cursor = self->cursor;
     request->sweep_request.outlived = self->outlived;
     request->sweep_request.is_blocked = self->is_blocked;
+    verification_describe (self->verification, &request->sweep_request);
     return request;
 }
 
@@ -353,13 +363,18 @@ static void s_order_done (database_t *self)
 {
     const context_t *context = self->context;
     bool more = self->order->sweep.more, had_markers = self->order->sweep.has_markers;
+    bool has_caught_up = !more && self->order->sweep.rm_state != RM_STATE_REJECTED;
+    if (has_caught_up && verification_caught_up (self->verification)) {
+        s_write_hold (self);
+        return;
+    }
+
     msg_destroy (&self->order);
     if (more) {
         self->request_due_ms = context->now_ms;
         return;
     }
 
-    self->may_lack_commits = false;
     if (!self->config->markers) {
         self->findings.as_of_ms = self->requested_ms;
         return;
@@ -377,16 +392,55 @@ static bool s_may_keep_cursor (const database_t *self, const msg_sweep_t *order)
     uint64_t due_ms = earlier_ms (self->markers_due_ms, self->sweep_began_ms + IDLE_CURSOR_MS);
     if (!servers_has_neighbour (&self->context->config, self->rm) || due_ms <= self->context->now_ms)
         return false;
+    if (!verification_is_done (self->verification))
+        return false; /* The leader knows a verified copy by its cursor. */
 
     cursor_t moved = self->cursor;
     moved.slot = order->to.slot;
-    return order->rm_state == RM_STATE_ACCEPTED && !order->more && s_cursor_equal (&moved, &order->to);
+    return order->rm_state == RM_STATE_ACCEPTED && !order->more && cursor_equal (&moved, &order->to);
+}
+
+enum {
+    DUE_KINDS = KIND (MARKER_COMMITTED) | KIND (MARKER_UNSURE) | KIND (MARKER_HEURISTIC),
+    SWEPT_KINDS = DUE_KINDS | KIND (MARKER_ONE_PHASE),
+    VERIFIED_KINDS = DUE_KINDS | KIND (MARKER_EXPECTED) | KIND (MARKER_VOTED)
+};
+
+static void s_sweep_order (database_t *self)
+{
+    const msg_t *order = self->order;
+    blob_t *markers = s_select_packed (order->body, SWEPT_KINDS);
+    bool moves_cursor =
+        !cursor_equal (&order->sweep.to, &self->cursor) && !s_may_keep_cursor (self, &order->sweep);
+    if (markers || moves_cursor)
+        s_sweep (self, &order->sweep.to, markers);
+    else
+        s_order_done (self);
+}
+
+/* Begins the step that the verification asks for, or else the sweep of the order. */
+static void s_take_step (database_t *self, verification_step_t step)
+{
+    if (step == VERIFICATION_CHECK) {
+        blob_t *markers = s_select_packed (self->order->body, VERIFIED_KINDS);
+        if (markers) {
+            s_plan (self, SWEEPING, WORK_VERIFY)->from = self->cursor;
+            s_submit (self, markers);
+            return;
+        }
+        step = verification_checked (self->verification, self->order, COPY_COMPLETE);
+    }
+
+    if (step == VERIFICATION_HOLD)
+        s_write_hold (self);
+    else
+        s_sweep_order (self);
 }
 
 static void s_carry_out_order (database_t *self)
 {
     const msg_t *order = self->order;
-    if (!s_cursor_equal (&order->sweep.from, &self->cursor)) {
+    if (!cursor_equal (&order->sweep.from, &self->cursor)) {
         context_drop (self->context, order, "the list was made for another cursor");
         msg_destroy (&self->order);
         return;
@@ -401,15 +455,7 @@ static void s_carry_out_order (database_t *self)
         return;
     }
 
-    unsigned kinds =
-        KIND (MARKER_COMMITTED) | KIND (MARKER_ONE_PHASE) | KIND (MARKER_UNSURE) | KIND (MARKER_HEURISTIC);
-    blob_t *markers = s_select_packed (order->body, kinds);
-    bool moves_cursor =
-        !s_cursor_equal (&order->sweep.to, &self->cursor) && !s_may_keep_cursor (self, &order->sweep);
-    if (markers || moves_cursor)
-        s_sweep (self, &order->sweep.to, markers);
-    else
-        s_order_done (self);
+    s_take_step (self, verification_take_order (self->verification, order));
 }
 
 /* Starts whatever is due, if the connection is free. */
@@ -497,8 +543,10 @@ bool database_sweep (database_t *self, const msg_t *message)
     if (message->sweep.era > self->facts->era)
         self->facts->era = message->sweep.era;
     if (message->sweep.rm_state == RM_STATE_STANDBY) {
+        msg_destroy (&self->order);
+        verification_repeat (self->verification);
         if (self->state == IDLE && context->now_ms >= self->rm_state_ms + STANDBY_RELEASE_MS)
-            s_release (self, false);
+            s_release (self, NOT_CHOSEN);
         return true;
     }
 
@@ -704,13 +752,17 @@ static void s_consider_loan (database_t *self, const scan_t *scan)
 
     self->loan_ms = context->now_ms + LOAN_AGAIN_MS;
     s_lose_rm_state (self); /* No new branch may begin. */
-    s_release (self, true);
+    s_release (self, LENDING);
 }
 
 static database_news_t s_released (database_t *self)
 {
     errinfo_t error;
-    if (!self->is_lending) {
+    if (self->release == RESTORED) {
+        error_set (&error, TXC_ENOTREADY, "txcoord's tables were restored, so the agent checks the database");
+        return s_detach (self, &error, true);
+    }
+    if (self->release == NOT_CHOSEN) {
         error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
         return s_detach (self, &error, true);
     }
@@ -736,12 +788,10 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         self->facts->lock = self->work.lock;
         self->gap_ms = context->now_ms;
         self->take_over = 0;
-        self->may_lack_commits = self->config->markers;
         s_set_last_error (self, NULL);
     }
 
-    if (scan->n_prepared == 0)
-        self->may_lack_commits = false;
+    verification_scanned (self->verification, scan, is_first);
 
     self->state = IDLE;
     self->cluster = cluster;
@@ -766,6 +816,15 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         return DATABASE_NO_NEWS;
     }
 
+    /* Only this agent moves the cursor, so somebody has restored the database.  A new lock makes the leader
+     * and the open branches treat it as another copy. */
+    if (!is_first && self->config->markers && !cursor_equal (&scan->cursor, &self->cursor)) {
+        s_lose_rm_state (self);
+        verification_repeat (self->verification);
+        s_release (self, RESTORED);
+        return DATABASE_NO_NEWS;
+    }
+
     self->scanned_ms = self->scan_began_ms;
     s_update_leftovers (self, scan);
     if (self->config->markers)
@@ -773,6 +832,8 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     if (is_first)
         self->request_due_ms = context->now_ms;
 
+    if (done->is_blocked)
+        verification_blocked (self->verification);
     if (s_is_flooded (scan))
         s_set_flooded (self, scan);
     else if (self->work.read_markers || done->is_blocked)
@@ -794,6 +855,8 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
         return DATABASE_NO_NEWS;
 
     s_set_blocked (self, done);
+    if (done->is_blocked)
+        verification_blocked (self->verification);
     if (done->status != WORK_OK) {
         /* RETRY: a listed branch is still prepared, or the cursor has moved.  The next scan finds either. */
         if (done->status != WORK_RETRY)
@@ -804,8 +867,18 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
 
     if (self->facts->rm_state != RM_STATE_REJECTED)
         s_set_last_error (self, NULL);
-    s_set_cursor (self, &self->work.to);
-    if (self->order)
+    if (done->op == WORK_SWEEP)
+        s_set_cursor (self, &self->work.to);
+    if (done->op == WORK_HOLD)
+        verification_hold_written (self->verification, &self->work.to);
+    if (!self->order)
+        return DATABASE_NO_NEWS;
+
+    if (done->op == WORK_VERIFY)
+        s_take_step (self, verification_checked (self->verification, self->order, done->copy));
+    else if (done->op == WORK_HOLD && self->work.to.gap)
+        s_sweep_order (self);
+    else
         s_order_done (self);
     return DATABASE_NO_NEWS;
 }
@@ -896,6 +969,7 @@ void database_repaired (database_t *self)
     if (!self->config->markers)
         return;
     self->repair.pending = true;
+    verification_accept (self->verification);
 
     /* An operator repairs only the commits that were shown.  A restore is acknowledged as a whole, and its
      * note stays as long as any of its lost commits. */
@@ -912,7 +986,7 @@ int database_objection (const database_t *self)
 {
     if (self->facts->refusal[0])
         return TXC_ECONFIG;
-    return self->may_lack_commits && !self->is_blocked ? TXC_ENOTREADY : TXC_OK;
+    return self->facts->objection.code;
 }
 
 void database_describe (const database_t *self, rm_entry_t *entry)
@@ -948,8 +1022,10 @@ void database_describe (const database_t *self, rm_entry_t *entry)
 
     if (entry->up)
         entry->code = database_objection (self);
-    if (entry->up && facts->refusal[0]) {
-        memcpy (entry->last_error, facts->refusal, sizeof entry->last_error);
+    entry->is_held = entry->up && facts->objection.code == TXC_ECONFIG;
+    const char *reason = facts->refusal[0] && !entry->is_held ? facts->refusal : facts->objection.text;
+    if (entry->up && reason[0]) {
+        copy_text (entry->last_error, sizeof entry->last_error, reason);
         return;
     }
 
@@ -968,6 +1044,7 @@ static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
 
 void database_view (const database_t *self, database_view_t *view)
 {
+    bool is_held = self->facts->attached && self->facts->objection.code == TXC_ECONFIG;
     *view = (database_view_t){.permits = admission_capacity (self->context->admission[self->rm]),
                               .queue = self->facts->queue,
                               .attached = self->facts->attached,
@@ -976,6 +1053,8 @@ void database_view (const database_t *self, database_view_t *view)
                               .rm_state = self->facts->rm_state,
                               .last_error = self->facts->last_error.text,
                               .cursor = self->cursor,
+                              .is_verified = verification_is_done (self->verification),
+                              .hold = is_held ? self->facts->objection.text : "",
                               .gap_ms = s_ago_ms (self, self->gap_ms),
                               .scanned_ms = s_ago_ms (self, self->scanned_ms),
                               .swept_ms = s_ago_ms (self, self->findings.as_of_ms),

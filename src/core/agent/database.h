@@ -13,9 +13,11 @@
  *               sessions of earlier agents, and scans.
  *   idle        The agent holds the lock.
  *   scanning    The plugin reads the cursor and the prepared branches.
- *   sweeping    The plugin deletes markers, and moves the cursor.
+ *   sweeping    The plugin deletes markers, and moves the cursor.  Under a new
+ *               lock it first verifies the copy (verification.h).
  *   releasing   The lock is given up, because the leader has chosen another
- *               agent, or because a neighbour needs the connection.
+ *               agent, a neighbour needs the connection, or the database was
+ *               restored.
  *
  * Every second, the machine sends the cursor to the leader.  The leader answers
  * with the agent's rm_state, and with the commits that have ended since.  The
@@ -59,7 +61,7 @@ void database_tick (database_t *self);
 /* Call this when servers_next_attach_ms names this database. */
 void database_attach (database_t *self);
 
-/* Takes the result of RECOVER, SCAN, SWEEP or RELEASE. */
+/* Takes the result of work for which work_has_lock is true. */
 database_news_t database_work_done (database_t *self, const work_done_t *done);
 
 /* Returns when the latest scan began, even if it still runs. */
@@ -85,7 +87,8 @@ void database_hurry (database_t *self);
 /* An application may have left branches on its own connections: scans soon. */
 void database_search (database_t *self);
 
-/* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */
+/* Deletes the markers that an operator was shown, clears the gap, and releases the hold.  The database must
+ * be ACCEPTED and verified. */
 void database_repaired (database_t *self);
 
 /* Returns the code with which a heartbeat keeps new branches away although the agent holds its lock, or

@@ -4,18 +4,10 @@
  *
  * For each query, the machine reads the position of the server's log, and polls until the standbys have
  * flushed that far.  If the server's own commits wait for synchronous standbys, as many of these must have
- * the position. Otherwise each standby that could be promoted must have it.  A server that cannot list its
+ * the position.  candidates.h decides which other standbys must have it.  A server that cannot list its
  * standbys waits for them in the poll itself.
  *
- * Scans and polls both list the standbys, each of which is in one of these states:
- *
- *   catching up   It has just connected, and nobody waits for it yet.
- *   in step       Commits wait for it.
- *   stalled       It has been behind for seconds.  Queries fail, and no branch may begin.
- *   left out      It has been stalled for a minute.  Commits go on without it, until it has caught up.
- *
- * A standby that leaves the server's list counts for one more second.  When a server dies, its senders can
- * end before its other sessions, so the agent could still read an empty list there.
+ * A query never fails.  The leader repeats it for as long as a transaction waits, until that one's time-out.
  */
 #ifndef CORE_AGENT_REPLICATION_H
 #define CORE_AGENT_REPLICATION_H

@@ -769,6 +769,8 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     branch->sender = handover->sender;
     branch->connection = keeps_connection ? CONNECTION_PINNED : CONNECTION_FREE;
     branch->permit = permit;
+    if (permit)
+        admission_note_vote (permit, self->context->now_ms);
 
     branch->doubt.began_ms = handover->began_ms;
     branch->doubt.deadline_ms = handover->deadline_ms;

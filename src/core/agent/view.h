@@ -70,6 +70,8 @@ typedef struct database_view {
     uint8_t rm_state;       /* rm_state_t */
     const char *last_error; /* why the database is not served or not swept, or "" */
     cursor_t cursor;
+    bool is_verified; /* the copy was compared with all commits of the log (verification.h) */
+    const char *hold; /* why it takes no branch without an operator's consent, or "" */
 
     /* If the cursor has a gap: how long ago the agent has found that gap, under its present lock. */
     uint64_t gap_ms;
@@ -84,8 +86,8 @@ typedef struct database_view {
     marker_t restore;       /* the note of a restore (protocol/markers.h); kind 0: there is none */
     bool truncated;         /* the database has more markers than one scan reads */
 
-    /* The name of a standby of the database in each of these states (replication.h), or "". */
-    const char *stalled_standby, *left_out_standby;
+    /* The name of a standby of the database in each of these conditions (candidates.h), or "". */
+    const char *lagging_standby, *left_out_standby;
 } database_view_t;
 
 #endif

@@ -6,6 +6,15 @@
 
 enum { AT_SESSION = 0, AT_N = 8, AT_TOKEN = 16, AT_LETTER = 24, AT_KIND = 25 };
 
+copy_state_t marker_shows (marker_kind_t kind, bool is_prepared)
+{
+    if (is_prepared)
+        return kind == MARKER_EXPECTED || kind == MARKER_VOTED ? COPY_COMPLETE : COPY_PREPARED_AGAIN;
+    if (kind == MARKER_COMMITTED || kind == MARKER_EXPECTED)
+        return COPY_LACKS_COMMIT;
+    return kind == MARKER_VOTED ? COPY_LACKS_VOTE : COPY_COMPLETE;
+}
+
 marker_t marker_of (const gtrid_t *gtrid, uint64_t token, marker_kind_t kind)
 {
     return (marker_t){.session = gtrid->session,

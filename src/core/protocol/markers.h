@@ -28,6 +28,8 @@ typedef enum marker_kind {
     MARKER_OPEN,          /* an enlisted branch is open       - */
     MARKER_PARTICIPANT,   /* like COMMITTED, reported by a    -
                              three-phase participant */
+    MARKER_EXPECTED,      /* -                                keep the marker: the commit has not ended */
+    MARKER_VOTED,         /* -                                keep the marker: the branch may yet commit */
     MARKER_KINDS
 } marker_kind_t;
 /* clang-format on */
@@ -44,6 +46,18 @@ typedef struct marker {
  * transaction has.  Its n is the time to which the database was restored, and its token the time of the
  * restore, both in seconds since 1970. */
 enum { RESTORE_NOTE_SESSION = 0 };
+
+/* How a copy of a database compares with a list of markers.  A later value outweighs an earlier one. */
+typedef enum copy_state : uint8_t {
+    COPY_COMPLETE,
+    COPY_PREPARED_AGAIN, /* it has only the prepared branch of a commit that has ended */
+    COPY_LACKS_VOTE,     /* it lacks a branch that has voted yes, and whose transaction is undecided */
+    COPY_LACKS_COMMIT
+} copy_state_t;
+
+/* Judges a copy that has not committed the branch of a listed marker.  It has the branch prepared, or lacks
+ * it. */
+copy_state_t marker_shows (marker_kind_t kind, bool is_prepared);
 
 marker_t marker_of (const gtrid_t *gtrid, uint64_t token, marker_kind_t kind);
 

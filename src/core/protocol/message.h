@@ -85,6 +85,11 @@ typedef enum rm_state {
     RM_STATE_BLOCKED
 } rm_state_t;
 
+static inline bool cursor_equal (const cursor_t *a, const cursor_t *b)
+{
+    return epoch_compare (a->epoch, b->epoch) == 0 && a->slot == b->slot && a->gap == b->gap;
+}
+
 /* True if the leader sends orders to the agent, and counts its answers. */
 static inline bool rm_state_gets_orders (unsigned rm_state)
 {

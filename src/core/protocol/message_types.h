@@ -197,7 +197,11 @@ typedef struct rm_entry {
     uint32_t statement_size;
     /* with needs_prepare: a sole branch may be prepared and committed without the leader */
     bool commits_alone;
-    /* for operators: the agent has reached another database or copy than the recorded one */
+    /* a standby that delays commits, or empty */
+    char lagging[STANDBY_NAME_MAX + 1];
+    /* the agent's copy of the database lacks commits, and waits for an operator's consent */
+    bool is_held;
+    /* for operators: it is held, or is another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
     uint64_t silent_ms;
@@ -720,6 +724,12 @@ typedef struct msg_sweep_request {
     uint64_t outlived;
     /* another session has or waits for a lock on the table of the markers */
     bool is_blocked;
+    /* the agent compares its copy of the database with the commits that the answer lists */
+    bool verifies;
+    /* it has done so under this lock.  An agent that never does sets neither */
+    bool is_verified;
+    /* with verifies: an operator has accepted what this copy lacks of the commits up to here */
+    cursor_t accepted;
 } msg_sweep_request_t;
 
 /* TERMINATE, PARTICIPANT_STATE, PRE_DECIDE, PRE_DECIDED, DECIDED */
@@ -854,6 +864,10 @@ typedef struct msg_sweep {
     uint64_t take_over;
     /* this is no answer, but a notice that no agent holds the lock of this database */
     bool is_vacant;
+    /* the log has forgotten commits after `from` */
+    bool has_forgotten;
+    /* an operator has accepted the copy with this lock, whatever it lacks */
+    bool is_accepted;
 } msg_sweep_t;
 
 /* ROLLBACK_NOTICE */
@@ -935,11 +949,10 @@ typedef struct msg_replication_query {
 
 /* REPLICATION_REPLY */
 typedef struct msg_replication_reply {
+    /* with any other code, the leader asks again */
     int32_t code;
     uint64_t lock;
     uint64_t number;
-    /* the agent has not waited for a standby that is absent, or far behind */
-    bool is_partial;
 } msg_replication_reply_t;
 
 /* OUTCOME_NOTICE */

@@ -90,6 +90,7 @@ typedef struct rec {
          * items fails, the record is applied as an Abort. */
         struct {
             bool by_operator; /* a branch has committed already, so the record is valid however late it is */
+            uint64_t slot;    /* only in a checkpoint: the slot of the original record */
         } commit;
 
         /* ABORT (gtrid; in a checkpoint: branches): the transaction is rolled back. */
@@ -134,9 +135,6 @@ typedef struct rec {
         /* SWEPT (rm): the cursor of this database.  The history keeps the entries after it, however old. */
         struct {
             uint64_t slot;
-            /* Not 0: commits have gone on without a standby.  So a copy with an older cursor needs consent,
-             * unless it has this lock. */
-            uint64_t lock;
         } swept;
 
         /* LOSS: an operator has accepted that this log is an older copy.  The log may lack commits of every
@@ -175,7 +173,6 @@ typedef struct rec {
             char name[AGENT_NAME_MAX + 1]; /* "": an operator has removed the resource manager */
             uint64_t database;             /* as in rm_entry_t */
             uint64_t slot;                 /* only in a checkpoint: state_rm_t.replaced_slot */
-            uint64_t low, lock;            /* only in a checkpoint: state_rm_t.least_slot and least_lock */
             bool consent;                  /* an operator has accepted this database */
         } agent;
 

@@ -10,8 +10,8 @@
  * A branch stays on the connection of its first EXEC until UNPIN, or until this
  * connection is lost.  If it was lost, the caller ends its session at the server
  * before it runs the next item of this branch.  SETTLE and END_SESSION always
- * run on another connection.  RECOVER, SCAN and SWEEP run one after the other,
- * on the connection that holds the agent's lock.
+ * run on another connection.  RECOVER, SCAN, VERIFY, HOLD and SWEEP run one after
+ * the other, on the connection that holds the agent's lock.
  *
  * Each item names the agent's lock.  The caller uses only connections to the
  * server on which this lock was seen.  Otherwise the result is LOST.
@@ -80,7 +80,12 @@
     X (WRITE_ROWS, 18)                                                                                       \
     /* Reads how far the standbys are; or, if the server cannot tell, waits until they have everything.      \
      * Result: OK and `standbys`, RETRY, LOST */                                                             \
-    X (REPLICATION, 19)
+    X (REPLICATION, 19)                                                                                      \
+    /* Looks for the markers in body, and changes nothing.  Result: OK and `copy`; RETRY: the cursor is not  \
+     * at `from`; LOST */                                                                                    \
+    X (VERIFY, 20)                                                                                           \
+    /* Changes the hold (scan_t) from `from` to `to`.  Result: as for SWEEP */                               \
+    X (HOLD, 21)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -91,6 +96,18 @@ typedef enum work_op { WORK_NONE, WORK_MAP (WORK_ENUM) WORK_OPS } work_op_t;
 enum { DATABASE_SLOW_MS = 3000 };
 
 const char *work_name (work_op_t op);
+
+/* True for the steps that carry out the leader's order to sweep.  The lock outlasts their failure. */
+static inline bool work_is_of_sweep (work_op_t op)
+{
+    return op == WORK_VERIFY || op == WORK_HOLD || op == WORK_SWEEP;
+}
+
+/* True if the work runs on the connection that holds the agent's lock. */
+static inline bool work_has_lock (work_op_t op)
+{
+    return op == WORK_RECOVER || op == WORK_SCAN || op == WORK_RELEASE || work_is_of_sweep (op);
+}
 
 /* True if the error says that a branch has written to a table without transactions, in MariaDB or MySQL.  The
  * rollback leaves that write, so this reason counts before all others. */
@@ -172,6 +189,9 @@ typedef struct scan {
     /* Why no branch may begin, with the remedy: a finding TXC_RM_UNSAFE that is not accepted.  "": none. */
     char refusal[TEXT_MAX + 1];
     cursor_t cursor; /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    /* With reads_hold: a second cursor, which is stored beside the first one.  With `gap`, this copy lacks
+     * commits, and waits for consent.  Its position is that of the last consent; all 0: there was none. */
+    cursor_t hold;
     const found_t *prepared; /* without those whose marker is known not to be locked */
     uint32_t n_prepared;
     uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */
@@ -219,12 +239,13 @@ typedef struct work {
     bool by_name;   /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
     bool prepared;  /* END_SESSION */
     bool read_markers;      /* SCAN */
+    bool reads_hold;        /* RECOVER, SCAN */
     bool skips_taken_lock;  /* RECOVER: do not wait for a lock that is taken */
     bool speaks_for_server; /* RECOVER, SCAN: no other database of this server reports on it */
     bool lists_neighbours;  /* RECOVER, SCAN: see scan_t.elsewhere */
     uint8_t n_sharing;      /* RECOVER, SCAN: read the server's budget for so many databases; 0: do not */
-    cursor_t from, to;      /* SWEEP */
-    blob_t *body; /* EXEC: statements; SWEEP: markers; WRITE_ROWS.  The caller releases this reference */
+    cursor_t from, to;      /* VERIFY, HOLD, SWEEP */
+    blob_t *body; /* EXEC: statements; VERIFY, SWEEP: markers; WRITE_ROWS.  The caller releases it */
     char traceparent[TRACEPARENT_SIZE + 1]; /* EXEC, COMMIT, ROLLBACK: of the transaction; "": not known */
 } work_t;
 
@@ -245,6 +266,7 @@ typedef struct work_done {
     errinfo_t error;       /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
     blob_t *body;          /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
+    copy_state_t copy;   /* VERIFY */
     standbys_t standbys; /* RECOVER, SCAN, REPLICATION */
     /* SETTLE, and the prepare of an enlisted branch: the branch is prepared, but must not commit, as `error`
      * says.  A failover could lose it, or it has failed its validation. */

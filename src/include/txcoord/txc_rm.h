@@ -37,7 +37,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 29
+#define TXC_RM_ABI 30
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -141,9 +141,11 @@ typedef void (txc_rm_warn_fn) (void *arg, const char *text);
 
 /* The part of the database that `examine` checks. */
 typedef enum txc_rm_scope {
-    TXC_RM_SERVER,  /* the server's settings: a few quick queries, which the agent repeats regularly */
-    TXC_RM_RIGHTS,  /* whether the agent's own accounts can commit a branch now: quick, but it may connect */
-    TXC_RM_ACCOUNTS /* the accounts and their tables: this can take long, and connect with each account */
+    TXC_RM_SERVER,   /* the server's settings: a few quick queries, which the agent repeats regularly */
+    TXC_RM_RIGHTS,   /* whether the agent's own accounts can commit a branch now: quick, but it may connect */
+    TXC_RM_ACCOUNTS, /* the accounts and their tables: this can take long, and connect with each account */
+    TXC_RM_HOSTS /* the other servers of the configuration, which may not answer: only when an operator asks
+                  */
 } txc_rm_scope_t;
 
 typedef enum txc_rm_result {

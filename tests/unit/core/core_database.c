@@ -114,6 +114,8 @@ static scan_t s_scan (const db_t *self, const work_t *work)
     uint64_t cluster = work->id.gtrid.cluster;
     if (cluster)
         scan.cursor = self->cursor;
+    if (cluster && work->reads_hold)
+        scan.hold = self->hold;
     for (const db_row_t *row = self->rows; row < self->rows + DB_ROWS; row++) {
         bool is_prepared = row->state == DB_PREPARED || row->state == DB_HELD;
         if (is_prepared && (!cluster || row->gtrid.cluster == cluster))
@@ -155,6 +157,20 @@ static bool s_sweep_marker (db_t *self, const marker_t *marker, uint64_t cluster
         state = DB_UNSURE;
     db_set (self, &gtrid, marker->token, state);
     return true;
+}
+
+static copy_state_t s_verify (const db_t *self, const work_t *work)
+{
+    copy_state_t worst = COPY_COMPLETE;
+    for (size_t i = 0; i < markers_count (work->body); i++) {
+        marker_t marker = markers_at (work->body, i);
+        gtrid_t gtrid = marker_gtrid (&marker, work->id.gtrid.cluster);
+        db_state_t state = db_state (self, &gtrid, marker.token);
+        copy_state_t copy = marker_shows (marker.kind, state == DB_PREPARED || state == DB_HELD);
+        if (state != DB_COMMITTED && copy > worst)
+            worst = copy;
+    }
+    return worst;
 }
 
 static work_status_t s_sweep (db_t *self, const work_t *work)
@@ -258,6 +274,12 @@ void db_run (db_t *self, const work_t *work, work_done_t *done)
     case WORK_RECOVER:
     case WORK_SCAN:
         done->scan = s_scan (self, work);
+        break;
+    case WORK_VERIFY:
+        done->copy = s_verify (self, work);
+        break;
+    case WORK_HOLD:
+        self->hold = work->to;
         break;
     case WORK_SWEEP:
         done->status = (uint8_t) s_sweep (self, work);

@@ -42,7 +42,7 @@ typedef struct db_participant {
 typedef struct db {
     uint64_t identity;
     bool markers, last_resource;
-    cursor_t cursor;
+    cursor_t cursor, hold;
     db_row_t rows[DB_ROWS];
     db_participant_t participants[DB_PARTICIPANTS];
 } db_t;

@@ -68,6 +68,7 @@ static void s_record (rec_t *record, rec_type_t type)
         s_branches (record, 0);
         s_items (record);
         record->commit.by_operator = test_below (2);
+        record->commit.slot = wire_sample_u64();
         break;
     case REC_ABORT:
         wire_sample_gtrid (&record->gtrid);
@@ -103,15 +104,12 @@ static void s_record (rec_t *record, rec_type_t type)
     case REC_SWEPT:
         wire_sample_name (record->rm);
         record->swept.slot = wire_sample_u64();
-        record->swept.lock = wire_sample_u64();
         break;
     case REC_AGENT:
         wire_sample_name (record->rm);
         wire_sample_name (record->agent.name);
         record->agent.database = wire_sample_u64() | 1;
         record->agent.slot = wire_sample_u64();
-        record->agent.low = wire_sample_u64();
-        record->agent.lock = wire_sample_u64();
         record->agent.consent = test_below (2);
         break;
     case REC_KV:
@@ -202,6 +200,7 @@ static void s_equal_records_have_equal_bytes (void **state)
         copy.quota = record.quota;
         copy.max_kv = record.max_kv;
         copy.commit.by_operator = record.commit.by_operator;
+        copy.commit.slot = record.commit.slot;
         copy.n_items = record.n_items;
         memcpy (copy.items, record.items, record.n_items);
         copy.gtrid.cluster = record.gtrid.cluster;

@@ -132,6 +132,7 @@ static void s_entry (rm_entry_t *entry)
     entry->statement_size = (uint32_t) s_u64();
     entry->needs_prepare = s_bool();
     entry->commits_alone = s_bool();
+    entry->is_held = s_bool();
     entry->age_ms = s_u64();
     wire_sample_cursor (&entry->cursor);
     entry->lock = s_u64();
@@ -498,8 +499,7 @@ static void s_fill_replication (wire_sample_t *self, msg_type_t type)
     }
     m->replication_reply.lock = s_u64();
     m->replication_reply.number = s_u64();
-    m->replication_reply.is_partial = s_bool();
-    m->error = s_error (self);
+    m->replication_reply.code = TXC_ERMFAIL;
 }
 
 static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
@@ -514,6 +514,9 @@ static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
         m->sweep_request.has_markers = s_bool();
         m->sweep_request.outlived = s_u64();
         m->sweep_request.is_blocked = s_bool();
+        m->sweep_request.verifies = s_bool();
+        m->sweep_request.is_verified = s_bool();
+        wire_sample_cursor (&m->sweep_request.accepted);
         return;
     }
     m->sweep.lock = s_u64();
@@ -525,6 +528,8 @@ static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
     m->sweep.rival = s_u64();
     m->sweep.take_over = s_u64();
     m->sweep.is_vacant = s_bool();
+    m->sweep.has_forgotten = s_bool();
+    m->sweep.is_accepted = s_bool();
     m->sweep.has_markers = s_bool();
     m->error = s_error (self);
 }
@@ -956,6 +961,7 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_true (x->unmasks_tokens == y->unmasks_tokens && x->statement_size == y->statement_size);
         assert_true (x->needs_prepare == y->needs_prepare && x->age_ms == y->age_ms);
         assert_true (x->commits_alone == y->commits_alone);
+        assert_true (x->is_held == y->is_held);
         assert_string_equal (x->schema, y->schema);
     }
 }

@@ -71,6 +71,10 @@ int branch_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_t 
         return error_set (error, TXC_EFOREIGN, "the transaction belongs to another cluster");
     if (!context_serves (context, id->rm))
         return error_set (error, TXC_ENOTREADY, "the agent does not serve its database yet");
+    if (facts->objection.code != TXC_OK)
+        return error_set (error, facts->objection.code, "%s",
+                          facts->objection.text[0] ? facts->objection.text
+                                                   : "the agent is comparing its database with the log");
     return TXC_OK;
 }
 

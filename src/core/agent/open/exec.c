@@ -119,7 +119,7 @@ void open_admit (open_t *self)
 
     bool serves[RMS_MAX];
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++)
-        serves[rm] = context_serves (context, rm);
+        serves[rm] = context_serves (context, rm) && context->rms[rm].objection.code == TXC_OK;
 
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         if (rm > 0 && context->admission[rm] == context->admission[rm - 1])

@@ -40,11 +40,14 @@ static void s_send_withheld_replies (open_t *self, branch_t *branch)
 }
 
 /* Refuses a branch that has got no permit in time.  A stopping agent lets it wait on, because its own pause
- * is no overload. */
+ * is no overload.  Neither is a pause of the decisions, whose cause may lie in another database.  But a key
+ * with a limit is told of it. */
 static void s_waited_too_long (open_t *self, branch_t *branch)
 {
     context_t *context = self->context;
-    if (context->stop_state != STOP_SERVING) {
+    if (context->stop_state != STOP_SERVING ||
+        (!branch->permit->key_limit &&
+         admission_awaits_decisions (context->admission[branch->id.rm], context->now_ms))) {
         branch->review_ms = NEVER_MS;
         branch_set_timer (self, branch);
         return;

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "core/protocol/markers.h"
 #include "core/coordinator/context.h"
+#include "core/coordinator/handlers/expected.h"
 #include "core/coordinator/handlers/verdict.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/protocols/heuristic.h"
@@ -32,7 +33,7 @@ typedef struct s_sweep {
     uint64_t rival;  /* see SWEEP */
     buffer_t answer; /* the markers for the body of SWEEP */
     cursor_t to;
-    bool more;
+    bool more, has_forgotten;
 } s_sweep_t;
 
 static void s_add (s_sweep_t *sweep, marker_t marker, marker_kind_t kind)
@@ -51,6 +52,12 @@ static marker_t s_marker_of (const past_t *past)
 
 /* --- the cursor ---------------------------------------------------------------------- */
 
+/* Returns the slot up to which this log is the one that the cursor has followed. */
+static uint64_t s_slot_in_log (const state_t *log, const cursor_t *cursor)
+{
+    return cursor->epoch.round == 0 ? 0 : state_common_slot (log, cursor->epoch, cursor->slot);
+}
+
 /* Compares the request's cursor with the log, and notes where it is in this log. */
 static void s_check_cursor (s_sweep_t *sweep)
 {
@@ -58,8 +65,9 @@ static void s_check_cursor (s_sweep_t *sweep)
     const cursor_t *cursor = &sweep->request->sweep_request.cursor;
     database_check_t *database = sweep->database;
     bool is_new = cursor->epoch.round == 0;
-    database->swept_slot = is_new ? 0 : state_common_slot (log, cursor->epoch, cursor->slot);
-    database->gap = cursor->gap || state_has_forgotten_after (log, sweep->rm->rm, database->swept_slot);
+    database->swept_slot = s_slot_in_log (log, cursor);
+    sweep->has_forgotten = state_has_forgotten_after (log, sweep->rm->rm, database->swept_slot);
+    database->gap = cursor->gap || sweep->has_forgotten;
 
     bool is_in_log = is_new || cursor->slot < state_followed (log, cursor->epoch);
     if (!is_in_log && epoch_compare (cursor->epoch, log->lost_epoch) >= 0) {
@@ -92,13 +100,7 @@ static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const 
         return MARKER_HEURISTIC;
     if (past->due == DUE_UNSURE)
         return MARKER_UNSURE;
-
-    /* A new identity may only mean new tables of txcoord, beside data that still has this commit. */
-    if (past->slot < rm->replaced_slot)
-        return MARKER_UNSURE;
-
-    /* A sweep that the lost part of the log has ordered may have deleted the marker already. */
-    return past->session < log->lost ? MARKER_UNSURE : MARKER_COMMITTED;
+    return state_may_lack_marker (log, rm, past->session, past->slot) ? MARKER_UNSURE : MARKER_COMMITTED;
 }
 
 /* Lists the due markers after the cursor.  The list ends with a whole slot, because the cursor cannot point
@@ -310,9 +312,10 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
 {
     leadership_t *self = sweep->leadership;
     database_check_t *database = sweep->database;
-    bool has_markers = sweep->request->sweep_request.has_markers;
+    const msg_sweep_request_t *request = &sweep->request->sweep_request;
+    bool has_markers = request->has_markers;
     s_check_cursor (sweep);
-    if (database->check == CHECK_RUNNING && sweep->request->sweep_request.is_blocked)
+    if (database->check == CHECK_RUNNING && request->is_blocked)
         database->check = CHECK_BLOCKED;
 
     if (has_table && has_markers)
@@ -328,6 +331,8 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
         (cursor_t){.epoch = self->context->epoch, .slot = self->state->applied_slot, .gap = database->gap};
     if (has_table && !is_rejected)
         s_list_due (sweep);
+    if (request->verifies && !is_rejected && !sweep->more)
+        expected_list (self, sweep->rm, s_slot_in_log (self->state, &request->accepted), &sweep->answer);
     if (has_markers && rm_state_gets_orders (rm_state) && !sweep->more)
         s_list_one_phase (sweep);
 
@@ -337,6 +342,8 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
     if (!is_rejected)
         reply->sweep.to = sweep->to;
     reply->sweep.more = sweep->more;
+    reply->sweep.has_forgotten = sweep->has_forgotten;
+    reply->sweep.is_accepted = request->verifies && database->consent.lock == request->lock;
     reply->sweep.has_markers = has_markers;
     reply->body = markers_pack ((const marker_t *) (void *) sweep->answer.bytes,
                                 sweep->answer.size / sizeof (marker_t));
@@ -347,6 +354,31 @@ static bool s_is_ahead (const leadership_t *self, const cursor_t *cursor)
 {
     int order = epoch_compare (cursor->epoch, self->context->epoch);
     return order > 0 || (order == 0 && cursor->slot > self->state->applied_slot);
+}
+
+/* True if the log has found a reason to doubt the copy since its agent has verified it.  The answer STANDBY
+ * makes the agent verify again. */
+static bool s_is_verification_stale (const leadership_t *self, const state_rm_t *rm,
+                                     const msg_sweep_request_t *request)
+{
+    return request->is_verified && s_slot_in_log (self->state, &request->cursor) < rm->doubt_slot;
+}
+
+/* Notes the copy that is served from now on.  Returns true if it may be another one than before. */
+static bool s_take_copy (const s_sweep_t *sweep, const rm_entry_t *offer)
+{
+    database_check_t *database = sweep->database;
+    bool is_new_lock = database->lock != offer->lock;
+    if (is_new_lock) /* This can be another server, with other standbys. */
+        database->replicated_slot = 0;
+    database->lock = offer->lock;
+    database->identity = offer->database;
+
+    /* A consent covers one verification, and no later loss under the same lock. */
+    bool is_recorded = sweep->leadership->state->applied_slot >= database->consent.slot;
+    if (is_recorded && !sweep->request->sweep_request.verifies)
+        database->consent = (consent_t){};
+    return is_new_lock;
 }
 
 void sweep_request (leadership_t *self, const msg_t *request)
@@ -381,16 +413,19 @@ void sweep_request (leadership_t *self, const msg_t *request)
         return;
     }
 
+    if (s_is_verification_stale (self, rm, &request->sweep_request)) {
+        s_reply (self, request, RM_STATE_STANDBY, nullptr)->sweep.rival = rival;
+        return;
+    }
+
     rm_state_t before = databases_rm_state (self->databases, rm->rm);
     s_sweep_t sweep = {.leadership = self,
                        .request = request,
                        .rm = rm,
                        .rival = rival,
                        .database = databases_for_sweep (self->databases, rm)};
-    if (sweep.database->lock != offer->lock) /* This can be another server, with other standbys. */
-        sweep.database->replicated_slot = 0;
-    sweep.database->lock = offer->lock;
-    sweep.database->identity = offer->database;
+    if (s_take_copy (&sweep, offer) && offer->markers)
+        votes_void_all (self, rm->rm);
     s_answer (&sweep, offer->markers);
     free (sweep.answer.bytes);
 

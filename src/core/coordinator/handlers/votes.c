@@ -217,6 +217,25 @@ void votes_wake (leadership_t *self, const char *rm)
         s_wake (self, gtx, rm);
 }
 
+void votes_void (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
+{
+    list_remove (&branch->barrier.link);
+    branch->ref.vote = VOTE_YES;
+    branch->vote = VOTE_NONE;
+    branch->has_committed = false;
+    branch->retry = (retry_t){0};
+    orders_send_due (self, gtx);
+}
+
+void votes_void_all (leadership_t *self, const char *rm)
+{
+    HASH_EACH (gtx_table_all (self->table), gtx_t, gtx) {
+        for (uint32_t i = 0; gtx->state == GTX_PREPARING && i < gtx->n_branches; i++)
+            if (gtx->branches[i].vote == VOTE_YES && strcmp (gtx->branches[i].ref.rm, rm) == 0)
+                votes_void (self, gtx, &gtx->branches[i]);
+    }
+}
+
 static void s_time_out (leadership_t *self, gtx_t *gtx)
 {
     errinfo_t error;

@@ -22,6 +22,13 @@ void votes_receive (leadership_t *self, const msg_t *message);
 /* Sends the pending orders for this resource manager at once, because its agent can now carry them out. */
 void votes_wake (leadership_t *self, const char *rm);
 
+/* Asks for a yes again, because its database has another lock now.  That lock can be on a promoted standby,
+ * which may lack the branch. */
+void votes_void (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch);
+
+/* Does so for each yes of this resource manager in a transaction that is still preparing. */
+void votes_void_all (leadership_t *self, const char *rm);
+
 /* The transaction's timer is due.  After phase 1, this passes it on to the protocol or to phase 2. */
 void votes_timer (leadership_t *self, gtx_t *gtx);
 

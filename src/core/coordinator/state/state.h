@@ -53,6 +53,7 @@ typedef struct outcome {
     /* No branch can have committed in one phase, usually because there are several. */
     bool multi_branch;
     uint64_t time_ms;    /* wall clock, for operators */
+    uint64_t slot;       /* of its record; 0: a checkpoint has not kept it */
     uint64_t end_slot;   /* of the End record of a commit */
     uint32_t n_branches; /* the branches that voted yes for a commit */
     uint32_t heuristics; /* number of branches with a heuristic end */
@@ -107,15 +108,14 @@ typedef struct state_rm {
     uint64_t database;              /* its identity, which stays when the resource manager is removed */
     uint64_t replaced_slot;         /* at which the identity last changed to another one; 0: never */
 
+    /* A copy that was verified before this slot must be verified again.  Checkpoints do not keep it. */
+    uint64_t doubt_slot;
+
     /* Once two writable copies were seen, only one of them is served.  At first it is known by this lock.
      * Only this copy is swept from then on, so later it is known by a cursor beyond `floor`, the position of
      * the Copy record.  A floor of 0 means that no second copy was seen. */
     uint64_t lock, floor;           /* floor 0: no second copy was ever seen */
     char rival[AGENT_NAME_MAX + 1]; /* the agent of the other copy, until an operator chooses a copy */
-
-    /* Commits have gone on without a standby.  So a copy whose cursor is below this slot needs consent,
-     * unless it has this lock.  0: no copy does. */
-    uint64_t least_slot, least_lock;
 } state_rm_t;
 
 /* The first value of a leadership. */
@@ -267,6 +267,12 @@ int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token);
 
 /* True if an operator has answered for the branch with this index, and its agent has not. */
 bool outcome_is_unseen (const outcome_t *outcome, uint32_t index);
+
+/* True if the database of this branch of a commit must have its marker, and no sweep is due for that yet. */
+bool outcome_expects_marker (const outcome_t *outcome, uint32_t index);
+
+/* True if a database can have a commit of this session and slot without its marker. */
+bool state_may_lack_marker (const state_t *self, const state_rm_t *rm, uint64_t session, uint64_t slot);
 
 /* True if this branch must commit although the transaction is forgotten.  The log keeps such a branch until
  * the database has swept it. */

@@ -166,6 +166,7 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
      * single branch. */
     outcome->multi_branch = record->type == REC_COMMIT || record->abort.multi_branch;
     outcome->time_ms = record->time_ms;
+    outcome->slot = slot == 0 && outcome->commit ? record->commit.slot : slot;
     outcome->n_branches = refused ? 0 : record->n_branches;
     outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
     memcpy (outcome->branches, record->branches, outcome->n_branches * sizeof *outcome->branches);
@@ -262,7 +263,7 @@ static state_rm_t *s_rm_add (state_t *self, const char *name)
 
 static void s_forget_copies (state_rm_t *rm)
 {
-    rm->lock = rm->floor = rm->least_lock = rm->least_slot = 0;
+    rm->lock = rm->floor = 0;
     rm->rival[0] = '\0';
 }
 
@@ -314,10 +315,7 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         rm->replaced_slot = slot;
         s_forget_copies (rm);
     }
-    if (slot == 0 || record->agent.consent) { /* Both are 0 outside of a checkpoint. */
-        rm->least_slot = record->agent.low;
-        rm->least_lock = record->agent.lock;
-    }
+    rm->doubt_slot = slot; /* Another copy may have been served meanwhile. */
     if (record->agent.database != 0)
         rm->database = record->agent.database;
 
@@ -347,10 +345,6 @@ static bool s_apply_swept (state_t *self, const rec_t *record)
         return false;
 
     history_swept (&self->history, rm->number, record->swept.slot);
-    if (record->swept.lock != 0) {
-        rm->least_slot = record->swept.slot;
-        rm->least_lock = record->swept.lock;
-    }
     return true;
 }
 
@@ -508,6 +502,17 @@ static bool s_is_decided (const state_t *self, uint64_t slot, const rec_t *recor
     return slot != 0 && state_recall (self, &record->gtrid, &decision);
 }
 
+/* The log can learn a three-phase commit from its participants, when the verification of a copy is over.  If
+ * that copy then lacks its branch, no verification has looked for it. */
+static void s_doubt_copy (state_t *self, uint64_t slot, const outcome_t *outcome, const rec_t *record)
+{
+    int index = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
+    bool is_learned = index >= 0 && outcome->gtrid.mode == MODE_3PC && !outcome->branches[index].marked;
+    state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
+    if (rm && is_learned && record->heuristic.heur == HEUR_ROLLED_BACK)
+        rm->doubt_slot = slot;
+}
+
 /* Applies a Heuristic record.  *outcome is the transaction's entry in the table, or NULL.  It becomes NULL if
  * the entry moves to the history. */
 static void s_take_heuristic (state_t *self, uint64_t slot, const rec_t *record, outcome_t **outcome)
@@ -522,8 +527,10 @@ static void s_take_heuristic (state_t *self, uint64_t slot, const rec_t *record,
         return;
     }
 
-    if (is_from_log)
+    if (is_from_log) {
         state_history_heuristic (self, *outcome, record);
+        s_doubt_copy (self, slot, *outcome, record);
+    }
 
     /* A branch can be reported twice, so the counter takes the difference. */
     self->heuristics -= (*outcome)->heuristics;

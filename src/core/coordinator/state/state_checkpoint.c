@@ -45,7 +45,10 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
     record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
     record->gtrid = outcome->gtrid;
     record->time_ms = outcome->time_ms;
-    record->abort.multi_branch = !outcome->commit && outcome->multi_branch;
+    if (outcome->commit)
+        record->commit.slot = outcome->slot;
+    else
+        record->abort.multi_branch = outcome->multi_branch;
     record->n_branches = outcome->n_branches;
     memcpy (record->branches, outcome->branches, outcome->n_branches * sizeof *outcome->branches);
     s_save (to, 0, record);
@@ -119,8 +122,6 @@ static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *reco
     record->type = REC_AGENT;
     record->agent.database = rm->database;
     record->agent.slot = rm->replaced_slot;
-    record->agent.low = rm->least_slot;
-    record->agent.lock = rm->least_lock;
     memcpy (record->agent.name, rm->agent, sizeof record->agent.name);
     memcpy (record->rm, rm->rm, sizeof record->rm);
     s_save (to, 0, record);

@@ -99,6 +99,22 @@ static unsigned s_due_of (const outcome_t *outcome, uint32_t index)
     return outcome->heur[index] == HEUR_HAZARD ? DUE_UNSURE : DUE_NEVER;
 }
 
+bool outcome_expects_marker (const outcome_t *outcome, uint32_t index)
+{
+    if (s_due_of (outcome, index) != DUE_COMMITTED)
+        return false;
+
+    /* If an operator has answered "rolled back" for the branch, its agent is told to roll it back. */
+    return outcome_is_unseen (outcome, index) ? outcome->heur[index] == HEUR_COMMITTED : !outcome->ended;
+}
+
+/* A new identity may only mean new tables of txcoord, beside data that still has the commit.  And a sweep
+ * that the lost part of the log has ordered may have deleted the marker already. */
+bool state_may_lack_marker (const state_t *self, const state_rm_t *rm, uint64_t session, uint64_t slot)
+{
+    return slot < rm->replaced_slot || session < self->lost;
+}
+
 void state_history_ended (state_t *self, const outcome_t *outcome)
 {
     ASSERT (outcome->commit && outcome->ended);

@@ -119,13 +119,6 @@ static bool s_is_other_copy (const state_rm_t *rm, const known_agent_t *agent, c
     return state_position (offer->cursor.epoch, offer->cursor.slot) <= rm->floor;
 }
 
-/* True if the agent has reached a standby that commits had gone on without, or an even older copy. */
-static bool s_is_left_behind (const state_rm_t *rm, const rm_entry_t *offer)
-{
-    bool is_other_lock = offer->lock != 0 && offer->lock != rm->least_lock;
-    return is_other_lock && offer->has_cursor && offer->cursor.slot < rm->least_slot;
-}
-
 bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
                            errinfo_t *error)
 {
@@ -134,17 +127,10 @@ bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, con
         return false;
 
     bool is_other_database = offer->database != rm->database;
-    bool is_other = is_other_database || s_is_other_copy (rm, agent, offer);
-    if (!is_other && !s_is_left_behind (rm, offer))
+    if (!is_other_database && !s_is_other_copy (rm, agent, offer))
         return false;
 
-    if (error && !is_other)
-        error_set (
-            error, TXC_ECONFIG,
-            "the agent has reached an older copy of %s, such as a standby that was far behind. To go on "
-            "without the commits that it lacks: txctl accept-database %s %s",
-            offer->rm, offer->rm, agent->name);
-    else if (error)
+    if (error)
         error_set (error, TXC_ECONFIG,
                    "the agent has reached another %s than the one that is on record as %s. If it is the "
                    "right one: txctl accept-database %s %s",
@@ -382,9 +368,11 @@ rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const
     copy_text (entry.agent, sizeof entry.agent, agent->name);
 
     errinfo_t error;
+    entry.needs_consent = entry.is_held;
     if (agents_needs_consent (self, agent, offer, &error)) {
         entry.up = false;
         entry.needs_consent = true;
+        entry.is_held = false;
         entry.code = error.code;
         copy_text (entry.last_error, sizeof entry.last_error, error.text);
     }

@@ -54,9 +54,9 @@ uint64_t agents_silent_ms (const agents_t *self, const known_agent_t *agent);
  * none is chosen.  NULL: that agent has not registered it. */
 const known_agent_t *agents_of_rm (const agents_t *self, const char *name);
 
-/* True if the agent has reached another database, or another writable copy, than the one on record, or a copy
- * that commits have not waited for.  It is not served before an operator consents: the orders for one
- * database would go to the other.  *error, unless NULL, says so. */
+/* True if the agent has reached another database, or another writable copy, than the one on record.  It is
+ * not served before an operator consents: the orders for one database would go to the other.  *error, unless
+ * NULL, says so. */
 bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
                            errinfo_t *error);
 

@@ -168,19 +168,17 @@ void barriers_reply (barriers_t *self, const msg_t *reply, list_t *answered)
         return;
     }
 
-    /* The votes that arrived after a query that has failed would wait in vain, too. */
-    bool has_passed = fields->code == TXC_OK;
+    if (fields->code != TXC_OK)
+        return; /* The query is repeated. */
+
     LIST_EACH (&barrier->waits, link) {
         const gtx_barrier_t *wait = CONTAINER (link, gtx_barrier_t, link);
-        if (wait->lock == barrier->lock && (wait->number <= barrier->number || !has_passed))
+        if (wait->lock == barrier->lock && wait->number <= barrier->number)
             s_move (link, answered);
     }
 
-    if (has_passed) {
-        databases_sweep_replicated (self->databases, rm, barrier->slot, fields->is_partial);
-        barrier->retry = (retry_t){0};
-    } else
-        barrier->retry = (retry_t){.due_ms = self->context->now_ms + self->context->config.retry_ms};
+    databases_sweep_replicated (self->databases, rm, barrier->slot);
+    barrier->retry = (retry_t){0};
     barrier->lock = 0;
     s_schedule (self, barrier);
 }

@@ -32,7 +32,7 @@ uint64_t barriers_next_ms (const barriers_t *self);
 /* Sends the queries that are due.  Moves the waits to `stale` whose votes are from a former lock. */
 void barriers_tick (barriers_t *self, list_t *stale);
 
-/* Takes a REPLICATION_REPLY, and moves the waits that it concerns to `answered`. */
+/* Takes a REPLICATION_REPLY, and moves the waits that it ends to `answered`. */
 void barriers_reply (barriers_t *self, const msg_t *reply, list_t *answered);
 
 #endif

@@ -209,8 +209,7 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
  * database in which it last held a lock (0: none), but not which copy that was. */
 static bool s_may_need_consent (const state_rm_t *rm, const rm_entry_t *offer)
 {
-    bool has_other_copies = rm->floor != 0 || rm->least_slot != 0;
-    return offer->database && (offer->database != rm->database || has_other_copies);
+    return offer->database && (offer->database != rm->database || rm->floor != 0);
 }
 
 int databases_consent (databases_t *self, const char *name, const char *agent_name)
@@ -231,7 +230,13 @@ int databases_consent (databases_t *self, const char *name, const char *agent_na
     if (offer->database == rm->database && rm->floor != 0)
         s_propose_copy (self, name, offer->lock, "");
     s_propose_agent (self, name, agent_name, offer->database, true);
+    databases_for_sweep (self, rm)->consent = (consent_t){.lock = offer->lock, .slot = self->choice_slot};
     return TXC_OK;
+}
+
+bool databases_has_consent (const databases_t *self, const char *rm, uint64_t lock)
+{
+    return lock != 0 && databases_known (self, state_rm (self->state, rm))->consent.lock == lock;
 }
 
 void databases_agent_applied (databases_t *self, const rec_t *record)
@@ -248,7 +253,7 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
 
     /* Another database, or another copy, has not checked the log yet. */
     if (!rm->agent[0] || database->identity != rm->database || record->agent.consent)
-        *database = (database_check_t){0};
+        *database = (database_check_t){.consent = database->consent};
 }
 
 uint32_t databases_release (databases_t *self, const char *name, const known_agent_t *alive)
@@ -357,24 +362,19 @@ bool databases_has_unreplicated_sweep (const databases_t *self, const state_rm_t
            database->replicated_slot < last_slot;
 }
 
-static void s_propose_swept (databases_t *self, const state_rm_t *rm, uint64_t slot, uint64_t lock)
+static void s_propose_swept (databases_t *self, const state_rm_t *rm, uint64_t slot)
 {
     rec_t *record = context_record (self->context, REC_SWEPT);
     memcpy (record->rm, rm->rm, sizeof record->rm);
     record->swept.slot = slot;
-    record->swept.lock = lock;
-    context_propose (self->context, record, lock != 0);
+    context_propose (self->context, record, false);
 }
 
-void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial)
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot)
 {
     database_check_t *database = databases_for_sweep (self, rm);
-    if (slot <= database->replicated_slot)
-        return;
-
-    database->replicated_slot = slot;
-    if (is_partial && self->state->version >= CLUSTER_0_7)
-        s_propose_swept (self, rm, slot, database->lock);
+    if (slot > database->replicated_slot)
+        database->replicated_slot = slot;
 }
 
 /* Returns the slot up to which no copy that can replace the database needs the history any more. */
@@ -400,7 +400,7 @@ void databases_record_cursors (databases_t *self)
         if (slot >= recorded->last_slot && recorded->swept_slot >= recorded->last_slot)
             continue; /* both cursors have passed every due entry */
 
-        s_propose_swept (self, &self->state->rms[i], slot, 0);
+        s_propose_swept (self, &self->state->rms[i], slot);
     }
 }
 

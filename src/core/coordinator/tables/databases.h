@@ -33,6 +33,13 @@ typedef enum check {
 
 enum { UNEXPLAINED_MAX = 64 };
 
+/* An operator's consent for the copy with this lock.  The leader only passes it on: the agent stores it in
+ * the database. */
+typedef struct consent {
+    uint64_t lock; /* 0: there is none, or the agent has taken it */
+    uint64_t slot; /* of its Agent record */
+} consent_t;
+
 /* This leader's knowledge of a database, which is not in the log. */
 typedef struct database_check {
     uint8_t check;            /* check_t */
@@ -47,6 +54,8 @@ typedef struct database_check {
     uint32_t n_unexplained; /* the tokens of that marker, and of further ones like it */
     uint64_t unexplained_tokens[UNEXPLAINED_MAX];
     uint64_t lacks_position; /* after a failed check: the log may lack values from this position on */
+
+    consent_t consent;
 
     uint64_t rival_lock;     /* of an agent that is not chosen, and seems to hold a lock, too */
     uint64_t rival_outlived; /* the lock that this agent has outlived, by its last request */
@@ -92,6 +101,9 @@ bool databases_is_vacant (const databases_t *self, const char *rm);
 /* See EVENT_ACCEPT_DATABASE. */
 int databases_consent (databases_t *self, const char *rm, const char *agent);
 
+/* True if an operator has accepted the copy with this lock, and its agent has yet to store that. */
+bool databases_has_consent (const databases_t *self, const char *rm, uint64_t lock);
+
 /* Call this when a valid Agent record was applied. */
 void databases_agent_applied (databases_t *self, const rec_t *record);
 
@@ -120,9 +132,8 @@ bool databases_is_replicated (const databases_t *self, const state_rm_t *rm);
 /* True if the standbys may lack a sweep that has passed entries of the history. */
 bool databases_has_unreplicated_sweep (const databases_t *self, const state_rm_t *rm);
 
-/* Notes that the standbys have the cursor with this slot.  is_partial: one of them may lack it, because
- * commits go on without that standby.  If it is promoted, it then needs an operator's consent. */
-void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot, bool is_partial);
+/* Notes that the standbys have the cursor with this slot. */
+void databases_sweep_replicated (databases_t *self, const state_rm_t *rm, uint64_t slot);
 
 /* True if the history keeps too many entries for the sweep of this database. */
 bool databases_is_overdue (const databases_t *self, const char *name);

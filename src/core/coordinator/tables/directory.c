@@ -72,6 +72,13 @@ static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
     if (entry->code != TXC_OK || (databases && !rm_state_serves (view.rm_state)))
         entry->up = false;
 
+    /* The hold is about to be released, so calls wait for that. */
+    if (entry->is_held && databases && databases_has_consent (databases, entry->rm, entry->lock)) {
+        entry->is_held = entry->needs_consent = false;
+        entry->code = TXC_ENOTREADY;
+        entry->last_error[0] = '\0';
+    }
+
     if (view.rm_state == RM_STATE_REJECTED) {
         entry->code = TXC_ELOGLOSS;
         copy_text (entry->last_error, sizeof entry->last_error, view.why);

@@ -157,8 +157,9 @@ def test_the_owner_dumps_and_restores(site):
     site.stop_agents()
     site.shell(f"""pg_restore --exit-on-error --clean --dbname=bank bank.dump
         {MY_SHELL} -e 'DROP DATABASE bank; CREATE DATABASE bank'; {MY_SHELL} bank <bank.sql""", "owner")
-    site.start_agents()
+    site.start_agents(lack_commits=True)
     assert "1 committed transaction is lost" in site.txctl("lost", "bank_my")[1], "the markers went back with the data"
+    follow_until_healthy(site)
     assert site.transfer()
 
 
@@ -240,7 +241,7 @@ def test_a_restore_of_everything_is_reported_as_that(site):
     # These rows stand for a busy day: the lists are longer than an agent sends.
     site.postgres.rows("INSERT INTO txcoord.branch SELECT rm, 7, n, 1, 'p', 'lost' FROM txcoord.swept, "
                        "generate_series(1, 25111) n")
-    site.start_agents()
+    site.start_agents(lack_commits=True)
     await_problem(site, "bank_pg: it was restored to the point of .*, like all other databases")
     said = site.txctl("lost", "bank_pg")[1]
     assert "no transaction is mixed" in said and "still committed" not in said, said[-1000:]

@@ -157,11 +157,12 @@ def test_heuristic_rollback_against_the_decision(cluster):
     assert balances(cluster) == (before[0], before[1] + 5), "torn, and known to be"
     code, said, _ = cluster.txctl("show", one["gtrid"])
     assert code == 0 and "outcome  mixed" in said and "XA_HEURRB" in said, f"show tells which branch: {said}"
-    cluster.wait_ready()
     poll(lambda: one["gtrid"] in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transaction")
+    assert cluster.rms()["bank_pg"]["needs_consent"], "the new agent cannot tell this from an outdated copy"
     code, _, said = cluster.txctl("--yes", "resolve", one["gtrid"])
     assert code == 3 and "cannot repair" in said, "resolve does not look like a repair"
     repair(cluster, "bank_pg")
+    cluster.wait_ready()
 
 
 def test_heuristic_commit_before_there_is_a_decision(cluster):

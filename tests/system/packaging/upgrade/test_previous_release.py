@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real programs of version 0.6 run a cluster.  Under load, its daemons are then replaced one at a time.
+"""The real programs of version 0.7 run a cluster.  Under load, its daemons are then replaced one at a time.
 
 The steps and the promises are those of doc/operations/upgrading.md.  The load uses each interface with each isolation
-level, through the libraries of 0.6 and those of today.  None of its calls may fail.  The test needs the history of git.
+level, through the libraries of 0.7 and those of today.  None of its calls may fail.  The test needs the history of git.
 """
 import contextlib
 import itertools
@@ -19,7 +19,7 @@ import jvm
 import txcoord
 from cluster import await_nothing_in_doubt, poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
-from paths import COMMIT_OF_0_6, TOP
+from paths import COMMIT_OF_0_6, COMMIT_OF_0_7, TOP
 from programs import run
 from releases import build_of
 from shop import Gateway
@@ -54,7 +54,7 @@ class Release:
 
         golang.build(directory / "go", CALLERS / "callers.go", package=f"{sources}/clients/go")
         with unittest.mock.patch.dict(os.environ, TXC_BUILD=build):
-            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], "jna", *jvm.JDBC)  # 0.6 needs JNA.
+            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], *jvm.JDBC)
 
     def programs(self, cluster):
         """Yields the name of each program, its command, its variables, and how many calls cover all its cases."""
@@ -70,8 +70,9 @@ class Release:
 
 
 @pytest.fixture(scope="module")
-def releases(old_build, tmp_path_factory):
-    return (Release("0.6", old_build, old_build, tmp_path_factory.mktemp("old")),
+def releases(tmp_path_factory):
+    build = build_of(COMMIT_OF_0_7)
+    return (Release("0.7", build, build, tmp_path_factory.mktemp("old")),
             Release("today", TOP, os.getcwd(), tmp_path_factory.mktemp("new")))
 
 
@@ -121,7 +122,7 @@ class Upgrade(contextlib.ExitStack):
             for name, command, variables, n_cases in release.programs(self.cluster):
                 self.start_program(f"{name}, {release.name}", command, release.variables | variables, n_cases)
         self.start_go(old)
-        self.start_program("C of 0.6 with the library of today", [old.directory / "callers", "agents"], new.variables,
+        self.start_program("C of 0.7 with the library of today", [old.directory / "callers", "agents"], new.variables,
                            len(LEVELS))
         self.start_program("HTTP", [sys.executable, "-B", CALLERS / "http_callers.py"],
                            {"TXGATES": self.gate.url, "TXCOORD_KEY": self.cluster.path("shop.key")}, len(LEVELS))

@@ -13,7 +13,7 @@ import pytest
 import enlisted
 import txcoord
 from cluster import Cluster, Process, await_nothing_in_doubt, balances, poll
-from paths import COMMIT_OF_0_5, COMMIT_OF_0_6, TOP
+from paths import COMMIT_OF_0_5, COMMIT_OF_0_6, COMMIT_OF_0_7, TOP
 from releases import build_of
 
 pytestmark = pytest.mark.environment("releases")
@@ -45,7 +45,7 @@ CRASHES = [("agents", "txcoord", "append.before.COMMIT", (1, 1), False),
            ("own", "txcoord", "send.before.DECISION", (1, 1), True)]
 
 
-@pytest.fixture(scope="module", params=[COMMIT_OF_0_5, COMMIT_OF_0_6], ids=["0.5", "0.6"])
+@pytest.fixture(scope="module", params=[COMMIT_OF_0_5, COMMIT_OF_0_6, COMMIT_OF_0_7], ids=["0.5", "0.6", "0.7"])
 def old_build(request):
     return build_of(request.param)
 

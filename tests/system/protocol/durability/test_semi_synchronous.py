@@ -8,7 +8,7 @@ import re
 import signal
 import threading
 import uuid
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import psycopg2
 import pymysql
@@ -281,6 +281,19 @@ def test_a_participant_acts_only_on_a_row_that_a_replica_has():
 
 
 # --- the usual case
+
+
+@pytest.mark.slow
+def test_a_long_wait_for_the_replica_is_only_a_pause():
+    with Pair() as pair:
+        through_agents(pair)
+        pair.freeze_replica()
+        call = pair.start(through_agents)
+        poll(lambda: pair.runs("XA PREPARE") and pair.waiting(), 30, "the prepare waits")
+        with kill_query(pair):
+            assert not wait([call], 8).done
+        pair.replica.signal(signal.SIGCONT)
+        assert call.result() is None and balances(pair) == (2, 2)
 
 
 @pytest.mark.slow

@@ -35,26 +35,41 @@ class Patroni:
         self.cluster, self.network, self.synchronous = cluster, network, synchronous
         self.conninfo = f"host={','.join(map(network.address, self.hosts))} dbname=bank target_session_attrs=read-write"
         self.servers, self.managers = {1: cluster.postgres}, {}
-        self.primary, self.standby = self.hosts
+        self.primary = self.hosts[0]
+
+    @property
+    def standbys(self):
+        return [host for host in self.hosts if host != self.primary]
+
+    @property
+    def standby(self):
+        return self.standbys[0]
 
     def start(self):
         first = self.servers[1]
         first.stop()
-        self.servers[2] = twin(first, self.cluster.path("pg2"))
+        self.servers |= {host: twin(first, self.cluster.path(f"pg{host}")) for host in self.standbys}
         url = f"http://{self.network.address(HUB)}:2379"
         self.cluster.others.append(Process(
             ["etcd", "--data-dir", self.cluster.path("etcd"), "--enable-v2", "--listen-client-urls", url,
              "--advertise-client-urls", url], self.cluster.path("etcd.log")))
         self._start_manager(1)
         poll(lambda: self._ask(1, "primary"), 90, "Patroni has a primary")
-        self._start_standby()
+        for host in self.standbys:
+            self._start_standby(host)
 
-    def _start_standby(self):
-        shutil.rmtree(self.servers[self.standby].data)  # Patroni fills it from the primary
-        self._start_manager(self.standby)
-        poll(lambda: self._ask(self.standby, "synchronous" if self.synchronous else "replica"), 90,
-             "Patroni has a standby")
-        self.servers[self.primary].await_replicas()
+    def _start_standby(self, host):
+        shutil.rmtree(self.servers[host].data)  # Patroni fills it from the primary
+        self._start_manager(host)
+        poll(lambda: self._ask(host, "synchronous" if self.synchronous else "replica"), 90, "Patroni has a standby")
+        self.await_standbys([host])
+
+    def await_standbys(self, hosts=None):
+        """Until these standbys, or all, have all that the primary has now."""
+        primary, names = self.servers[self.primary], {f"host{host}" for host in hosts or self.standbys}
+        have_it = ("SELECT application_name FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn >= "
+                   f"'{primary.psql('-c', 'SELECT pg_current_wal_flush_lsn()')}'")
+        poll(lambda: names <= set(primary.psql("-c", have_it).split()), 90, "the standbys stream")
 
     def _start_manager(self, host):
         server, address = self.servers[host], self.network.address(host)
@@ -79,7 +94,7 @@ class Patroni:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             with direct.open(f"http://{self.network.address(host)}:8008/{path}", body and json.dumps(body).encode(),
-                             60):
+                             60 if body else 3):
                 return True
         except OSError:
             time.sleep(0.3)  # each question costs Patroni a query
@@ -91,15 +106,15 @@ class Patroni:
         self.fail_over()
 
     def fail_over(self):
-        poll(lambda: self._ask(self.standby, "primary"), 90, "Patroni promotes the standby")
-        self.primary, self.standby = self.standby, self.primary
+        self.primary = poll(lambda: next((host for host in self.standbys if self._ask(host, "primary")), None), 120,
+                            "Patroni promotes a standby")
         self.cluster.postgres = self.servers[self.primary]
 
-    def replace_standby(self):
-        self.kill(self.standby)
-        poll(lambda: not self.network.pids(self.standby), 30, "its processes end")
+    def replace_standby(self, host):
+        self.kill(host)
+        poll(lambda: not self.network.pids(host), 30, "its processes end")
         self.network.heal()
-        self._start_standby()
+        self._start_standby(host)
 
     def restart_standby(self):
         if not self._ask(self.standby, "restart", {"role": "replica"}):
@@ -122,6 +137,12 @@ class DefaultPatroni(Patroni):
     """Nothing but max_prepared_transactions differs from Patroni's defaults."""
 
     TIMES = {}
+
+
+class ThreePatronis(DefaultPatroni):
+    """A primary and two standbys."""
+
+    hosts = (1, 2, 3)
 
 
 class _BehindOneAddress:

@@ -170,14 +170,15 @@ def await_commits(clients, count, what):
 
 
 @contextlib.contextmanager
-def installation(kind=None, synchronous=True):
+def installation(kind=None, synchronous=True, mariadb=()):
     """Yields a cluster whose daemons have not started yet, and its replicated database.
 
-    Agents have their default times.
+    Agents have their default times.  mariadb: further options of that server.
     """
     assert not missing(), f"this test needs {missing()}"
     network = Network(3)
-    settings = {"connections": 8, "lease": "10s", "inquiry": "2s", "heartbeat": "1s", "scan": "10s"}
+    settings = {"connections": 8, "lease": "10s", "inquiry": "2s", "heartbeat": "1s", "scan": "10s",
+                "mariadb": list(mariadb)}
     with contextlib.ExitStack() as stack:
         stack.callback(network.remove)
         if kind is GroupReplication:

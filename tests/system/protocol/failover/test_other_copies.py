@@ -45,7 +45,8 @@ def nothing_is_open(cluster, server):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(settings={"lease": "60s", "connections": 4}) as cluster:
+    """The servers that take turns lack each other's commits, which the operator has accepted."""
+    with Cluster(settings={"lease": "60s", "connections": 4, "accept_my": ["asynchronous_failover"]}) as cluster:
         yield cluster
 
 

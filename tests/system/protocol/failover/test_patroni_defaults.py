@@ -22,7 +22,7 @@ def fail_over(patroni, clients, stall, vanishes):
     (patroni.network.cut_off if vanishes else patroni.kill)(old)
     patroni.fail_over()
     await_commits(clients, 5, "all clients commit again")
-    patroni.replace_standby()
+    patroni.replace_standby(old)
     await_commits(clients, 20, "all clients go on")
 
 

@@ -6,8 +6,6 @@ All settings are the defaults, unless a case names one.
 import contextlib
 import json
 import os
-import re
-import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -17,83 +15,13 @@ import pytest
 from psycopg2.extras import PhysicalReplicationConnection
 
 import txcoord
-import txcoord.psycopg2
-from cluster import Cluster, await_nothing_in_doubt, poll
+from cluster import poll
 from processes import Process
-from transfer import Transfer, balances, prepared, transferred
+from standby_site import new_site
+from transfer import Transfer, balances, transferred
 from txcoord import Code
 
 pytestmark = pytest.mark.damages
-
-
-class Site:
-    """A cluster whose agent knows the primary and its standbys by their addresses."""
-
-    def __init__(self, cluster):
-        self.cluster, self.primary, self.standbys = cluster, cluster.postgres, {}
-        folders = ",".join([self.primary.folder, cluster.path("near"), cluster.path("far")])
-        self.conninfo = f"host={folders} user=txagent dbname=bank target_session_attrs=read-write"
-
-    def follow(self, name="near", synchronous=False):
-        standby = self.standbys[name] = self.primary.replica(self.cluster.path(name), synchronous)
-        self.cluster.others.append(standby)
-        return standby
-
-    def start(self, *lines):
-        section = self.cluster.agent_config("pg").split("\nrm\n")[1]
-        self.cluster.sections["pg"] = (section.replace(self.primary.conninfo("txagent"), self.conninfo) +
-                                       "".join(f"        {line}\n" for line in lines))
-        self.cluster.start_daemons()
-        assert self.transfer(1) == Code.OK
-
-    def stall(self, name="near"):
-        """The standby gets nothing more.  Returns a function that lets it go on."""
-        self.primary.await_replicas()
-        sender = int(self.primary.rows(f"SELECT pid FROM pg_stat_replication WHERE application_name = '{name}'")[0][0])
-        os.kill(sender, signal.SIGSTOP)
-        return lambda: os.kill(sender, signal.SIGCONT)
-
-    def fail_over(self):
-        self.primary.kill()
-        self.cluster.postgres = self.standbys["near"]
-        self.cluster.postgres.promote()
-
-    def transfer(self, account, way="executed", timeout=60):
-        """Returns Code.OK, or the error."""
-        with txcoord.Client(self.cluster.endpoint) as client, contextlib.ExitStack() as stack:
-            try:
-                with client.begin(timeout=timeout) as tx:
-                    debit = f"UPDATE acct SET bal = bal - 5 WHERE id = {account}"
-                    if way == "enlisted":
-                        own = stack.enter_context(contextlib.closing(
-                            psycopg2.connect(self.conninfo, connection_factory=txcoord.psycopg2.Connection)))
-                        tx.enlist("bank_pg", own)
-                        own.cursor().execute(debit)
-                    else:
-                        tx.execute("bank_pg", debit, last=way == "hinted")
-                    tx.execute("bank_my", f"UPDATE acct SET bal = bal + 5 WHERE id = {account}", last=way == "hinted")
-            except txcoord.Error as error:
-                return error
-        return Code.OK
-
-    def torn(self):
-        """The accounts in which a transfer is half done."""
-        poll(lambda: prepared(self.cluster) == 0, 60, "nothing is prepared any more")
-        await_nothing_in_doubt(self.cluster)
-        sql = "SELECT bal FROM acct ORDER BY id"
-        pairs = zip(self.cluster.postgres.rows(sql), self.cluster.mariadb.rows(sql))
-        return [account for account, (pg, my) in enumerate(pairs) if int(pg[0]) + int(my[0]) != 2000]
-
-    def status(self):
-        code, out, _ = self.cluster.txctl("status")
-        return code, " ".join(out.split())
-
-
-@contextlib.contextmanager
-def new_site(**settings):
-    with Cluster(settings={"connections": 8, "inquiry": "2s", "heartbeat": "1s", "scan": "10s", **settings}) as cluster:
-        cluster.start_databases(rows=10, balance=1000)
-        yield Site(cluster)
 
 
 @pytest.fixture
@@ -144,7 +72,6 @@ def test_a_last_resource_that_the_standby_lacks_is_rolled_back_everywhere():
         before = balances(site.cluster)
         transfer = Transfer(site.cluster, "2pc")
         poll(lambda: balances(site.cluster)[0] != before[0], 30, "the last resource has committed")
-        time.sleep(6)  # The barrier's own time-out must not roll the other branch back.
         assert site.cluster.mariadb.prepared() == 1
         site.fail_over()
         code, text = transfer.outcome()
@@ -165,14 +92,12 @@ def test_a_short_stall_only_delays_and_a_long_one_names_the_standby(site):
         assert told.result() == Code.OK
 
         resume = site.stall()
-        error = site.transfer(2)
-        assert error.code == Code.ROLLED_BACK and error.retryable and '"near"' in str(error), error
+        told = pool.submit(site.transfer, 2)
         poll(lambda: '"near"' in site.status()[1], 30, "status names the standby")
-        assert site.status()[0] != 0
+        assert site.status()[0] != 0 and not told.done()
 
-        told = pool.submit(site.transfer, 3)
-        time.sleep(1)
-        site.primary.psql("-c", "SELECT 1 FROM acct WHERE id = 3 FOR UPDATE NOWAIT")  # It waits without locks.
+        error = site.transfer(3, timeout=2)
+        assert error.code == Code.ROLLED_BACK and "the standbys of bank_pg" in str(error), error
         resume()
         assert told.result() == Code.OK
     assert site.torn() == []
@@ -222,24 +147,51 @@ def test_only_the_named_standbys_are_awaited(site):
     assert site.torn() == []
 
 
+def test_no_commit_waits_for_a_standby_that_is_never_promoted(site):
+    site.follow()
+    site.start("never_promoted = \"far, Near\"")
+    site.stall()
+    assert site.transfer(1, timeout=20) == Code.OK
+    assert Transfer(site.cluster, "3pc").outcome()[0] == 0
+    assert "No standby is connected" in site.cluster.txctl("doctor")[1]
+
+
+def test_a_majority_goes_on_without_a_stalled_standby(site):
+    site.follow()
+    site.follow("far")
+    site.start()
+    site.stall("far")
+    assert [site.transfer(1, way, timeout=20) for way in WAYS[:3]] == [Code.OK] * 3
+    poll(lambda: '"far"' in site.status()[1], 30, "status names the standby")
+    assert Code.OK not in fail_over_after_a_stall(site)
+    assert site.torn() == []
+
+
+@pytest.mark.slow
+def test_the_doctor_names_the_hosts_that_no_commit_waits_for(site):
+    def hosts():
+        findings = json.loads(site.cluster.txctl("--json", "--timeout", "30s", "doctor")[1])["checks"]
+        return next(one["text"] for one in findings if one["check"] == "hosts")
+
+    near = site.follow()
+    site.start()
+    assert hosts() == f"no commit waits for these hosts: {site.cluster.path('far')}"
+
+    cascaded = near.replica(site.cluster.path("far"))
+    site.cluster.others.append(cascaded)
+    assert hosts() == f"no commit waits for these hosts: {site.cluster.path('far')}"
+
+    cascaded.psql("-c", f"ALTER SYSTEM SET primary_conninfo = '{site.primary.conninfo()} application_name=far'",
+                  "-c", "SELECT pg_reload_conf()")
+    poll(lambda: hosts() == "commits wait for each host that may be promoted", 30, "it follows the primary")
+
+
 @pytest.mark.slow
 def test_a_misspelt_name_does_not_turn_the_wait_off(site):
     site.follow()
     site.start("standbys = naer")
     assert Code.OK not in fail_over_after_a_stall(site)
     assert site.torn() == []
-
-
-@pytest.mark.slow
-def test_the_advice_for_a_standby_that_is_gone_lets_commits_go_on(site):
-    standby = site.follow()
-    site.start()
-    standby.signal(signal.SIGSTOP)
-    sender = re.search(r"process (\d+)", str(site.transfer(1)))[1]
-    poll(lambda: "does not keep up" in site.cluster.tail("agent_pg"), 30, "the agent's log says so")
-    site.primary.psql("-c", f"SELECT pg_terminate_backend({sender})")
-    assert site.transfer(1) == Code.OK
-    standby.kill()
 
 
 @pytest.mark.slow
@@ -256,6 +208,11 @@ def test_a_backup_and_a_subscriber_are_no_standbys():
         streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
         poll(lambda: server.rows(streaming)[0][0] == "2", 30, "both stream")
         site.start()
+        server.psql("-c", "ALTER SYSTEM SET synchronous_standby_names = 'near'", "-c", "SELECT pg_reload_conf()")
+        poll(lambda: "is no standby" in site.cluster.txctl("doctor")[1], 30, "the doctor warns")
+        assert "No standby is connected" in site.cluster.txctl("doctor")[1]
+
+        leave_the_synchronous_mode(site)
         server.hold_replicas()
         assert site.transfer(1) == Code.OK
         assert Transfer(site.cluster, "3pc").outcome()[0] == 0
@@ -278,27 +235,6 @@ def test_a_backup_that_reports_a_replayed_position_is_no_standby(site):
 
         poll(streams, 30, "the backup streams")
         site.start()
-
-
-@pytest.mark.slow
-def test_a_standby_that_was_left_out_is_served_only_with_consent(site):
-    site.follow().psql("-c", "ALTER SYSTEM SET wal_receiver_timeout = 0", "-c", "SELECT pg_reload_conf()")
-    site.start()
-    site.stall()
-    assert site.transfer(1) != Code.OK
-    poll(lambda: site.transfer(2) == Code.OK, 120, "commits go on without the standby")
-    code, text = site.status()
-    assert code != 0 and '"near"' in text, text
-    time.sleep(3)  # a sweep
-
-    site.fail_over()
-    poll(lambda: "accept-database bank_pg agent_pg" in site.status()[1], 60, "status asks for consent")
-    assert site.transfer(3, timeout=2) != Code.OK
-    code, out, err = site.cluster.txctl("--yes", "accept-database", "bank_pg", "agent_pg")
-    assert code == 0, out + err
-    poll(lambda: site.transfer(3) == Code.OK, 60, "the standby is served")
-    poll(lambda: len(json.loads(site.cluster.txctl("--json", "lost", "bank_pg")[1])["lost"]) == 1, 30,
-         "the commit that it lacks is named")
 
 
 def test_three_phase_commit_needs_a_synchronous_standby(site):

@@ -3,7 +3,8 @@ if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/agent/test_core_orphan tests/unit/core/agent/test_core_agent_open \
 	tests/unit/core/agent/test_core_agent_resolve tests/unit/core/agent/test_core_agent_database \
 	tests/unit/core/agent/test_core_agent_participant tests/unit/core/agent/test_core_agent_snapshot \
-	tests/unit/core/agent/test_core_agent_waiting tests/unit/core/agent/test_core_agent_servers
+	tests/unit/core/agent/test_core_agent_waiting tests/unit/core/agent/test_core_agent_servers \
+	tests/unit/core/agent/test_core_candidates
 check_LTLIBRARIES += tests/unit/core/agent/libagentrig.la
 endif
 
@@ -46,3 +47,7 @@ tests_unit_core_agent_test_core_agent_waiting_LDADD = $(rig_ldadd)
 tests_unit_core_agent_test_core_agent_servers_SOURCES = tests/unit/core/agent/test_core_agent_servers.c
 tests_unit_core_agent_test_core_agent_servers_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_agent_test_core_agent_servers_LDADD = $(rig_ldadd)
+
+tests_unit_core_agent_test_core_candidates_SOURCES = tests/unit/core/agent/test_core_candidates.c
+tests_unit_core_agent_test_core_candidates_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_agent_test_core_candidates_LDADD = $(core_ldadd)

@@ -485,10 +485,168 @@ static void a_refusal_or_a_welcome_without_a_cluster_changes_nothing (void **sta
     assert_int_equal (status.epoch.round, rig->epoch.round);
 }
 
+/* --- a copy that may lack commits ---------------------------------------------------------------- */
+
+/* Starts an agent whose scans read this, up to its first request for a sweep. */
+static void s_attach (rig_t *rig, scan_t scan)
+{
+    rig_start (rig);
+    rig_welcome (rig, 0);
+    rig_scan (rig, scan);
+    assert_true (rig_work (rig, WORK_SCAN)->reads_hold);
+    rig_scan (rig, scan);
+}
+
+/* Returns the code with which the agent refuses a new branch, or TXC_OK. */
+static int s_begin (rig_t *rig)
+{
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    rig_drop_messages (rig);
+    rig_deliver (rig, rig_exec (rig, &id, false));
+    const msg_t *refusal = rig_take (rig, MSG_EXEC_REPLY);
+    return refusal ? refusal->exec_reply.code : TXC_OK;
+}
+
+static void s_check (rig_t *rig, marker_kind_t kind, work_done_t done)
+{
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, rig->cursor.slot + 9, s_marker (1, kind)));
+    done.op = WORK_VERIFY;
+    rig_done (rig, done);
+}
+
+static void a_copy_takes_no_branch_before_it_is_checked (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){});
+    assert_true (rig_expect (rig, MSG_SWEEP_REQUEST)->sweep_request.verifies);
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_EXPECTED)));
+    assert_int_equal (s_begin (rig), TXC_ENOTREADY);
+    rig_answer (rig, WORK_VERIFY, WORK_OK);
+    assert_int_equal (s_begin (rig), TXC_OK);
+    assert_null (rig_work (rig, WORK_SWEEP)->body);
+}
+
+static void the_hold_is_stored_before_the_cursor_moves (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){});
+    s_check (rig, MARKER_COMMITTED, (work_done_t){.copy = COPY_LACKS_COMMIT});
+    rig_done (rig, (work_done_t){.op = WORK_HOLD, .status = WORK_RETRY, .is_blocked = true});
+    assert_null (rig_work (rig, WORK_SWEEP));
+    assert_int_equal (s_begin (rig), TXC_ECONFIG);
+
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    assert_true (rig_work (rig, WORK_HOLD)->to.gap);
+    rig_answer (rig, WORK_HOLD, WORK_OK);
+    rig_answer (rig, WORK_SWEEP, WORK_OK);
+    assert_int_equal (s_begin (rig), TXC_ECONFIG);
+}
+
+static void a_held_copy_ends_its_branches_and_waits_for_consent (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){.hold.gap = true});
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    rig_find (rig, &id);
+    rig_decide (rig, &id, true);
+    assert_non_null (rig_work (rig, WORK_COMMIT));
+    assert_int_equal (s_begin (rig), TXC_ECONFIG);
+
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_STANDBY));
+    msg_t consent = s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (7, MARKER_COMMITTED));
+    consent.sweep.is_accepted = true;
+    rig_deliver (rig, consent);
+    rig_answer (rig, WORK_SWEEP, WORK_OK);
+    assert_int_equal (s_begin (rig), TXC_ENOTREADY);
+    assert_true (cursor_equal (&rig_work (rig, WORK_HOLD)->to, &rig->cursor));
+    rig_answer (rig, WORK_HOLD, WORK_OK);
+    assert_int_equal (s_begin (rig), TXC_OK);
+}
+
+static void a_missing_vote_only_delays_new_branches (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){});
+    s_check (rig, MARKER_VOTED, (work_done_t){.copy = COPY_LACKS_VOTE});
+    rig_answer (rig, WORK_SWEEP, WORK_OK);
+    rig_scan (rig, (scan_t){});
+    assert_int_equal (s_begin (rig), TXC_ENOTREADY);
+    assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_REPAIRED}), TXC_ENOTREADY);
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
+    assert_int_equal (s_begin (rig), TXC_OK);
+}
+
+static void maintenance_stops_no_reader_unless_the_copy_is_held (void **state)
+{
+    rig_t *rig = *state;
+    const work_done_t blocked = {.op = WORK_SWEEP, .status = WORK_RETRY, .is_blocked = true};
+    s_attach (rig, (scan_t){});
+    s_check (rig, MARKER_COMMITTED, blocked);
+    assert_int_equal (s_begin (rig), TXC_OK);
+    s_check (rig, MARKER_COMMITTED, (work_done_t){.copy = COPY_LACKS_COMMIT});
+    assert_int_equal (s_begin (rig), TXC_ECONFIG);
+
+    s_attach (rig, (scan_t){.hold.gap = true});
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    rig_done (rig, blocked);
+    assert_int_equal (s_begin (rig), TXC_ECONFIG);
+}
+
+static void a_rejected_order_verifies_nothing (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){});
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_REJECTED));
+    assert_false (s_view (rig).is_verified);
+}
+
+static void each_new_gap_needs_consent (void **state)
+{
+    rig_t *rig = *state;
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10, .gap = true};
+    s_attach (rig, (scan_t){});
+    msg_t order = rig_sweep (rig, RM_STATE_ACCEPTED);
+    order.sweep.has_forgotten = true;
+    rig_deliver (rig, order);
+    assert_true (rig_work (rig, WORK_HOLD)->to.gap);
+}
+
+static void accepted_failovers_need_no_consent (void **state)
+{
+    rig_t *rig = *state;
+    s_attach (rig, (scan_t){.hold.gap = true, .may_split = true});
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    assert_null (rig_work (rig, WORK_VERIFY));
+    assert_int_equal (s_begin (rig), TXC_OK);
+}
+
+static void a_foreign_cursor_costs_the_lock (void **state)
+{
+    rig_t *rig = *state;
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10};
+    rig_serve (rig);
+    rig->cursor.slot = 5;
+    rig_scan (rig, (scan_t){});
+    assert_int_equal (s_begin (rig), TXC_ENOTREADY);
+    rig_answer (rig, WORK_RELEASE, WORK_OK);
+    rig_pass (rig, 50);
+    assert_true (rig_work (rig, WORK_RECOVER)->reads_hold);
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
     const struct CMUnitTest tests[] = {
+        TEST (a_copy_takes_no_branch_before_it_is_checked),
+        TEST (the_hold_is_stored_before_the_cursor_moves),
+        TEST (a_held_copy_ends_its_branches_and_waits_for_consent),
+        TEST (a_missing_vote_only_delays_new_branches),
+        TEST (maintenance_stops_no_reader_unless_the_copy_is_held),
+        TEST (a_rejected_order_verifies_nothing),
+        TEST (each_new_gap_needs_consent),
+        TEST (accepted_failovers_need_no_consent),
+        TEST (a_foreign_cursor_costs_the_lock),
         TEST (each_attempt_takes_a_new_lock),
         TEST (a_standby_keeps_waiting_for_the_lock),
         TEST (a_failure_without_a_code_or_a_text_gets_a_general_reason),

@@ -29,13 +29,11 @@ static uint64_t s_query (void)
     return s_expect (MSG_REPLICATION_QUERY)->replication_query.number;
 }
 
-static void s_reply (uint64_t number, int code, bool is_partial)
+static void s_reply (uint64_t number, int code)
 {
-    errinfo_t error = {.code = code, .text = "the standby is behind"};
     msg_t reply = s_about (MSG_REPLICATION_REPLY, A, (gtrid_t){0});
-    reply.replication_reply = (msg_replication_reply_t){
-        .code = code, .lock = w.offers[A].lock, .number = number, .is_partial = is_partial};
-    reply.error = code ? &error : NULL;
+    reply.replication_reply =
+        (msg_replication_reply_t){.code = code, .lock = w.offers[A].lock, .number = number};
     s_send (AGENT, reply);
 }
 
@@ -60,67 +58,24 @@ static void one_query_serves_all_votes_that_came_before_it (void **state)
     assert_null (s_sent (MSG_REPLICATION_QUERY));
     assert_int_equal (s_outcome (s_gtrid (1)), TXC_PENDING);
 
-    s_reply (first, TXC_OK, false);
+    s_reply (first, TXC_OK);
     uint64_t second = s_query();
-    s_reply (first, TXC_OK, false);
+    s_reply (first, TXC_OK);
     assert_int_equal (s_status().commits, 1);
-    s_reply (second, TXC_OK, false);
+    s_reply (second, TXC_OK);
     assert_int_equal (s_status().commits, 3);
 }
 
-static void a_stalled_standby_rolls_the_transaction_back (void **state)
+static void a_query_without_success_is_repeated (void **state)
 {
     (void) state;
     s_ask (MSG_COMMIT, s_gtrid (1), s_yes (false));
-    s_reply (s_query(), TXC_ERMFAIL, false);
-    s_expect (MSG_PHASE2_ROLLBACK);
-}
+    s_reply (s_query(), TXC_ERMFAIL);
+    assert_int_equal (s_outcome (s_gtrid (1)), TXC_PENDING);
 
-static void a_committed_marker_outlasts_a_stalled_standby (void **state)
-{
-    (void) state;
-    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.count = 1});
-    msg_t vote = s_about (MSG_VOTE, B, s_gtrid (1));
-    vote.vote = (msg_vote_t){.vote = VOTE_YES, .lock = LOCK, .marked = true, .has_committed = true};
-    s_send (AGENT, vote);
-    s_vote (A, s_gtrid (1), VOTE_YES, LOCK);
-    s_reply (s_query(), TXC_ERMFAIL, false);
-    assert_null (s_sent (MSG_PHASE2_ROLLBACK));
-
-    /* The operator accepts asynchronous failovers while the next query fails. */
     s_pass (1000);
-    uint64_t number = s_expect (MSG_REPLICATION_QUERY)->replication_query.number;
-    w.offers[A].is_replicated = false;
-    s_hello();
-    s_reply (number, TXC_ERMFAIL, false);
+    s_reply (s_expect (MSG_REPLICATION_QUERY)->replication_query.number, TXC_OK);
     s_expect (MSG_PHASE2_COMMIT);
-}
-
-static void a_copy_that_commits_went_on_without_needs_consent (void **state)
-{
-    (void) state;
-    cursor_t old = w.cursors[A];
-    s_ask (MSG_COMMIT, s_gtrid (1), s_yes (false));
-    s_reply (s_query(), TXC_OK, true);
-    s_done (MSG_PHASE2_DONE, A, s_gtrid (1), VOTE_YES, HEUR_NONE);
-    s_done (MSG_PHASE2_DONE, B, s_gtrid (1), VOTE_YES, HEUR_NONE);
-    s_pass (100);
-    s_sweep (A);
-    s_sweep (A);
-    s_reply (s_query(), TXC_OK, true);
-
-    s_restart_from_checkpoint();
-    w.offers[A].lock = SPARE_LOCK;
-    s_hello_with (CLUSTER_VERSION);
-    assert_int_not_equal (s_sweep (A)->sweep.rm_state, RM_STATE_STANDBY);
-
-    w.cursors[A] = old;
-    w.offers[A].lock++;
-    s_hello_with (CLUSTER_VERSION);
-    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_STANDBY);
-    assert_int_equal (s_step ((event_t){.type = EVENT_ACCEPT_DATABASE, .rm = "bank_a", .text = "agent"}),
-                      TXC_OK);
-    assert_int_not_equal (s_sweep (A)->sweep.rm_state, RM_STATE_STANDBY);
 }
 
 static void the_cluster_has_the_version_of_its_oldest_daemon (void **state)
@@ -144,9 +99,7 @@ int main (void)
     const struct CMUnitTest tests[] = {
         TEST (a_database_without_standbys_is_not_asked),
         TEST (one_query_serves_all_votes_that_came_before_it),
-        TEST (a_stalled_standby_rolls_the_transaction_back),
-        TEST (a_committed_marker_outlasts_a_stalled_standby),
-        TEST (a_copy_that_commits_went_on_without_needs_consent),
+        TEST (a_query_without_success_is_repeated),
         TEST (the_cluster_has_the_version_of_its_oldest_daemon),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

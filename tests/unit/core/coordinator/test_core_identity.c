@@ -194,11 +194,83 @@ static void a_new_leader_gives_the_holder_time_to_find_it (void **state)
     assert_true (s_is_ordered());
 }
 
+/* --- a copy that may lack commits ------------------------------------------------------------ */
+
+static const msg_t *s_verify (msg_sweep_request_t request)
+{
+    request.lock = w.offers[A].lock;
+    request.cursor = w.cursors[A];
+    s_send (AGENT, (msg_t){.type = MSG_SWEEP_REQUEST, .rm = "bank_a", .sweep_request = request});
+    w.cursors[A] = s_expect (MSG_SWEEP)->sweep.to;
+    return s_expect (MSG_SWEEP);
+}
+
+static void a_commit_that_has_not_ended_is_expected_until_its_loss_is_accepted (void **state)
+{
+    (void) state;
+    cursor_t before = w.cursors[A];
+    s_decide (1);
+    assert_int_equal (s_count (s_sweep (A), MARKER_EXPECTED), 0); /* An agent of 0.7 would drop the list. */
+    cursor_t after = w.cursors[A];
+
+    s_restart_from_checkpoint();
+    s_hello();
+    msg_sweep_request_t request = {.verifies = true, .accepted = before};
+    assert_int_equal (s_count (s_verify (request), MARKER_EXPECTED), 1);
+    request.accepted = after;
+    assert_int_equal (s_count (s_verify (request), MARKER_EXPECTED), 0);
+}
+
+static void a_new_lock_voids_a_yes (void **state)
+{
+    (void) state;
+    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.count = 1});
+    s_vote (A, s_gtrid (1), VOTE_YES, LOCK);
+    assert_int_equal (s_count (s_verify ((msg_sweep_request_t){.verifies = true}), MARKER_VOTED), 1);
+
+    w.offers[A].lock = SPARE_LOCK;
+    s_hello();
+    assert_int_equal (s_count (s_verify ((msg_sweep_request_t){.verifies = true}), MARKER_VOTED), 0);
+    s_vote (B, s_gtrid (1), VOTE_YES, LOCK);
+    assert_int_equal (s_outcome (s_gtrid (1)), TXC_PENDING);
+    s_vote (A, s_gtrid (1), VOTE_YES, SPARE_LOCK);
+    s_expect (MSG_PHASE2_COMMIT);
+}
+
+static void a_consent_covers_one_verification (void **state)
+{
+    (void) state;
+    assert_false (s_verify ((msg_sweep_request_t){.verifies = true})->sweep.is_accepted);
+    assert_int_equal (s_consent ("agent"), TXC_OK);
+    assert_int_equal (s_verify ((msg_sweep_request_t){.is_verified = true})->sweep.rm_state,
+                      RM_STATE_STANDBY);
+    assert_true (s_verify ((msg_sweep_request_t){.verifies = true})->sweep.is_accepted);
+    assert_true (rm_state_serves (s_verify ((msg_sweep_request_t){.is_verified = true})->sweep.rm_state));
+    assert_false (s_verify ((msg_sweep_request_t){.verifies = true})->sweep.is_accepted);
+}
+
+static void an_agent_that_is_chosen_again_verifies_again (void **state)
+{
+    (void) state;
+    s_pass (3000);
+    s_hello_spare (w.offers[A].database);
+    assert_true (s_spare_serves (w.cursors[A]));
+    s_pass (3000);
+    s_hello();
+    assert_int_equal (s_verify ((msg_sweep_request_t){.is_verified = true})->sweep.rm_state,
+                      RM_STATE_STANDBY);
+    assert_true (rm_state_serves (s_verify ((msg_sweep_request_t){.verifies = true})->sweep.rm_state));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
 
 int main (void)
 {
     const struct CMUnitTest tests[] = {
+        TEST (a_commit_that_has_not_ended_is_expected_until_its_loss_is_accepted),
+        TEST (a_new_lock_voids_a_yes),
+        TEST (a_consent_covers_one_verification),
+        TEST (an_agent_that_is_chosen_again_verifies_again),
         TEST (another_database_needs_consent),
         TEST (the_answer_of_an_unrelated_database_makes_no_commit_mixed),
         TEST (a_second_copy_is_served_only_with_consent),
