@@ -73,8 +73,8 @@ def cluster():
 def failing(cluster, kind):
     if kind == "my":
         return cluster.canceller.cancelling(SETTINGS)
-    function = "EXECUTE ON FUNCTION btrim(text)"  # Only the examination calls it.
-    return changed(cluster, kind, f"REVOKE {function} FROM PUBLIC", f"GRANT {function} TO PUBLIC")
+    right = "SELECT ON pg_shdescription"  # Only the examination reads it.
+    return changed(cluster, kind, f"REVOKE {right} FROM PUBLIC", f"GRANT {right} TO PUBLIC")
 
 
 def is_refused(cluster, kind, check):

@@ -51,7 +51,7 @@ def restart(cluster, *kinds, options=()):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(agents=("mem_a", "mem_b")) as cluster:
+    with Cluster(agents=("mem_a", "mem_b"), settings={"durable_mem": True}) as cluster:
         cluster.places = {"mem_a": "a", "mem_b": "b"}
         cluster.agent_endpoint = lambda kind: f"ipc://{cluster.path(cluster.places.get(kind, kind))}.sock"
         cluster.start_daemons()
