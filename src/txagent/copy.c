@@ -34,8 +34,12 @@ static void s_add_committed (void *keys, const txc_rm_marker_t *marker)
 static txc_rm_status_t s_settle (job_t *job, const txc_rm_key_t *key, const marker_t *marker)
 {
     txc_rm_status_t status = job->target->plugin->markers->settle (job->conn, key, false, &job->error);
+
+    /* This lock has let the list be read, so it is no reason to admit branches without the answer. */
+    if (status == TXC_RM_BLOCKED)
+        return TXC_RM_RETRY;
     if (status != TXC_RM_HELD && status != TXC_RM_ABSENT)
-        return status;
+        return status == TXC_RM_ALONE ? TXC_RM_OK : status;
 
     copy_state_t copy = marker_shows (marker->kind, status == TXC_RM_HELD);
     if (copy > job->item->done.copy)

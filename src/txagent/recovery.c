@@ -113,6 +113,9 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     const txc_rm_markers_t *markers = job->target->plugin->markers;
     txc_rm_status_t status =
         markers ? markers->settle (job->conn, &job->xid->key, refuse, &job->error) : TXC_RM_UNKNOWN;
+    job->item->done.is_two_phase = status == TXC_RM_OK;
+    if (status == TXC_RM_ALONE)
+        status = TXC_RM_OK;
 
     /* No barrier of the leader follows a commit in one phase. */
     if (status == TXC_RM_OK && job->item->work.refuse)
@@ -346,7 +349,7 @@ static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const c
     s_go_on_if_blocked (job, status);
     if (status == TXC_RM_RETRY)
         return TXC_RM_BLOCKED;
-    return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
+    return status == TXC_RM_OK || status == TXC_RM_ALONE ? TXC_RM_ABSENT : status;
 }
 
 /* The key of a marker lacks the last letter of the gtrid.  So anybody can prepare a transaction with another

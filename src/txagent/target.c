@@ -47,6 +47,7 @@ static work_status_t s_status (txc_rm_status_t status)
 {
     switch (status) {
     case TXC_RM_OK:
+    case TXC_RM_ALONE:
         return WORK_OK;
     case TXC_RM_READ_ONLY:
         return WORK_READ_ONLY;

@@ -378,7 +378,8 @@ static ctl_status_t s_confirm (report_t *self)
         self->options->region,
         "This clears the list of txctl lost (entries: %" PRIu64
         "), and changes none of your data. Only do this "
-        "when each missing part was entered again, or the other parts were undone or are lost too.",
+        "when each missing part was entered again, or the other parts were undone or are lost too. "
+        "A database that waits for consent then takes transactions again.",
         s_count_entries (self->losses));
     return ctl_confirm (self->options, question) ? CTL_OK : CTL_USAGE;
 }

@@ -49,6 +49,9 @@ def standbys(options: argparse.Namespace) -> list[dict[str, object]]:
     """transfers while PostgreSQL has a standby: asynchronous against synchronous, with and without the barrier"""
     with contextlib.ExitStack() as stack:
         benches = {name: stack.enter_context(bench_with(options, *setup)) for name, setup in SETUPS.items()}
+        if options.before:
+            other = argparse.Namespace(**vars(options) | {"build": options.before})
+            benches["asynchronous, other build"] = stack.enter_context(bench_with(other, *SETUPS["asynchronous"]))
         header(benches["no standby"])
         print(f"columns: clients, transfers a second, p50 in ms, ratios to: {'; '.join(YARDSTICKS)}")
         return [row for clients in options.clients or (1, 16) for kind in options.kinds or ("threads", "batch")

@@ -258,6 +258,7 @@ static uint8_t s_read_marker (sim_t *sim, sim_request_t *request)
     sim_row_t row = branch->rows[server->index];
     if (s_is_busy (server, branch))
         return MUTANT (BUSY_IS_NEVER) ? WORK_ABSENT : WORK_HELD;
+    request->result.is_two_phase = row.marker == SIM_MARKER_COMMITTED;
     if (row.marker == SIM_MARKER_COMMITTED || row.marker == SIM_MARKER_ONE_PHASE)
         return WORK_OK;
     if (request->work.refuse && !s_has_marker (&row) && !MUTANT (NEVER_WITHOUT_REFUSAL)) {

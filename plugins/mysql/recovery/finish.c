@@ -131,6 +131,8 @@ static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, b
         return s_verify_by_procedure (conn, xid, commit, error);
 
     txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
+    if (status == TXC_RM_ALONE)
+        status = TXC_RM_OK;
 
     /* my_settle answers OK if the marker is committed.  This test finds an outcome that is the opposite of
      * the order. */

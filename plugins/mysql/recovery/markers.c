@@ -138,8 +138,10 @@ txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
 
     /* InnoDB shows a commit to other sessions before the commit is on disk.  A crash would bring a prepared
      * branch back, but would lose a commit in one phase. */
-    if (state == S_ONE_PHASE)
-        return my_await_disk (conn, error);
+    if (state == S_ONE_PHASE) {
+        txc_rm_status_t status = my_await_disk (conn, error);
+        return status == TXC_RM_OK ? TXC_RM_ALONE : status;
+    }
     if (state == S_COMMITTED)
         return TXC_RM_OK;
     return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the database has no marker of a commit of the branch");

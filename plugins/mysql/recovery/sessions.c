@@ -236,7 +236,7 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
         return status;
 
     status = my_settle (conn, &xid->key, false, error);
-    if (status == TXC_RM_OK || status == TXC_RM_ABSENT)
+    if (status == TXC_RM_OK || status == TXC_RM_ALONE || status == TXC_RM_ABSENT)
         return s_none_ended (error);
     if (status != TXC_RM_HELD)
         return status;

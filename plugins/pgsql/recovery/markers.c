@@ -134,8 +134,10 @@ static txc_rm_status_t s_settled (txc_rm_conn_t *conn, const PGresult *result, t
 
     /* The answer of this commit was lost, so its session may not have waited for the standby.  Unlike a
      * prepared branch, it could not be repeated after a failover. */
-    if (strcmp (state, "one-phase") == 0)
-        return pg_await_standby (conn, error);
+    if (strcmp (state, "one-phase") == 0) {
+        txc_rm_status_t status = pg_await_standby (conn, error);
+        return status == TXC_RM_OK ? TXC_RM_ALONE : status;
+    }
     return pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch has not committed");
 }
 

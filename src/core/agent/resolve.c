@@ -327,6 +327,17 @@ static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_
         ->branch_ended.unmarked = true;
 }
 
+/* A fence follows an Abort.  So a branch that has committed after a prepare was committed by hand, and tells
+ * nothing about the other branches. */
+static void s_report_commit_to_fence (resolve_t *self, branch_t *branch)
+{
+    const msg_t *request = branch->request;
+    if (!request || request->type != MSG_BRANCH_COMMIT || !request->branch_commit.is_fence)
+        return;
+    context_tell_client (self->context, request->route, &branch->id, TXC_HAZARD, nullptr);
+    msg_destroy (&branch->request);
+}
+
 /* True if another branch of the transaction is being committed or rolled back here. */
 static bool s_has_finishing_sibling (const resolve_t *self, const branch_t *branch)
 {
@@ -645,6 +656,8 @@ static void s_settled (resolve_t *self, branch_t *branch, const work_done_t *don
         s_is_held (self, branch, done);
         break;
     case WORK_OK:
+        if (done->is_two_phase)
+            s_report_commit_to_fence (self, branch);
         s_is_over (self, branch, ANSWER_COMMITTED, done->lock);
         break;
     case WORK_ABSENT:

@@ -257,6 +257,7 @@ typedef struct work_done {
     uint8_t prepare_status; /* EXEC with `last`: the result of the prepare */
     uint8_t heur;           /* heur_t */
     bool marked;            /* SETTLE, and the prepare of an enlisted branch: the branch has a marker */
+    bool is_two_phase;      /* SETTLE: the branch has committed, but not alone */
     /* Maintenance locks the table of the markers, as `error` says.  A sweep has then failed.  A scan has
      * succeeded, but lists no markers, and may lack open branches. */
     bool is_blocked;

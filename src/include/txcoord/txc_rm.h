@@ -56,7 +56,8 @@ typedef enum txc_rm_status {
     TXC_RM_HEURISTIC = 8,
     TXC_RM_HELD = 9, /* another session has the branch */
     /* like RETRY, because another session has or waits for a lock on the whole table of the markers */
-    TXC_RM_BLOCKED = 10
+    TXC_RM_BLOCKED = 10,
+    TXC_RM_ALONE = 11 /* the branch has committed, and its marker is TXC_RM_MARKER_ONE_PHASE */
 } txc_rm_status_t;
 
 /* An error that the plugin reports.  text describes the failure, and for checks also the remedy. */
@@ -545,10 +546,10 @@ typedef struct txc_rm_change {
  * The agent believes each marker, and ignores a prepared transaction whose marker is not held.  So the
  * database must let only the agent and the branch's own application insert a marker. */
 typedef struct txc_rm_markers {
-    /* Tells from its marker how a branch has ended.  OK: it has committed, and a commit in one phase is on
-     * disk.  HELD: the marker belongs to a transaction that is open or prepared.  ABSENT: it has not
-     * committed so far.  With refuse, the plugin first commits a marker that makes every later commit of this
-     * branch fail.  RETRY, LOST. */
+    /* Tells from its marker how a branch has ended.  OK: it has committed.  ALONE: it has committed in one
+     * phase, and that is on disk.  HELD: the marker belongs to a transaction that is open or prepared.
+     * ABSENT: it has not committed so far.  With refuse, the plugin first commits a marker that makes every
+     * later commit of this branch fail.  RETRY, LOST. */
     txc_rm_status_t (*settle) (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse,
                                txc_rm_error_t *error);
 

@@ -95,7 +95,7 @@ static txc_rm_status_t s_settle_locked (txc_rm_t *rm, const txc_rm_key_t *key, b
     if (marker && marker->holder)
         return mem_fail (error, TXC_RM_HELD, TXC_ERM, "55P03", "the branch has not ended");
     if (marker && (marker->state == MEM_MARK_COMMITTED || marker->state == MEM_MARK_ONE_PHASE))
-        return TXC_RM_OK;
+        return marker->state == MEM_MARK_ONE_PHASE ? TXC_RM_ALONE : TXC_RM_OK;
     if (!marker && refuse) {
         if (!mem_file_marker (rm, &(mem_marker_t){.key = *key, .state = MEM_MARK_REFUSED}))
             return s_cannot_write (error);

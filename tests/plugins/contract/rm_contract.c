@@ -905,7 +905,7 @@ static void a_marker_tells_how_its_branch_has_ended (void **state)
     }
     assert_int_equal (s_kind_of (committed), TXC_RM_MARKER_COMMITTED);
     assert_int_equal (s_read_table().n, 1);
-    EXPECT (s_settle (s_committed_in_one_phase (1, 3), true), TXC_RM_OK);
+    EXPECT (s_settle (s_committed_in_one_phase (1, 3), true), TXC_RM_ALONE);
 }
 
 static void a_refused_branch_cannot_commit_late (void **state)
@@ -996,11 +996,11 @@ static void one_phase_markers_stay_until_their_session_has_passed_them (void **s
                              TXC_RM_MARKER_ONE_PHASE};
     EXPECT (s_sweep (1, &below), TXC_RM_OK);
     EXPECT (s_settle (passed, false), TXC_RM_ABSENT);
-    EXPECT (s_settle (awaited, false), TXC_RM_OK);
+    EXPECT (s_settle (awaited, false), TXC_RM_ALONE);
     below.key.n = UINT64_MAX; /* the session is closed */
     EXPECT (s_sweep (1, &below), TXC_RM_OK);
     EXPECT (s_settle (awaited, false), TXC_RM_ABSENT);
-    EXPECT (s_settle (other, false), TXC_RM_OK);
+    EXPECT (s_settle (other, false), TXC_RM_ALONE);
     EXPECT (s_settle (two_phase, false), TXC_RM_OK);
     EXPECT (s_finish (prepared, false), TXC_RM_OK);
 }

@@ -107,7 +107,7 @@ static void one_phase_commit_has_a_marker_exactly_if_it_wrote (void **state)
         assert_status (fx_commit_one_phase (&branch), TXC_RM_OK);
         assert_string_equal (fx_marker (&branch.id.xid.key), i == 0 ? "" : "one-phase");
     }
-    assert_status (fx_settle (&branch.id.xid.key, true), TXC_RM_OK);
+    assert_status (fx_settle (&branch.id.xid.key, true), TXC_RM_ALONE);
     fx_end (&branch);
 }
 

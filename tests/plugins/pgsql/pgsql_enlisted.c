@@ -865,7 +865,7 @@ static void test_no_setting_of_an_application_spares_its_branch_the_standby (voi
         await_standby (false);
         if (prepares)
             assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_OK);
-        assert_status (settle (&app.id, false), prepares ? TXC_RM_ABSENT : TXC_RM_OK);
+        assert_status (settle (&app.id, false), prepares ? TXC_RM_ABSENT : TXC_RM_ALONE);
         assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), "off");
         PQfinish (app.pg);
     }

@@ -197,7 +197,7 @@ static void test_a_mere_question_leaves_no_row_and_stops_no_branch (void **state
     assert_status (settle (&b, false), TXC_RM_ABSENT);
     assert_string_equal (markers(), "");
     assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_OK);
-    assert_status (settle (&b, true), TXC_RM_OK);
+    assert_status (settle (&b, true), TXC_RM_ALONE);
     done (&b);
 }
 
@@ -380,7 +380,7 @@ static void test_a_one_phase_marker_stays_until_its_session_has_passed_it (void 
     entry.key.n = b.xid.key.n;
     assert_status (s_sweep (0, 1, &entry), TXC_RM_OK);
     assert_string_equal (markers(), "committed one-phase");
-    assert_status (settle (&b, false), TXC_RM_OK);
+    assert_status (settle (&b, false), TXC_RM_ALONE);
     entry.key.n = UINT64_MAX; /* the session is closed */
     assert_status (s_sweep (1, 1, &entry), TXC_RM_OK);
     assert_string_equal (markers(), "committed");

@@ -154,9 +154,10 @@ static void test_a_server_killed_in_the_middle_of_a_phase_is_asked_afterwards (v
         server ("start");
         await_standby (false);
         assert_int_equal (s_scan().n, phase < 2 ? 1 : 0);
-        assert_status (settle (&b, false), phase < 2 ? TXC_RM_HELD : TXC_RM_OK);
+        txc_rm_status_t committed = phase == 3 ? TXC_RM_ALONE : TXC_RM_OK;
+        assert_status (settle (&b, false), phase < 2 ? TXC_RM_HELD : committed);
         assert_status (s_finish (&b.xid, true, &b.error), phase < 2 ? TXC_RM_OK : TXC_RM_ABSENT);
-        assert_status (settle (&b, false), TXC_RM_OK);
+        assert_status (settle (&b, false), committed);
         assert_balance ("995");
     }
 }

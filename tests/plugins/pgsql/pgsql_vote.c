@@ -393,7 +393,7 @@ static void test_a_commit_that_its_standby_has_not_confirmed_is_not_reported (vo
         assert_status (answer, TXC_RM_RETRY);
         await_standby (false);
         assert_status (plugin->connection->fence (conn, b.conn, &b.error), TXC_RM_OK);
-        assert_status (settle (&b, false), TXC_RM_OK);
+        assert_status (settle (&b, false), is_last ? TXC_RM_OK : TXC_RM_ALONE);
         plugin->connection->disconnect (&conn);
         done (&b);
     }

@@ -289,7 +289,7 @@ static void test_file_keeps_prepared_branches (void **state)
     a = s_connect (rm);
     assert_string_equal (s_get (a, "x"), "1");
     assert_int_equal (rms->markers->settle (k, &XID.key, false, &failure), TXC_RM_OK);
-    assert_int_equal (rms->markers->settle (k, &XID2.key, false, &failure), TXC_RM_OK);
+    assert_int_equal (rms->markers->settle (k, &XID2.key, false, &failure), TXC_RM_ALONE);
     assert_int_equal (rms->markers->list_markers (k, RM, &cursor, 0, NULL, NULL, &failure), TXC_RM_OK);
     assert_true (cursor.round == 3 && cursor.replica == 1 && cursor.slot == 9 && cursor.gap);
     s_close (&rm, &a, &k);

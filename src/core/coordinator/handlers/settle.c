@@ -154,7 +154,7 @@ int settle_answer (leadership_t *self, const msg_t *query, int code)
         return code;
 
     unrecorded_tx_t *known = unrecorded_find (self->unrecorded, &query->gtrid);
-    if (known && (known->code == TXC_OK || known->code == TXC_ROLLED_BACK))
+    if (known && known->code != TXC_PENDING && known->code != TXC_UNKNOWN)
         return known->code;
     if (known && code == TXC_PENDING)
         known->route = query->route;
@@ -203,6 +203,6 @@ void settle_fenced (leadership_t *self, const msg_t *answer)
     uint64_t kept_from = sessions_markers_kept_from (self->sessions, answer->gtrid.session);
     if (answer->branch_ended.unmarked && answer->gtrid.n < kept_from)
         code = TXC_UNKNOWN;
-    if (code == TXC_OK || code == TXC_ROLLED_BACK || code == TXC_UNKNOWN)
+    if (code == TXC_OK || code == TXC_ROLLED_BACK || code == TXC_HAZARD || code == TXC_UNKNOWN)
         s_conclude (self, known, code);
 }

@@ -153,6 +153,37 @@ def test_one_phase_on_an_own_connection(shop: Shop, program: Program, rm: str, w
     assert abs(sum(balances(shop)) - before) == 5 * commits
 
 
+def commit_by_hand(shop: Shop, rm: str) -> None:
+    if rm == "bank_pg":
+        gid = shop.postgres.psql("-c", "SELECT gid FROM pg_prepared_xacts")
+        shop.postgres.psql("-c", f"COMMIT PREPARED '{gid}'")
+        return
+
+    holder = shop.mariadb.sql("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; SELECT holder FROM txcoord_branch WHERE holder")
+    shop.mariadb.sql(f"KILL {holder}")
+    poll(lambda: not shop.mariadb.sql(f"SELECT id FROM information_schema.PROCESSLIST WHERE id = {holder}"), 10,
+         "the session has ended")
+    xid = shop.mariadb.sql("XA RECOVER FORMAT = 'SQL'").split("\t")[-1]
+    shop.mariadb.sql(f"XA COMMIT {xid}")
+
+
+@pytest.mark.parametrize("rm, other", [BANKS, pytest.param(*BANKS[::-1], marks=pytest.mark.slow)])
+def test_a_branch_that_was_committed_by_hand_is_no_commit_in_one_phase(rm: str, other: str) -> None:
+    """No scan has read the marker yet, so the log knows nothing of it."""
+    with Shop(lease="600s", inquiry="30s", scan="600s") as shop:
+        shop.start()
+        shop.second = Gateway(shop, name="second", keys=shop.gate).start()
+        tx = Tx(shop.gate, recorded=False)
+        ok(tx.sql(rm, UPDATE))
+        ok(tx.sql(other, UPDATE))
+        ok(tx.put({"rm": rm, "sql": UPDATE, "last": True}))
+        poll(shop.prepared, 10, "the branch is prepared")
+        with vanished(shop):
+            commit_by_hand(shop, rm)
+            for _ in range(2):
+                assert settle(shop, "POST", f"{tx.path}/commit", {}).body["state"] in ("hazard", "mixed")
+
+
 def test_a_new_leader_does_not_guess(shop: Shop) -> None:
     tx = Tx(shop.gate, recorded=False)
     ok(tx.sql("bank_pg", UPDATE))

@@ -5,6 +5,7 @@ import json
 import signal
 
 import psycopg2
+import pymysql
 import pytest
 
 import txcoord
@@ -236,6 +237,30 @@ def test_each_restore_needs_consent_of_its_own(site, part, rm):
         poll(lambda: missing in site.lost(rm), 30, "the lost commit is named")
         site.txctl("accept-database", rm, f"agent_{rm.removeprefix('bank_')}")
         site.transfer()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("part, kind", [("postgres", "pg"), ("mariadb", "my")])
+def test_a_read_lock_on_the_markers_hides_no_loss(site, part, kind):
+    cluster, rm = site.cluster, f"bank_{kind}"
+    site.start()
+    copy = Copy([parts_of(cluster)[part]], cluster.path("backup"))
+    site.commit()
+    poll(lambda: prepared(cluster) == 0, 30, "the transfer has ended")
+    cluster.processes[f"agent_{kind}"].kill()
+    copy.put_back()
+
+    if kind == "pg":
+        locker, lock = psycopg2.connect(cluster.postgres.conninfo()), "LOCK txcoord.branch IN SHARE MODE"
+    else:
+        locker = pymysql.connect(unix_socket=cluster.mariadb.socket, user="root", database="bank")
+        lock = "LOCK TABLES txcoord_branch READ"
+    with contextlib.closing(locker), txcoord.Client(cluster.endpoint) as client:
+        locker.cursor().execute(lock)
+        cluster.start_agent(kind)
+        with pytest.raises(txcoord.Error), client.begin(timeout=10) as tx:
+            tx.execute(rm, "SELECT bal FROM acct WHERE id = 1")
+    site.expect_hold(rm)
 
 
 @pytest.mark.slow
