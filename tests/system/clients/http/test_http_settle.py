@@ -159,7 +159,8 @@ def commit_by_hand(shop: Shop, rm: str) -> None:
         shop.postgres.psql("-c", f"COMMIT PREPARED '{gid}'")
         return
 
-    holder = shop.mariadb.sql("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; SELECT holder FROM txcoord_branch WHERE holder")
+    holder = shop.mariadb.sql("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED;"
+                              "SELECT holder FROM txcoord_branch WHERE holder")
     shop.mariadb.sql(f"KILL {holder}")
     poll(lambda: not shop.mariadb.sql(f"SELECT id FROM information_schema.PROCESSLIST WHERE id = {holder}"), 10,
          "the session has ended")
