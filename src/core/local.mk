@@ -115,6 +115,16 @@ agent_sources = \
 	src/core/agent/three_phase/three_phase.h
 src_core_agent_libagent_la_SOURCES = $(agent_sources)
 
+# the scripts of a branch, with the parts of src/dialect that write their SQL
+noinst_LTLIBRARIES += src/core/branch/libbranch.la
+branch_sources = \
+	src/core/branch/script.c src/core/branch/script.h src/core/branch/script_step.c src/core/branch/script_xa.c \
+	src/core/branch/script_my.c src/core/branch/script_my.h src/core/branch/script_pg.c src/core/branch/script_pg.h
+branch_dialect_sources = \
+	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
+	src/dialect/xa_code.c src/dialect/xa_code.h src/dialect/group_name.h
+src_core_branch_libbranch_la_SOURCES = $(branch_sources) $(branch_dialect_sources)
+
 # the application's session and its transactions
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
@@ -146,9 +156,11 @@ client_sources = \
 	src/core/client/tables/session.c src/core/client/tables/session.h src/core/client/tables/transaction.c \
 	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h
 src_core_client_libclient_la_SOURCES = $(client_sources)
+src_core_client_libclient_la_LIBADD = src/core/branch/libbranch.la
 
 # all of them, for daemons and tests
-core_files = $(protocol_sources) $(paxos_sources) $(kv_sources) $(coordinator_sources) $(agent_sources) $(client_sources)
+core_files = $(protocol_sources) $(paxos_sources) $(kv_sources) $(coordinator_sources) $(agent_sources) \
+	$(branch_sources) $(client_sources)
 src_core_libcore_la_SOURCES =
 src_core_libcore_la_LIBADD = src/core/coordinator/libcoordinator.la src/core/paxos/libpaxos.la src/core/agent/libagent.la \
 	src/core/kv/libkv.la src/core/client/libclient.la src/core/protocol/libprotocol.la

@@ -20,16 +20,14 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/loop.c src/libtxcoord/loop.h \
 	src/libtxcoord/engine.c src/libtxcoord/engine.h \
 	src/libtxcoord/enlist/enlist.c src/libtxcoord/enlist/enlist.h src/libtxcoord/enlist/callbacks.c \
-	src/libtxcoord/enlist/script.h src/libtxcoord/steps.c src/dialect/xa_code.c src/dialect/xa_code.h \
+	src/libtxcoord/steps.c \
 	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/enlist/session_cache.c src/libtxcoord/enlist/session_cache.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
 	src/libtxcoord/kv.c src/libtxcoord/param.c \
 	src/libtxcoord/shell.c src/libtxcoord/shell.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
-	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
-	src/libtxcoord/enlist/script_step.c src/libtxcoord/enlist/offers.c src/dialect/group_name.h \
 	src/dialect/sql_tokens.c src/libtxcoord/savepoints.c src/libtxcoord/savepoints.h src/libtxcoord/sql_ends.c \
-	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
+	src/libtxcoord/enlist/offers.c \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/begin.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/propagation.c src/libtxcoord/snapshot.c \

@@ -240,7 +240,6 @@ typedef struct client_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
     bool needs_validation;
-    bool needs_schema_0_6; /* ENLIST: see client_branch_t */
     bool read_only;
     bool has_independent_calls;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */

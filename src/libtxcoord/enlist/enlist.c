@@ -140,16 +140,12 @@ void enlist_abandon_offers (txc_tx_t *tx)
 client_event_t enlist_event (const script_t *script, op_t op)
 {
     bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
-
-    /* In MariaDB and MySQL, only a branch without a marker calls a procedure to keep the order. */
-    bool calls_routine = is_postgresql || script->is_read_only_root;
     return (client_event_t){.op = (uint8_t) op,
                             .rm = script->rm,
                             .lock = script->lock,
                             .read_only = script->is_read_only_root ||
                                          (script->connection.read_only && !script->keeps_order),
-                            .needs_validation = is_postgresql && script->keeps_order,
-                            .needs_schema_0_6 = calls_routine && script->keeps_order};
+                            .needs_validation = is_postgresql && script->keeps_order};
 }
 
 void enlist_start_begin (txc_tx_t *tx)

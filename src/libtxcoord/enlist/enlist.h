@@ -14,7 +14,7 @@
 #include <txcoord/txc_enlist.h>
 
 #include "core/client/events.h"
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 typedef enum connection_state {
     CONNECTION_IDLE,      /* no script runs */

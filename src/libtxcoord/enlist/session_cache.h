@@ -8,7 +8,7 @@
 #ifndef LIBTXCOORD_ENLIST_SESSION_CACHE_H
 #define LIBTXCOORD_ENLIST_SESSION_CACHE_H
 
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 typedef struct session_cache session_cache_t;
 

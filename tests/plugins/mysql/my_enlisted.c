@@ -7,7 +7,7 @@
 
 #include "my_fixture.h"
 
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 /* An application with a branch.  It has no default database. */
 typedef struct s_app {

@@ -5,7 +5,7 @@
 
 #include "../test.h"
 
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 #define XID      "X'67',X'62',1"
 #define START    "XA START " XID

@@ -7,7 +7,7 @@
 
 #include "../test.h"
 
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 #include "dialect/pg_sql.h"
 
 static const txc_sql_reply_t s_lost = {.lost = 1},

@@ -8,7 +8,7 @@
 
 #include <xa.h>
 
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 /* What is known about a branch. */
 typedef enum fate { UNKNOWN, PREPARED, READ_ONLY, COMMITTED, UNDONE, MIXED, HAZARD, ABSENT } fate_t;

@@ -246,8 +246,6 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
         return false;
     if (entry->last_resource || !entry->ends_sessions)
         return false;
-    if (branch->needs_schema_0_6 && client_directory_lacks_schema_0_6 (entry))
-        return false;
 
     /* The last try has not found this lock held in the database, so the branch waits for a new one. */
     if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
@@ -282,7 +280,6 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
     s_move (branch, ENLISTED_WAITING);
     branch->enlisted.needs_validation = event->needs_validation;
     branch->enlisted.is_reader = event->read_only;
-    branch->needs_schema_0_6 = event->needs_schema_0_6;
     branch->enlisted.operation = event->operation;
     branch->enlisted.since_ms = self->context->now_ms;
     s_try_open (self, tx, branch);
@@ -374,8 +371,6 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
                           "the agent of \"%s\" could not end this session if the application stopped: run "
                           "txctl setup, which says how to grant CONNECTION ADMIN, or names another way",
                           rm);
-    if (branch->needs_schema_0_6 && client_directory_lacks_schema_0_6 (entry))
-        return client_directory_old_schema (entry, error);
     if (s_is_lock_elsewhere (self, branch, entry))
         return error_set (error, TXC_ERMFAIL,
                           "the connection leads to a copy of the database that the agent of \"%s\" does not "

@@ -169,12 +169,6 @@ static bool s_takes_statements (const rm_entry_t *entry)
     return entry->code != TXC_ENOTREADY && entry->code != TXC_EDOWN;
 }
 
-/* True if the branch cannot begin in the entry's database. */
-static bool s_needs_setup (const client_branch_t *branch, const rm_entry_t *entry)
-{
-    return !branch->route && branch->needs_schema_0_6 && client_directory_lacks_schema_0_6 (entry);
-}
-
 /* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
 static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
@@ -196,9 +190,7 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         return false;
     }
 
-    /* Only a new directory refuses the branch, because txctl setup may have run since the last one. */
-    if (!s_takes_statements (entry) || s_needs_setup (branch, entry) ||
-        (branch->refused && client_directory_is_requested (self->directory))) {
+    if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
         client_directory_request (self->directory);
         return false;
     }
@@ -615,9 +607,6 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
             s_fail (self, tx, &error);
     } else if (entry && entry->code == TXC_EDOWN && branch->statement.seq) {
         client_directory_down (entry, &error);
-        s_fail (self, tx, &error);
-    } else if (entry && s_needs_setup (branch, entry) && branch->statement.seq) {
-        client_directory_old_schema (entry, &error);
         s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);

@@ -7,7 +7,6 @@
 #include "base/buffer.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/version.h"
 #include "core/client/context.h"
 #include "core/protocol/numbers.h"
 
@@ -132,22 +131,6 @@ int client_directory_down (const rm_entry_t *entry, errinfo_t *error)
                entry->last_error[0] ? entry->last_error : "no agent serves it");
     memcpy (error->rm, entry->rm, sizeof error->rm);
     return TXC_EDOWN;
-}
-
-bool client_directory_lacks_schema_0_6 (const rm_entry_t *entry)
-{
-    return entry->up && entry->schema_version != 0 && entry->schema_version < SCHEMA_0_6;
-}
-
-int client_directory_old_schema (const rm_entry_t *entry, errinfo_t *error)
-{
-    error_set (
-        error, TXC_ECONFIG,
-        "a serializable transaction needs routines that the database of \"%s\" lacks, because it was set "
-        "up by txcoord 0.5: run txctl setup with its URL",
-        entry->rm);
-    memcpy (error->rm, entry->rm, sizeof error->rm);
-    return TXC_ECONFIG;
 }
 
 uint64_t client_directory_route (client_directory_t *self, const char *endpoint)

@@ -39,13 +39,6 @@ int client_directory_unknown_rm (const char *rm, errinfo_t *error);
 /* Sets the error for an entry whose code is TXC_EDOWN, and returns this code. */
 int client_directory_down (const rm_entry_t *entry, errinfo_t *error);
 
-/* True if the entry's database is known to lack the routines of serializable branches.  An older agent or
- * leader tells no version. */
-bool client_directory_lacks_schema_0_6 (const rm_entry_t *entry);
-
-/* Sets the error for a serializable branch in such a database.  Returns TXC_ECONFIG. */
-int client_directory_old_schema (const rm_entry_t *entry, errinfo_t *error);
-
 /* Returns the route to an agent.  0: the endpoint is empty, because the leader has not heard this agent; or
  * there is no room. */
 uint64_t client_directory_route (client_directory_t *self, const char *endpoint);

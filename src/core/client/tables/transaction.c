@@ -204,7 +204,6 @@ void client_tx_start (const client_tx_t *tx, client_branch_t *branch, client_sta
     branch->statement.seq = ++branch->seq;
     branch->last = statement.is_last;
     branch->keeps_order = tx->isolation == ISOLATION_SERIALIZABLE;
-    branch->needs_schema_0_6 = branch->keeps_order;
 }
 
 void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)

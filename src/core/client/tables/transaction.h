@@ -120,7 +120,6 @@ typedef struct client_branch {
     enlistment_t enlisted; /* ENLISTED_NONE: the agent runs the statements */
     uint64_t call;         /* the call whose receipt has listed the branch; 0: this process has begun it */
     bool keeps_order;      /* see Exec in txcoord.proto */
-    bool needs_schema_0_6; /* it is serializable, and calls a routine for that */
     bool needs_prepare;    /* it is validated, or a crash of the database could undo a commit in one phase */
 
     /* The agent, and the request that it has not answered */

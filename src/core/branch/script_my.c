@@ -25,15 +25,13 @@
  * it up: in MySQL a query of information_schema fixes the transaction's snapshot, and the application would
  * then not see what was committed while it waited for its first lock.
  */
-#include "config.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/quote.h"
+#include "core/branch/script.h"
 #include "dialect/group_name.h"
-#include "libtxcoord/enlist/script.h"
 
 enum {
     TRIES = 3,

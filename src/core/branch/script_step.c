@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* script_step.c - the steps and the ends that all dialects share. */
-#include "config.h"
-
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 #include <stdarg.h>
 #include <stdio.h>

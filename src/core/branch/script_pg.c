@@ -23,8 +23,6 @@
  * A failed transaction answers no such test.  If the binding does not watch the connection, and nothing stops
  * its writes, a savepoint tells whether the failed transaction is the branch.
  */
-#include "config.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,7 +30,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/quote.h"
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 /* If the application stops and no agent ends its session, the server does, this long after the time-out. */
 enum { LATE_MS = 10000 };

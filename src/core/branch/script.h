@@ -12,17 +12,17 @@
  *   script_my.c    is for MariaDB and MySQL
  *   script_xa.c    is for XA switches and Java's XAResource
  */
-#ifndef LIBTXCOORD_ENLIST_SCRIPT_H
-#define LIBTXCOORD_ENLIST_SCRIPT_H
+#ifndef CORE_BRANCH_SCRIPT_H
+#define CORE_BRANCH_SCRIPT_H
 
 #include <txcoord/txc_rm.h>
 #include <txcoord/txc_steps.h>
 
+#include "core/branch/script_my.h"
+#include "core/branch/script_pg.h"
 #include "core/protocol/work.h"
-#include "dialect/my_sql.h"
-#include "dialect/pg_sql.h"
 
-enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096, SCRIPT_ROLE_SIZE = 64 };
+enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096 };
 
 #define SCRIPT_IS_BUSY "the connection is in a transaction of its own: commit or roll it back first"
 
@@ -31,48 +31,6 @@ enum {
     SCRIPT_BEGIN = WORK_EXEC,  /* enlists a connection */
     SCRIPT_RESTORE = WORK_NONE /* restores the role of a session whose prepared branch is left to the agent */
 };
-
-typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
-
-/* Facts about a session of PostgreSQL, which are kept for its next branches. */
-typedef struct pg_session {
-    uint64_t checked_lock; /* the agent with this lock can finish the session's branches; 0: not checked */
-    uint64_t checked_ms;
-    uint32_t login;               /* the oid of the role that has logged in */
-    bool has_idle_limit;          /* the session has its own idle_in_transaction_session_timeout */
-    bool is_deferrable;           /* its default_transaction_deferrable */
-    bool can_refuse_commit;       /* The schema has txcoord.refuse_commit. */
-    bool is_writable;             /* Its default_transaction_read_only is off, also after RESET. */
-    bool is_ordinary;             /* It can take no superuser's role. */
-    uint8_t habit;                /* habit_t: whether the session's last branch has written */
-    bool is_direct;               /* No pooler can pass the session on, so the library may set its role. */
-    bool changes_role;            /* The application has changed the role inside a branch. */
-    bool is_owner;                /* The session has logged in as `owner`. */
-    char owner[SCRIPT_ROLE_SIZE]; /* the role as which its branches are prepared */
-    char role[SCRIPT_ROLE_SIZE];  /* of SET ROLE, or "none" */
-} pg_session_t;
-
-/* What a script knows of writes to tables without transactions, which outlast a rollback. */
-typedef enum my_lasting {
-    LASTING_UNKNOWN,  /* only the warnings of the rollback will tell */
-    LASTING_UNWARNED, /* the server has rolled the branch back by itself, without a warning */
-    LASTING_WARNED,   /* a rollback has warned of such a write, which may have been to a temporary table */
-    LASTING_PROVEN
-} my_lasting_t;
-
-/* The state of a branch in MariaDB or MySQL. */
-typedef struct my_branch {
-    char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
-    char xid[MY_XID_SIZE];
-    bool is_mariadb;    /* false: the server is MySQL */
-    bool has_checks;    /* the schema has txcoord_check_branch and txcoord_check_rollback */
-    bool commits_alone; /* see txc_rm_identity_t */
-    bool marked;        /* the branch has inserted its marker */
-    uint8_t lasting;    /* my_lasting_t */
-    uint64_t changes;   /* the rows that its session had changed at the begin; 0: not known, or not needed */
-    uint64_t tested_lock; /* the agent's lock that was held when the branch began */
-    int warnings;         /* the running script has read so many */
-} my_branch_t;
 
 typedef struct script {
     /* The caller sets these before SCRIPT_BEGIN. */

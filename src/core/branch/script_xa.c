@@ -6,14 +6,12 @@
  * decided.  So a script keeps each sign of another end in done.heur, even if it leaves the branch
  * to the agent.
  */
-#include "config.h"
-
 #include <stdio.h>
 
 #include <xa.h>
 
+#include "core/branch/script.h"
 #include "dialect/xa_code.h"
-#include "libtxcoord/enlist/script.h"
 
 typedef enum state {
     STEP_START = 1,

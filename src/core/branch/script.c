@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "config.h"
-
-#include "libtxcoord/enlist/script.h"
+#include "core/branch/script.h"
 
 #include <string.h>
-#include <strings.h>
 
 #include "base/check.h"
 
@@ -40,7 +37,7 @@ static void s_take_level (script_t *self, const txc_sql_reply_t *reply)
         script_refuse (self, TXC_ERM, reply,
                        script_ok (reply) ? "the session does not tell its isolation level" : NULL);
     else {
-        if (strcasecmp (reply->values[1], "serializable") != 0)
+        if (strcmp (reply->values[1], "serializable") != 0 && strcmp (reply->values[1], "SERIALIZABLE") != 0)
             self->connection.isolation = self->least_isolation;
         self->state = 0;
         s_dialect (self, NULL);
