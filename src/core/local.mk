@@ -119,7 +119,8 @@ src_core_agent_libagent_la_SOURCES = $(agent_sources)
 noinst_LTLIBRARIES += src/core/branch/libbranch.la
 branch_sources = \
 	src/core/branch/script.c src/core/branch/script.h src/core/branch/script_step.c src/core/branch/script_xa.c \
-	src/core/branch/script_my.c src/core/branch/script_my.h src/core/branch/script_pg.c src/core/branch/script_pg.h
+	src/core/branch/script_my.c src/core/branch/script_my.h src/core/branch/script_pg.c \
+	src/core/branch/pg_session.c src/core/branch/pg_session.h
 branch_dialect_sources = \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/dialect/xa_code.c src/dialect/xa_code.h src/dialect/group_name.h

@@ -99,15 +99,13 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     pg_sql_add (self, "SET txcoord.committed = '%s'", name);
 
     pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
-    if (branch->refusal != PG_SQL_COMMITS)
-        pg_sql_add (self,
-                    "DECLARE txcoord_refusal NO SCROLL CURSOR WITH HOLD FOR SELECT txcoord.refuse_commit(%s)",
-                    branch->refusal == PG_SQL_ENDS_SESSION ? "true" : "false");
+    pg_sql_add (self, "DECLARE txcoord_refusal CURSOR WITH HOLD FOR SELECT txcoord.refuse_commit(%s)",
+                branch->refusal == PG_SQL_ENDS_SESSION ? "true" : "false");
 
     if (pg_sql_has_savepoint (branch->refusal, connection)) {
         pg_sql_add (self, "SAVEPOINT " S_SAVEPOINT);
         pg_sql_add (self, "SELECT pg_catalog.current_setting('role'), pg_catalog.pg_backend_pid()");
-    } else
+    } else if (branch->asks_role)
         pg_sql_add (self, "SHOW role");
 }
 
@@ -250,6 +248,14 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
     " WHEN pg_catalog.pg_has_role(agent.oid, 'pg_signal_backend', 'USAGE')"                                     \
     "  OR pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE') THEN '" PG_VERDICT_OK "'"                       \
     " ELSE '" PG_VERDICT_NO_SIGNAL "' END"
+
+/* A format, for the three values of pg_sql_roles_t.  The predefined roles, whose oids are below 16384, do not count. */
+#define S_OTHER_ROLES                                                                                           \
+    "SELECT CASE WHEN pg_catalog.bool_or(r.rolsuper) THEN %d"                                                   \
+    " WHEN pg_catalog.bool_or(r.oid >= 16384 AND r.oid <> login.oid AND (r.rolname <> owner.rolname OR EXISTS (" \
+    "  SELECT FROM pg_catalog.pg_shdepend WHERE (classid, refclassid, refobjid) ="                              \
+    "  ('pg_catalog.pg_class'::pg_catalog.regclass, 'pg_catalog.pg_authid'::pg_catalog.regclass, r.oid)))) THEN %d" \
+    " ELSE %d END FROM pg_catalog.pg_roles r WHERE pg_catalog.pg_has_role(login.oid, r.oid, 'MEMBER')"
 /* clang-format on */
 
 void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
@@ -258,16 +264,12 @@ void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
         self,
         "SELECT agent.rolname, " S_VERDICT ", owner.rolname,"
         " pg_catalog.concat_ws(' ', me.pid, login.oid, pg_catalog.current_setting('server_version_num'),"
-        " (SELECT pg_catalog.count(*) FROM pg_catalog.pg_proc WHERE proname = 'refuse_commit'"
-        " AND pronamespace = pg_catalog.to_regnamespace('txcoord')),"
         " CASE WHEN pg_catalog.current_setting('" S_READ_ONLY "') = 'on' THEN 0"
         " ELSE (pg_catalog.set_config('" S_READ_ONLY "', NULL, true) = 'off')::int END,"
-        " (NOT EXISTS (SELECT FROM pg_catalog.pg_roles r"
-        " WHERE r.rolsuper AND pg_catalog.pg_has_role(login.oid, r.oid, 'MEMBER')))::int),"
-        " session_user,"
+        " (" S_OTHER_ROLES ")), session_user,"
         " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
         " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,
-        (int64_t) branch->lock);
+        PG_ROLES_SUPERUSER, PG_ROLES_ORDINARY, PG_ROLES_NONE, (int64_t) branch->lock);
 }
 
 /* --- errors -------------------------------------------------------------------------------------- */

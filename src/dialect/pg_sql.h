@@ -142,7 +142,6 @@ typedef struct pg_sql {
 
 /* What the application's own COMMIT does in an enlisted branch: see txcoord.refuse_commit in the schema. */
 typedef enum pg_sql_refusal {
-    PG_SQL_COMMITS,      /* The schema is too old to refuse it. */
     PG_SQL_FAILS,        /* It fails, and rolls the branch back.  The binding watches what follows. */
     PG_SQL_ENDS_SESSION, /* It also ends the session. */
     /* It fails, and after it or any other rollback, the session's transactions are READ ONLY until
@@ -163,6 +162,7 @@ typedef struct pg_sql_branch {
      * branch itself. */
     const char *restorable;
     pg_sql_refusal_t refusal;
+    bool asks_role;   /* The beginning returns the session's role. */
     bool keeps_order; /* see txc_rm_branch_options_t */
     bool read_only;   /* With keeps_order, marking fails if the branch has written. */
 } pg_sql_branch_t;
@@ -185,9 +185,8 @@ enum {
     PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
     PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
     /* Numbers with spaces between them: the server's process id, the oid of the role that has logged in,
-     * server_version_num, 1 if the schema can refuse a COMMIT, 1 if default_transaction_read_only is off and
-     * RESET leaves it so, and 1 if the session can take no superuser's role.  They share a value, because a
-     * binding passes only so many values on. */
+     * server_version_num, 1 if default_transaction_read_only is off and RESET leaves it so, and a
+     * pg_sql_roles_t.  They share a value, because a binding passes only so many values on. */
     PG_CHECK_PROCESS,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
@@ -196,14 +195,22 @@ enum {
     PG_CHECK_VALUES
 };
 
+/* The roles that a program can take with SET ROLE. */
+typedef enum pg_sql_roles : uint8_t {
+    PG_ROLES_SUPERUSER, /* One of them is a superuser. */
+    PG_ROLES_ORDINARY,
+    PG_ROLES_NONE /* There is only the owner, which is of no use to a program: it has no right on any table.
+                   */
+} pg_sql_roles_t;
+
 #define PG_VERDICT_OK        "ok"
 #define PG_VERDICT_STRANGER  "stranger"  /* The session cannot take the role of PG_CHECK_OWNER. */
 #define PG_VERDICT_SUPERUSER "superuser" /* A superuser has logged in, who was not granted that role. */
 #define PG_VERDICT_NO_SIGNAL "no signal" /* The agent lacks pg_signal_backend. */
 
-/* Begins the branch, takes its snapshot, and names its session for the agent.  The last statement
- * returns a row.  idle_ms: the server ends the session if it is idle for this time
- * in the branch; 0: the session's own limit stays. */
+/* Begins the branch, takes its snapshot, and names its session for the agent.  With asks_role or
+ * pg_sql_has_savepoint, the last statement returns a row.  idle_ms: the server ends the session if it is idle
+ * for this time in the branch; 0: the session's own limit stays. */
 void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
                    uint64_t idle_ms);
 enum {

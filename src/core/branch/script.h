@@ -19,7 +19,7 @@
 #include <txcoord/txc_steps.h>
 
 #include "core/branch/script_my.h"
-#include "core/branch/script_pg.h"
+#include "core/branch/pg_session.h"
 #include "core/protocol/work.h"
 
 enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096 };

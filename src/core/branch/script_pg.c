@@ -2,11 +2,6 @@
 /*
  * script_pg.c - the scripts of an enlisted PostgreSQL connection.
  *
- * The session is checked before BEGIN, and the result is kept for its next branches.
- *
- * Behind a pooler, each transaction can have another session.  So the check only gives
- * early errors, and the statement that marks tests the agent's lock again.
- *
  * A branch is prepared as a group, so that the agent needs none of the application's
  * rights.  To end the branch itself, the library lets the session keep that role, and
  * restores the former one afterwards.  Behind a pooler, the agent ends the branch.
@@ -35,9 +30,6 @@
 /* If the application stops and no agent ends its session, the server does, this long after the time-out. */
 enum { LATE_MS = 10000 };
 
-/* Privileges can change while a session lives, so its check counts only for this time. */
-enum { CHECK_MS = 30000 };
-
 /* A statement is expected to reach its server within this time. */
 enum { TRAVEL_MS = 1000 };
 
@@ -46,7 +38,6 @@ typedef enum state {
     STEP_IDENTIFY,  /* asks for the database's identity, if the agent's lock is not held */
     STEP_BEGIN,
     STEP_RETRACT, /* ends the beginning on a session that has become read-only since its check */
-    STEP_GIVE_UP, /* ends a transaction that could not become the branch */
     STEP_MARK,    /* marks the branch if it has written */
     STEP_PREPARE,
     STEP_MARK_AND_PREPARE,
@@ -56,10 +47,10 @@ typedef enum state {
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
     STEP_ROLL_BACK_FAILED,   /* does the same for a failed transaction, by the branch's savepoint */
     STEP_ROLL_BACK,          /* follows an error, and fails if the application has committed the branch */
-    STEP_CLEAN_UP,      /* follows a branch that is known to be rolled back; done.status has the result */
-    STEP_FIND_PREPARED, /* has the application only prepared the branch? */
-    STEP_TAKE_ROLE,     /* only if the session has not kept the owner's role from the prepare */
-    STEP_FINISH,        /* ends a prepared branch */
+    STEP_CLEAN_UP, /* ends a transaction of which nothing can have committed; done.status has the result */
+    STEP_FIND_PREPARED,      /* has the application only prepared the branch? */
+    STEP_TAKE_ROLE,          /* only if the session has not kept the owner's role from the prepare */
+    STEP_FINISH,             /* ends a prepared branch */
     STEP_FINISH_AND_RESTORE, /* also restores the role, unless the branch could not be ended */
     STEP_RESTORE_ROLE        /* The result of the script is already in done.status. */
 } state_t;
@@ -71,7 +62,7 @@ typedef enum state {
 static void s_restore_role (const script_t *self, bool has_finished, const pg_sql_branch_t *branch,
                             pg_sql_t *sql)
 {
-    if (has_finished && self->pg.is_ordinary)
+    if (has_finished && self->pg.roles != PG_ROLES_SUPERUSER)
         pg_sql_set_role (sql, self->pg.role);
     else
         pg_sql_restore_role (sql, branch, self->pg.role);
@@ -124,7 +115,6 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_add (sql, "ROLLBACK");
         pg_sql_allow_writes (sql, branch);
         break;
-    case STEP_GIVE_UP:
     case STEP_CLEAN_UP:
         pg_sql_add (sql, "ROLLBACK");
         pg_sql_allow_writes (sql, branch);
@@ -152,27 +142,16 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
     }
 }
 
-/* True if the session had the owner's role already when the branch began. */
-static bool s_is_owner (const script_t *self)
-{
-    if (strcmp (self->pg.role, "none") == 0)
-        return self->pg.is_owner;
-    return strcmp (self->pg.role, self->pg.owner) == 0;
-}
-
 /* True if the session is to keep the owner's role after the prepare. */
 static bool s_borrows_role (const script_t *self)
 {
-    if (self->is_callee)
-        return false;
-    return self->pg.is_direct && !self->pg.changes_role && !s_is_owner (self);
+    return self->pg.is_direct && !self->is_callee && !self->pg.changes_role &&
+           !pg_session_has_owner_role (&self->pg);
 }
 
 /* Without a pooler, the binding has told the session's pid, and is trusted to watch the connection. */
 static pg_sql_refusal_t s_refusal (const script_t *self)
 {
-    if (!self->pg.can_refuse_commit)
-        return PG_SQL_COMMITS;
     if (!self->pg.is_direct)
         return PG_SQL_ENDS_SESSION;
     return self->connection.is_writable && self->pg.is_writable ? PG_SQL_STOPS_WRITES : PG_SQL_FAILS;
@@ -202,6 +181,7 @@ static void s_send (script_t *self, state_t state)
                                     .login = self->pg.login,
                                     .owner = self->pg.owner,
                                     .refusal = s_refusal (self),
+                                    .asks_role = pg_session_may_have_new_role (&self->pg),
                                     .keeps_order = self->keeps_order,
                                     .read_only = self->connection.read_only,
                                     .restorable = s_borrows_role (self) ? self->pg.role : NULL};
@@ -234,76 +214,26 @@ static bool s_is_lost (const txc_sql_reply_t *reply)
     return reply->lost || has_timed_out || s_has_state (reply, "08") || s_has_state (reply, "57P");
 }
 
+static void s_clean_up (script_t *self, work_status_t status)
+{
+    self->done.status = (uint8_t) status;
+    s_send (self, STEP_CLEAN_UP);
+}
+
 /* --- beginning ----------------------------------------------------------------------------------- */
 
-/* The connection has a transaction of which the driver has not told.  That transaction has failed now.  It is
- * the application's, so the script does not roll it back. */
+/* True if the connection has a transaction of which the driver has not told.  That transaction has failed
+ * now. */
+static bool s_is_busy (const txc_sql_reply_t *reply)
+{
+    return s_has_state (reply, "25001") || s_has_state (reply, "25P02");
+}
+
+/* The transaction is the application's, so the script does not roll it back. */
 static void s_end_busy (script_t *self)
 {
     script_set_reason (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
     script_end (self, WORK_ERROR);
-}
-
-/* Ends the script if the reply shows such a transaction. */
-static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
-{
-    if (!s_has_state (reply, "25001") && !s_has_state (reply, "25P02"))
-        return false;
-    s_end_busy (self);
-    return true;
-}
-
-/* The numbers in the value PG_CHECK_PROCESS. */
-typedef struct process {
-    uint64_t pid;
-    uint32_t login, server_version;
-    bool can_refuse_commit, is_writable, is_ordinary;
-} process_t;
-
-static process_t s_read_process (const txc_sql_reply_t *reply)
-{
-    process_t process;
-    char *next;
-    process.pid = strtoull (reply->values[PG_CHECK_PROCESS], &next, 10);
-    process.login = (uint32_t) strtoul (next, &next, 10);
-    process.server_version = (uint32_t) strtoul (next, &next, 10);
-    process.can_refuse_commit = strtoul (next, &next, 10) != 0;
-    process.is_writable = strtoul (next, &next, 10) != 0;
-    process.is_ordinary = strtoul (next, NULL, 10) != 0;
-    return process;
-}
-
-/* Ends the script if the agent could not finish this session's branches, or end the session. */
-static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
-{
-    const char *verdict = reply->values[PG_CHECK_VERDICT], *owner = reply->values[PG_CHECK_OWNER];
-    errinfo_t why;
-    if (strcmp (verdict, PG_VERDICT_OK) == 0)
-        return false;
-
-    /* From version 16, a plain GRANT does not repair a membership that lacks an option. */
-    bool has_options = s_read_process (reply).server_version >= 160000;
-    if (!*owner)
-        error_set (&why, TXC_ECONFIG,
-                   "the agent is a member of no group that may call txcoord.mark: run txctl setup in this "
-                   "database, and the grants that it prints");
-    else if (strcmp (verdict, PG_VERDICT_SUPERUSER) == 0)
-        error_set (
-            &why, TXC_EPERM,
-            "the agent could not end this session if the application stopped, because a superuser has opened "
-            "it: connect as a role without SUPERUSER (SET SESSION AUTHORIZATION is not enough)");
-    else if (strcmp (verdict, PG_VERDICT_NO_SIGNAL) == 0)
-        error_set (&why, TXC_EPERM,
-                   "the agent could not end this session if the application stopped: an administrator must "
-                   "run GRANT pg_signal_backend TO %s%s",
-                   QUOTE (PG_NAME, reply->values[PG_CHECK_AGENT]), has_options ? " WITH INHERIT TRUE" : "");
-    else
-        error_set (&why, TXC_ECONFIG,
-                   "this connection's role may not enlist: an administrator must run GRANT %s TO %s%s",
-                   QUOTE (PG_NAME, owner), QUOTE (PG_NAME, reply->values[PG_CHECK_LOGIN]),
-                   has_options ? " WITH SET TRUE" : "");
-    script_refuse (self, why.code, NULL, why.text);
-    return true;
 }
 
 static void s_keep_role (script_t *self, const char *role)
@@ -313,62 +243,38 @@ static void s_keep_role (script_t *self, const char *role)
 
 static void s_checked (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (s_refuse_busy (self, reply))
-        return;
-    if (!script_ok (reply) || reply->n_values < PG_CHECK_VALUES) {
-        script_refuse (self, TXC_ERM, reply, script_ok (reply) ? "the driver has not passed on a row" : NULL);
-        return;
-    }
-    if (!reply->values[PG_CHECK_AGENT][0]) {
+    errinfo_t why;
+    if (s_is_busy (reply))
+        s_end_busy (self);
+    else if (!script_ok (reply))
+        script_refuse (self, TXC_ERM, reply, NULL);
+    else if (reply->n_values < PG_CHECK_VALUES)
+        script_refuse (self, TXC_ERM, reply, "the driver has not passed on a row");
+    else if (!reply->values[PG_CHECK_AGENT][0])
         s_send (self, STEP_IDENTIFY);
-        return;
+    else if (pg_session_is_refused (reply, &why))
+        script_refuse (self, why.code, NULL, why.text);
+    else {
+        pg_session_take_check (&self->pg, reply, &self->connection, self->lock, self->began_ms);
+        s_send (self, STEP_BEGIN);
     }
-    if (s_refuse_role (self, reply))
-        return;
-
-    self->pg.checked_lock = self->lock;
-    self->pg.checked_ms = self->began_ms;
-    self->pg.has_idle_limit = s_is_true (reply, PG_CHECK_HAS_IDLE_LIMIT);
-    self->pg.is_deferrable = s_is_true (reply, PG_CHECK_IS_DEFERRABLE);
-
-    process_t process = s_read_process (reply);
-    self->pg.login = process.login;
-    self->pg.can_refuse_commit = process.can_refuse_commit;
-    self->pg.is_writable = process.is_writable;
-    self->pg.is_ordinary = process.is_ordinary;
-
-    /* A pooler tells the driver another pid than that of the server's process. */
-    self->pg.is_direct = process.pid == self->connection.session >> 32;
-    if (!self->pg.is_direct)
-        self->pg.changes_role = false;
-    self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
-    copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
-
-    /* The habit predicts from the last branch whether the next one writes.  Some bindings pass no row of a
-     * step with several statements, so that it could stay wrong for ever without this reset. */
-    self->pg.habit = HABIT_UNKNOWN;
-    s_keep_role (self, reply->values[PG_CHECK_ROLE]);
-    s_send (self, STEP_BEGIN);
 }
 
 static void s_begun (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (s_has_state (reply, "25001") && pg_sql_tests_access (s_refusal (self), &self->connection)) {
+    if (s_has_state (reply, "25001") && pg_sql_tests_access (s_refusal (self), &self->connection))
         s_send (self, STEP_RETRACT);
-        return;
-    }
-    if (s_refuse_busy (self, reply))
-        return;
-    if (!script_ok (reply)) {
+    else if (s_is_busy (reply))
+        s_end_busy (self);
+    else if (!script_ok (reply)) {
         self->pg.checked_lock = 0;
         script_set_reason (self, TXC_ERM, reply, NULL);
-        s_send (self, STEP_GIVE_UP);
-        return;
+        s_clean_up (self, WORK_ERROR);
+    } else {
+        if (reply->n_values > 0)
+            s_keep_role (self, reply->values[PG_BEGIN_ROLE]);
+        script_end (self, WORK_OK);
     }
-
-    if (reply->n_values > 0)
-        s_keep_role (self, reply->values[PG_BEGIN_ROLE]);
-    script_end (self, WORK_OK);
 }
 
 /* A transaction of the application gives the same error as a read-only session, but lacks the savepoint. */
@@ -439,12 +345,6 @@ static void s_lose (script_t *self, const txc_sql_reply_t *reply)
                    "; a COMMIT by the program also ends it");
 }
 
-static void s_clean_up (script_t *self, work_status_t status)
-{
-    self->done.status = (uint8_t) status;
-    s_send (self, STEP_CLEAN_UP);
-}
-
 static void s_ended_by_application (script_t *self)
 {
     script_set_reason (
@@ -456,17 +356,11 @@ static void s_ended_by_application (script_t *self)
 
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
 {
-    switch (pg_sql_failure (error->sqlstate, error->text)) {
-    case PG_SQL_IS_STRAY_COMMIT:
-    case PG_SQL_IS_NOT_BRANCH:
+    pg_sql_failure_t failure = pg_sql_failure (error->sqlstate, error->text);
+    if (failure == PG_SQL_IS_STRAY_COMMIT || failure == PG_SQL_IS_NOT_BRANCH)
         script_pg (self, error);
-        break;
-    case PG_SQL_IS_TOO_LATE:
+    else if (failure == PG_SQL_IS_TOO_LATE)
         script_set_reason (self, TXC_ERM, error, PG_SQL_TOO_LATE_TEXT);
-        break;
-    default:
-        break;
-    }
 }
 
 /* Follows the error of a statement that tests the branch.  With 25P02, that test has not run. */
@@ -569,12 +463,13 @@ static void s_start_finish (script_t *self)
 {
     /* A callee has not kept the owner's role.  But a branch that fails its validation must end at once,
      * because it stops all serializable writers of its database. */
-    bool must_hurry = self->is_callee && self->keeps_order && self->pg.is_direct && !s_is_owner (self);
+    bool is_owner = pg_session_has_owner_role (&self->pg);
+    bool must_hurry = self->is_callee && self->keeps_order && self->pg.is_direct && !is_owner;
     if (self->pg.changes_role || must_hurry)
         s_send (self, STEP_TAKE_ROLE);
     else if (self->must_restore_role && self->connection.pipelines)
         s_send (self, STEP_FINISH_AND_RESTORE);
-    else if (self->must_restore_role || s_is_owner (self))
+    else if (self->must_restore_role || is_owner)
         s_send (self, STEP_FINISH);
     else
         script_end_reusable (self, WORK_LOST);
@@ -772,16 +667,11 @@ static void s_committed (script_t *self, const txc_sql_reply_t *reply)
 
 /* --- the scripts --------------------------------------------------------------------------------- */
 
-static bool s_is_checked (const script_t *self)
-{
-    bool is_recent = self->began_ms < self->pg.checked_ms + CHECK_MS;
-    return is_recent && self->pg.checked_lock != 0 && self->pg.checked_lock == self->lock;
-}
-
 static void s_first_step (script_t *self)
 {
     if (self->op == SCRIPT_BEGIN)
-        s_send (self, s_is_checked (self) ? STEP_BEGIN : STEP_CHECK);
+        s_send (self,
+                pg_session_is_checked (&self->pg, self->lock, self->began_ms) ? STEP_BEGIN : STEP_CHECK);
     else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)
         s_send_end (self);
     else if (self->op == SCRIPT_RESTORE)
@@ -806,10 +696,6 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
         break;
     case STEP_RETRACT:
         s_retracted (self, reply);
-        break;
-    case STEP_GIVE_UP:
-        self->is_reusable = script_ok (reply);
-        script_end (self, WORK_ERROR);
         break;
     case STEP_MARK:
         s_marked (self, reply);
@@ -857,12 +743,12 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
 
 void script_pg (script_t *self, const txc_sql_reply_t *reply)
 {
+    bool has_result = self->state == STEP_CLEAN_UP || self->state == STEP_RESTORE_ROLE;
     if (!reply)
         s_first_step (self);
-    else if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_STRAY_COMMIT &&
-             self->state != STEP_CLEAN_UP)
+    else if (!has_result && pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_STRAY_COMMIT)
         s_ended_by_application (self);
-    else if (s_is_lost (reply) && self->state != STEP_RESTORE_ROLE && self->state != STEP_CLEAN_UP)
+    else if (!has_result && s_is_lost (reply))
         s_lose (self, reply);
     else
         s_handle (self, reply);

@@ -28,8 +28,8 @@ static uint64_t s_digest (const pg_session_t *session)
     char facts[4 * SCRIPT_ROLE_SIZE];
     int size = snprintf (facts, sizeof facts, "%" PRIx64 " %" PRIx32 " %d%d%d%d%d%d %s%c%s",
                          session->checked_lock, session->login, session->has_idle_limit,
-                         session->is_deferrable, session->can_refuse_commit, session->is_writable,
-                         session->is_direct, session->is_owner, session->owner, '\0', session->role);
+                         session->is_deferrable, session->roles, session->is_writable, session->is_direct,
+                         session->is_owner, session->owner, '\0', session->role);
     return digest64 (0, facts, (size_t) size) | UINT64_C (1) << 63;
 }
 

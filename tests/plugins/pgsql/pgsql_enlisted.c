@@ -39,7 +39,7 @@ static int s_setup (void **state)
         return 0;
     admin ("CREATE ROLE shop LOGIN", "CREATE ROLE \"ten'ant\\\" ROLE shop", "CREATE ROLE stranger LOGIN",
            "GRANT ALL ON acct TO PUBLIC", NULL);
-    admin ("GRANT txcoord_bank TO shop", NULL);
+    admin ("CREATE ROLE plain LOGIN", "GRANT txcoord_bank TO shop, plain", NULL);
     return 0;
 }
 
@@ -233,17 +233,19 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
     }
 }
 
-/* Eight to begin, the application's statement, the marker, PREPARE, COMMIT PREPARED, and the role. */
-static void test_an_enlisted_transfer_costs_thirteen_statements (void **state)
+/* Seven to begin, the application's statement, the marker, PREPARE, COMMIT PREPARED, and the role.  A session
+ * that can take other roles is also asked for its role. */
+static void test_an_enlisted_transfer_costs_twelve_statements (void **state)
 {
     (void) state;
-    for (int several = 0; several < 2; several++) {
+    for (int i = 0; i < 4; i++) {
         app_t app;
-        s_connect (&app, several);
+        bool has_other_roles = i >= 2;
+        s_connect_to (&app, has_other_roles ? "shop" : "plain", "bank", i % 2);
         s_debit (&app);
         app.statements = 0;
         s_debit (&app);
-        assert_int_equal (app.statements, 13);
+        assert_int_equal (app.statements, 12 + has_other_roles);
         PQfinish (app.pg);
     }
 }
@@ -501,6 +503,44 @@ static void test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished (vo
         assert_string_equal (markers(), "committed committed committed");
         PQfinish (app.pg);
     }
+}
+
+/* Commits a debit with this role, which the session must keep.  Returns the round trips after the prepare. */
+static int s_debit_as (app_t *app, const char *role, const char *current_user)
+{
+    char sql[64];
+    snprintf (sql, sizeof sql, "SET ROLE %s", role);
+    s_sql (app, sql);
+    s_debit (app);
+    int round_trips = app->round_trips;
+    assert_string_equal (s_sql (app, "SELECT current_user"), current_user);
+    return round_trips;
+}
+
+static void test_a_role_that_is_taken_between_two_branches_stays (void **state)
+{
+    (void) state;
+    app_t app;
+    s_connect (&app, true);
+    assert_int_equal (s_debit_as (&app, "NONE", "shop"), 2);
+    assert_int_equal (s_debit_as (&app, TENANT, "ten'ant\\"), 2);
+    PQfinish (app.pg);
+
+    /* The check has found no role to take, and the grant comes later. */
+    s_connect_to (&app, "plain", "bank", true);
+    assert_int_equal (s_debit_as (&app, "NONE", "plain"), 2);
+    admin ("GRANT " TENANT " TO plain", NULL);
+    s_debit_as (&app, TENANT, "ten'ant\\");
+    admin ("REVOKE " TENANT " FROM plain", NULL);
+    PQfinish (app.pg);
+
+    /* A program has a use for the owner's role if that has rights of its own. */
+    admin ("GRANT SELECT ON acct TO txcoord_bank", NULL);
+    s_connect_to (&app, "plain", "bank", true);
+    assert_int_equal (s_debit_as (&app, "NONE", "plain"), 2);
+    assert_int_equal (s_debit_as (&app, "txcoord_bank", "txcoord_bank"), 1);
+    admin ("REVOKE SELECT ON acct FROM txcoord_bank", NULL);
+    PQfinish (app.pg);
 }
 
 /* Either the library does not learn the decision, or the driver's pid shows a pooler. */
@@ -929,7 +969,7 @@ static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock
 const struct CMUnitTest pgsql_enlisted_tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     TEST (test_an_enlisted_branch_is_prepared_with_its_marker),
-    TEST (test_an_enlisted_transfer_costs_thirteen_statements),
+    TEST (test_an_enlisted_transfer_costs_twelve_statements),
     TEST (test_a_connection_is_not_checked_again_in_another_thread),
     TEST (test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused),
     TEST (test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker),
@@ -943,6 +983,7 @@ const struct CMUnitTest pgsql_enlisted_tests[] = {
     TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_lock),
     TEST (test_a_branch_that_is_left_to_the_agent_leaves_no_role),
     TEST (test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished),
+    TEST (test_a_role_that_is_taken_between_two_branches_stays),
     TEST (test_the_functions_that_mark_use_nothing_from_the_callers_search_path),
     TEST (test_a_connection_that_the_agent_could_not_recover_is_not_enlisted),
     TEST (test_another_database_is_told_from_an_agent_that_is_away),

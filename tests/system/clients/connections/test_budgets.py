@@ -46,9 +46,9 @@ TRIPS = {
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 4, "only_pg": 0, "only_my": 4}
 # The statements that PostgreSQL and MariaDB get in these round trips.
-STATEMENTS = {"libpq_libmariadb": (16, 7), "jdbc": (13, 7), "psycopg_mysqlclient": (13, 7), "psycopg_aiomysql": (13, 7),
-              "go_pq": (18, 7), "go_pgx": (18, 7), "sqlalchemy": (16, 7), "django": (13, 7),
-              "asyncpg_aiomysql": (13, 7)}
+STATEMENTS = {"libpq_libmariadb": (15, 7), "jdbc": (12, 7), "psycopg_mysqlclient": (12, 7), "psycopg_aiomysql": (12, 7),
+              "go_pq": (17, 7), "go_pgx": (17, 7), "sqlalchemy": (15, 7), "django": (12, 7),
+              "asyncpg_aiomysql": (12, 7)}
 HEADER = 5  # The bytes before the SQL in a packet of MariaDB.  Its length there can look like a semicolon.
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
@@ -105,6 +105,7 @@ def cluster():
         stack.enter_context(unittest.mock.patch.dict(os.environ, LD_PRELOAD=library, TXC_FSYNCS=str(fsyncs)))
         cluster = stack.enter_context(stage(postgres=["log_statement=all", "log_line_prefix=%u "]))
         del os.environ["LD_PRELOAD"]
+        cluster.postgres.psql("-c", "REVOKE tenant FROM app")  # A second role costs each branch one statement more.
         cluster.fsyncs = fsyncs
         cluster.counters = {database: stack.enter_context(Counter(port)) for database, port in cluster.ports.items()}
         cluster.ports = {database: counter.port for database, counter in cluster.counters.items()}
