@@ -357,7 +357,7 @@ static void s_ended_by_application (script_t *self)
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
 {
     pg_sql_failure_t failure = pg_sql_failure (error->sqlstate, error->text);
-    if (failure == PG_SQL_IS_STRAY_COMMIT || failure == PG_SQL_IS_NOT_BRANCH)
+    if (error->lost || failure == PG_SQL_IS_STRAY_COMMIT || failure == PG_SQL_IS_NOT_BRANCH)
         script_pg (self, error);
     else if (failure == PG_SQL_IS_TOO_LATE)
         script_set_reason (self, TXC_ERM, error, PG_SQL_TOO_LATE_TEXT);

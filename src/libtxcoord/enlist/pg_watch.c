@@ -19,7 +19,9 @@ typedef enum course {
     ROLLED_BACK, /* The tag ROLLBACK has come, and no statement since can have written. */
     RESET,       /* PQreset has ended the session, and no statement since can have written. */
     WENT_ON,     /* Other statements have followed that tag, in the branch or outside. */
-    LEFT         /* The branch has committed, or a statement outside of it may have. */
+    DOUBTFUL, /* The same, and the setting says outside.  But the program may have changed it in the branch.
+               */
+    LEFT      /* The branch has committed, or a statement outside of it may have. */
 } course_t;
 
 typedef enum call_course { NO_CALL_IN_SAVEPOINT, CALL_IN_SAVEPOINT, CALL_KEPT } call_course_t;
@@ -30,7 +32,7 @@ typedef struct watch {
     unsigned n_savepoints; /* at most so many are open */
     bool stops_writes;     /* the branch has begun with PG_SQL_STOPS_WRITES */
     bool has_committed;    /* the tag COMMIT has come since the tag BEGIN, as it does in such a beginning */
-    bool has_failed;       /* the last result was an error */
+    bool has_failed;       /* an error has come, and no command has succeeded since */
     txc_sql_reply_t error;
 } watch_t;
 
@@ -76,6 +78,20 @@ static bool s_may_have_written (const PGresult *result, const char *tag)
     return true;
 }
 
+/* An error of libpq itself has no SQLSTATE, and leaves the transaction as it was. */
+static bool s_has_failed_in_server (const watch_t *self)
+{
+    return self->has_failed && self->error.sqlstate[0];
+}
+
+/* A failed transaction takes nothing but a rollback.  So if another statement runs after an error, that error
+ * has ended the transaction, as that of a COMMIT or a PREPARE TRANSACTION does. */
+static bool s_follows_failed_end (const watch_t *self, const PGresult *result, const char *tag)
+{
+    bool has_run = tag[0] || PQresultErrorField (result, PG_DIAG_CONTEXT);
+    return s_has_failed_in_server (self) && has_run && !s_is (tag, "ROLLBACK");
+}
+
 static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult *result)
 {
     if (s_is (PQresultErrorField (result, PG_DIAG_SQLSTATE), PG_SQL_STRAY_COMMIT))
@@ -85,22 +101,29 @@ static course_t s_next_course (const watch_t *self, const PGconn *conn, PGresult
     bool commits = s_is (tag, "COMMIT") || s_is (tag, "PREPARE TRANSACTION");
     bool rolls_back = s_is (tag, "ROLLBACK");
     bool is_harmless = !s_may_have_written (result, tag);
+    bool is_outside = s_follows_failed_end (self, result, tag);
     switch (self->course) {
     case IN_BRANCH:
-        if (commits || (rolls_back && s_has_ended (self, conn)))
-            return LEFT;
-        return rolls_back ? ROLLED_BACK : s_has_ended (self, conn) ? BLIND : IN_BRANCH;
     case BLIND:
-        return commits || rolls_back ? LEFT : BLIND;
-    case ROLLED_BACK:
-        if (s_has_ended (self, conn))
+        if (is_outside)
             return is_harmless ? REFUSED : LEFT;
+        if (commits)
+            return LEFT;
+        if (self->course == BLIND || s_has_ended (self, conn))
+            return rolls_back ? DOUBTFUL : BLIND;
+        return rolls_back ? ROLLED_BACK : IN_BRANCH;
+    case ROLLED_BACK:
+        if (is_outside || s_has_ended (self, conn))
+            return is_harmless ? REFUSED : DOUBTFUL;
         if (commits)
             return LEFT;
         return is_harmless && !s_is (tag, "SET") && !s_is (tag, "RESET") ? ROLLED_BACK : WENT_ON;
     case WENT_ON:
-        if (commits || s_begins (tag) || s_has_ended (self, conn))
+    case DOUBTFUL:
+        if (is_outside || commits || s_begins (tag))
             return LEFT;
+        if (self->course == DOUBTFUL || s_has_ended (self, conn))
+            return DOUBTFUL;
         return rolls_back ? ROLLED_BACK : WENT_ON;
     case REFUSED:
     case RESET:
@@ -144,9 +167,9 @@ static int s_take_event (PGEventId event, void *info, void *unused)
     if (!self)
         return 1;
     self->course = s_next_course (self, made->conn, made->result);
-    self->has_failed = has_failed;
 
     const char *tag = PQcmdStatus (made->result);
+    self->has_failed = has_failed || (self->has_failed && !tag[0]);
     self->has_committed = s_is (tag, "COMMIT") || (self->has_committed && !s_begins (tag));
     s_follow_savepoints (self, tag);
 
@@ -192,17 +215,25 @@ void pg_watch_report (PGconn *conn, txc_sql_reply_t *reply)
 
     PGTransactionStatusType status = PQtransactionStatus (conn);
     bool has_ended = status == PQTRANS_IDLE || (status == PQTRANS_UNKNOWN && s_has_ended (self, conn));
-    bool is_clean = self->course == REFUSED || (self->course == ROLLED_BACK && has_ended);
-    bool has_left = self->course == LEFT || (self->course == WENT_ON && has_ended);
+    bool is_untouched = self->course == IN_BRANCH || self->course == BLIND;
+    bool has_failed_to_end = is_untouched && status == PQTRANS_IDLE && s_has_failed_in_server (self);
+    bool is_clean =
+        self->course == REFUSED || (self->course == ROLLED_BACK && has_ended) || has_failed_to_end;
+
+    /* Without the tag BEGIN, a failed transaction is the branch or is chained to it, so nothing has
+     * committed. */
+    bool has_left = self->course == LEFT || (self->course == WENT_ON && has_ended) ||
+                    (self->course == DOUBTFUL && status != PQTRANS_INERROR);
 
     /* In a sound transaction, the library's own test tells more. */
     if (is_clean && status != PQTRANS_ACTIVE)
         s_set_error (reply, PG_SQL_STRAY_COMMIT, "txcoord: the program has rolled the branch back");
     else if (has_left && status != PQTRANS_INTRANS)
         s_set_error (reply, "TXC03", PG_SQL_NOT_BRANCH);
-    else if (PQstatus (conn) != CONNECTION_OK) {
+    else if (PQstatus (conn) != CONNECTION_OK || self->course == RESET) {
         reply->lost = true;
-        s_set_error (reply, NULL, PQerrorMessage (conn));
+        s_set_error (reply, NULL,
+                     self->course == RESET ? "the program has called PQreset" : PQerrorMessage (conn));
     } else if (status != PQTRANS_INTRANS && !s_is (self->error.sqlstate, PG_SQL_STRAY_COMMIT))
         *reply = self->error;
 }

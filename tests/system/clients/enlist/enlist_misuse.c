@@ -64,6 +64,8 @@ typedef struct s_misuse {
     bool hazard;         /* the effect of the application's own SQL is unknown: TXC_HAZARD */
     bool retryable;      /* the library cannot tell the case from a lost session or a deadlock */
     bool is_stopped;     /* with libpq's handle, the library sees the case, and rolls back cleanly instead */
+    bool needs_handle;   /* only libpq's events show the case */
+    bool needs_callbacks;
     long pg_stays, my_stays;
     const char *says;             /* a part of the reason; NULL: any */
     const char *says_with_handle; /* replaces `says` with libpq's handle */
@@ -171,9 +173,10 @@ static void s_enlist_again (void)
     txc_tx_destroy (&tx);
 }
 
-#define DEBIT "UPDATE acct SET bal = bal - 1 WHERE id = 1"
-#define OWN   "own SQL"
-#define ENDED "the application has ended the enlisted branch"
+#define DEBIT  "UPDATE acct SET bal = bal - 1 WHERE id = 1"
+#define BLINDS "SET LOCAL default_transaction_read_only = on"
+#define OWN    "own SQL"
+#define ENDED  "the application has ended the enlisted branch"
 
 static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: COMMIT", .pg = "COMMIT", .is_stopped = true, .hazard = true, .says = OWN},
@@ -243,7 +246,14 @@ static const s_misuse_t s_misuses[] = {
      .says = OWN},
     {.name = "PostgreSQL: PREPARE TRANSACTION",
      .pg = "PREPARE TRANSACTION 'mine'",
+     .is_stopped = true,
      .hazard = true,
+     .says = OWN},
+    {.name = "PostgreSQL: the same, a write, and a failure in a new transaction",
+     .pg = "PREPARE TRANSACTION 'mine'|SET default_transaction_read_only = off|" DEBIT "|BEGIN|SELECT 1 / 0",
+     .needs_handle = true,
+     .hazard = true,
+     .pg_stays = 1,
      .says = OWN},
     {.name = "PostgreSQL: CLOSE ALL and PREPARE TRANSACTION",
      .pg = "CLOSE ALL|PREPARE TRANSACTION 'mine'",
@@ -261,7 +271,12 @@ static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: LISTEN", .pg = "LISTEN something", .says = "LISTEN"},
     {.name = "PostgreSQL: COPY left open", .pg = "COPY acct FROM STDIN", .says = "failed"},
     {.name = "PostgreSQL: an answer that failed, left unread", .act = s_leave_failing_pg, .says = "failed"},
-    {.name = "PostgreSQL: PQreset", .act = s_reset_pg, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: PQreset", .act = s_reset_pg, .needs_callbacks = true, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: PQreset is only a lost connection",
+     .act = s_reset_pg,
+     .needs_handle = true,
+     .retryable = true,
+     .says = "PQreset"},
     {.name = "PostgreSQL: PQreset, a write, and the new session ended",
      .act = s_reset_write_and_lose_pg,
      .hazard = true,
@@ -293,6 +308,19 @@ static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: a new name between savepoints, and a failure",
      .pg = "SAVEPOINT a|ROLLBACK TO a|RESET ALL|ROLLBACK TO a|RELEASE a|SELECT 1 / 0",
      .says = "failed"},
+    {.name = "PostgreSQL: the watched setting before a savepoint, and a failure",
+     .pg = BLINDS "|SAVEPOINT a|ROLLBACK TO a|" DEBIT "|SELECT 1 / 0",
+     .says = "failed"},
+    {.name = "PostgreSQL: the watched setting after a savepoint, and a failure",
+     .pg = "SAVEPOINT a|ROLLBACK TO a|" DEBIT "|" BLINDS "|" DEBIT "|SELECT 1 / 0",
+     .says = "failed"},
+    {.name = "PostgreSQL: the watched setting, ROLLBACK, a write, and a failure in a new transaction",
+     .pg =
+         BLINDS "|SAVEPOINT a|ROLLBACK|SET default_transaction_read_only = off|" DEBIT "|BEGIN|SELECT 1 / 0",
+     .needs_handle = true,
+     .hazard = true,
+     .pg_stays = 1,
+     .says = OWN},
     {.name = "PostgreSQL: COPY out left unread does no harm", .pg = "COPY acct TO STDOUT", .commits = true},
     {.name = "PostgreSQL: an answer left unread does no harm", .act = s_leave_unread_pg, .commits = true},
     {.name = "PostgreSQL: a non-blocking connection does no harm", .act = s_set_nonblocking, .commits = true},
@@ -394,6 +422,9 @@ static bool s_invites_more_harm (const s_misuse_t *misuse, const txc_tx_t *tx)
 
 static void s_try (const s_misuse_t *misuse)
 {
+    if (s_by_callbacks ? misuse->needs_handle : misuse->needs_callbacks)
+        return;
+
     const s_misuse_t stopped = {.name = misuse->name, .pg = misuse->pg, .says = "remove that statement"};
     if (misuse->is_stopped && !s_by_callbacks)
         misuse = &stopped;
@@ -411,7 +442,8 @@ static void s_try (const s_misuse_t *misuse)
     outcome = txc_tx_commit (tx);
     bool keeps_pg = !txc_tx_must_discard (tx, "bank_pg"), keeps_my = !txc_tx_must_discard (tx, "bank_my");
     bool is_advice_right = (keeps_pg && keeps_my) == (!s_unread && fixture_is_idle());
-    bool ok = s_recover (misuse) && (is_advice_right || (misuse->hazard && !keeps_my));
+    bool ok = s_recover (misuse) &&
+              (is_advice_right || (misuse->hazard && !keeps_my) || (misuse->act == s_reset_pg && !keeps_pg));
     const char *says = misuse->says_with_handle && !s_by_callbacks ? misuse->says_with_handle : misuse->says;
     if (misuse->commits)
         ok = ok && outcome == TXC_OK && fixture_moved (5);
