@@ -5,11 +5,11 @@
  * A database stores two numbers:
  *
  *   - The required version: an agent of an older one cannot serve this schema, and refuses it.  The function
- *     txcoord.version() returns it, and txcoord_database has it.  It stays while a schema only adds things,
- * so that `txctl setup` can run beside older agents.
+ *     txcoord.version() returns it, and txcoord_database has it.  It stays while older agents find all that
+ *     they call, so that `txctl setup` can run beside them.
  *   - The true version.  In PostgreSQL it is a comment in that function.  In MariaDB and MySQL it ends the
- * name of a procedure, because a new column would have to wait for all prepared branches.  The schemas of 0.5
- *     and 0.6 lack this number, so a plugin tells them apart by the objects that 0.6 has added.
+ *     name of a procedure, because a new column would have to wait for all prepared branches.  Schemas before
+ *     0.7 lack this number.  Agents refuse them, and the setup upgrades them.
  *
  * A release that raises SCHEMA_VERSION must still serve the version before it.  Then the agents can be
  * upgraded one by one, and `txctl setup` can follow while they run.
@@ -26,29 +26,34 @@
 #include "shared/findings.h"
 
 enum {
-    SCHEMA_OLDEST = SCHEMA_0_5,  /* the oldest version that an agent serves */
+    SCHEMA_OLDEST = SCHEMA_0_7,  /* the oldest version that an agent serves */
     SCHEMA_REQUIRED = SCHEMA_0_5 /* the required version that the setup stores */
 };
 
-/* Sets the error for a database whose version this program cannot use. */
+/* Sets the error for a database whose version is later than this program's. */
 static inline void schema_refuse (uint64_t version, txc_rm_error_t *error)
 {
     *error = (txc_rm_error_t){.code = TXC_ECONFIG};
     snprintf (error->text, sizeof error->text,
               "txcoord's schema in this database has version %" PRIu64
-              ", and this program has version %d: %s",
-              version, SCHEMA_VERSION,
-              version > SCHEMA_VERSION ? "upgrade txcoord on this machine" : "run txctl setup");
+              ", and this program has version %d: upgrade txcoord on this machine",
+              version, SCHEMA_VERSION);
 }
 
-/* Returns false, with TXC_ECONFIG in *error, if this program cannot serve a database that requires this
- * version. */
-static inline bool schema_is_served (uint64_t version, txc_rm_error_t *error)
+/* Returns false, with TXC_ECONFIG in *error, if this program cannot serve a database with these numbers. */
+static inline bool schema_is_served (uint64_t required, uint64_t version, txc_rm_error_t *error)
 {
-    if (version >= SCHEMA_OLDEST && version <= SCHEMA_VERSION)
-        return true;
-    schema_refuse (version, error);
-    return false;
+    if (required > SCHEMA_VERSION) {
+        schema_refuse (required, error);
+        return false;
+    }
+    if (required < SCHEMA_REQUIRED || version < SCHEMA_OLDEST) {
+        *error = (txc_rm_error_t){.code = TXC_ECONFIG,
+                                  .text = "txcoord's schema in this database is incomplete, or older than "
+                                          "that of txcoord 0.7: run txctl setup"};
+        return false;
+    }
+    return true;
 }
 
 /* Reports the check "schema".  missing: the objects that the database lacks although its version has them, or

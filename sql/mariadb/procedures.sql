@@ -156,14 +156,6 @@ BEGIN
     END IF;
 END;
 
--- The same for the libraries of 0.6.
-CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
-    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT)
-MODIFIES SQL DATA SQL SECURITY DEFINER
-BEGIN
-    CALL txcoord_alone (database_id, agent, rm_id, session_id, number, token_id, proof, FALSE);
-END;
-
 -- Fails unless the marker shows that a prepared branch has ended as the caller has ordered.  Another account could
 -- have ended the branch first, and prepared a transaction of its own under the same name.
 --
@@ -229,7 +221,7 @@ BEGIN
 END;
 
 -- The name tells the version of txcoord's tables and procedures, so this one comes last.
-CREATE PROCEDURE txcoord_version_3 ()
+CREATE PROCEDURE txcoord_version_4 ()
 NO SQL SQL SECURITY INVOKER
 BEGIN
 END;

@@ -27,7 +27,7 @@ SET LOCAL search_path = pg_catalog, pg_temp;
 DO $$
 BEGIN
     IF (SELECT substring(prosrc FROM '([0-9]+)[^0-9]*$')::int FROM pg_proc
-        WHERE oid = to_regproc('txcoord.version')) > 3 THEN
+        WHERE oid = to_regproc('txcoord.version')) > 4 THEN
         RAISE 'the schema txcoord is newer than this script: use the script of a later release';
     END IF;
 
@@ -79,7 +79,7 @@ $$;
 SET LOCAL ROLE pg_database_owner;
 
 -- The result is the oldest version whose agents can serve this schema.  The last number of the text is its own version.
-CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1 /* version 3 */';
+CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1 /* version 4 */';
 
 -- Tables ---------------------------------------------------------------------------------------------------------
 

@@ -48,7 +48,8 @@ enum {
     SCHEMA_0_5 = 1,
     SCHEMA_0_6 = 2, /* serializable transactions, and the repair of MariaDB's binary log */
     SCHEMA_0_7 = 3, /* the setup saves the first position for that repair */
-    SCHEMA_VERSION = SCHEMA_0_7
+    SCHEMA_0_8 = 4, /* the routines of 0.7, without those that served only programs of 0.6 */
+    SCHEMA_VERSION = SCHEMA_0_8
 };
 
 #endif

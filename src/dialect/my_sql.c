@@ -87,11 +87,6 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
     s_call (steps, "txcoord_mark", marking, more);
 }
 
-void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking)
-{
-    s_call (steps, "txcoord_one_phase", marking, "");
-}
-
 void my_sql_mark_alone (my_steps_t *steps, const my_marking_t *marking, bool prepares)
 {
     s_call (steps, "txcoord_alone", marking, prepares ? ",1" : ",0");

@@ -102,11 +102,8 @@ void my_sql_begin_serializable (my_steps_t *steps, const char *schema);
 /* Adds the statement that tests the agent's lock, and inserts the marker. */
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase);
 
-/* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
-void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);
-
-/* The same for the schema of 0.7, together with my_sql_check_branch.  prepares: see my_sql_commit_one_phase.
- */
+/* Adds the statements that test the agent's lock, change an inserted marker to one-phase, and check the
+ * branch as my_sql_check_branch does.  prepares: see my_sql_commit_one_phase. */
 void my_sql_mark_alone (my_steps_t *steps, const my_marking_t *marking, bool prepares);
 
 /* Adds the statement that fails with MY_UNDONE or MY_LASTING_WRITE if the open branch must not vote yes.

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.quick
 
 FILES = "postgresql/schema.sql", "mariadb/tables.sql", "mariadb/procedures.sql", "mariadb/binlog.sql"
 # The line of a released version never changes.
-DIGESTS = {3: "7046f37df5815116"}
+DIGESTS = {3: "7046f37df5815116", 4: "1dd51492017ba673"}
 
 
 def script():
@@ -32,7 +32,7 @@ def schema_version():
 
 def test_the_sql_is_that_of_its_version():
     assert DIGESTS.get(schema_version()) == digest(script()), \
-        "sql/ has changed: raise SCHEMA_VERSION in src/base/version.h, and add the new digest here"
+        f"sql/ has changed: its digest is {digest(script())}; if its version is released, also raise SCHEMA_VERSION"
 
 
 def test_the_file_for_postgresql_stores_this_version_and_refuses_later_ones():

@@ -59,7 +59,7 @@ static inline bool my_is_on_own_object (const my_right_t *right)
 /* A procedure with this name and a number states the true version of the schema. */
 #define MY_VERSION_PREFIX "txcoord_version_"
 
-/* Tells the true version of the schema, or 0 if the agent's accounts cannot tell.  conn has the recovery
+/* Tells the true version of the schema, or 0 if it states none.  conn has the recovery
  * account, and *version is the previous answer, or 0.  Returns 0, an error number, or MY_LOST. */
 int my_tell_schema_version (txc_rm_conn_t *conn, uint32_t *version, txc_rm_error_t *error);
 

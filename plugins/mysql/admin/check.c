@@ -208,16 +208,20 @@ static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql
 
 static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *identity)
 {
-    uint64_t version;
+    txc_rm_conn_t *conn = checking->conn;
+    uint64_t required;
     txc_rm_status_t status = s_read_row (checking, "SELECT version FROM txcoord_database WHERE one = TRUE",
-                                         "the version in txcoord_database", &version);
+                                         "the version in txcoord_database", &required);
+    if (status == TXC_RM_OK)
+        status =
+            s_setup_status (checking, my_tell_schema_version (conn, &conn->schema_version, checking->error));
     if (status != TXC_RM_OK)
         return status;
 
-    if (!schema_is_served (version, checking->error))
+    if (!schema_is_served (required, conn->schema_version, checking->error))
         return TXC_RM_ERROR;
 
-    checking->conn->identified.version = version;
+    conn->identified.version = required;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
 }
@@ -523,8 +527,6 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
 
     if (rc == 0 && identity->logs_prepares)
         rc = my_needs_barrier (conn, &identity->is_replicated, error);
-    if (rc == 0)
-        rc = my_tell_schema_version (conn, &conn->schema_version, error);
     identity->schema_version = conn->schema_version;
     return rc == 0 ? my_can_commit_alone (conn, identity, error) : rc;
 }

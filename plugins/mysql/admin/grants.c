@@ -303,7 +303,6 @@ static void s_grant_everything (administrator_t *self, const account_t *work)
     s_grant (
         self, work,
         &(my_right_t){FOR_WORK, "SELECT, INSERT, UPDATE, DELETE, EXECUTE", MY_ON_DATABASE, .object = "*"});
-    s_grant (self, work, &(my_right_t){FOR_WORK, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"});
     s_grant (self, work, &(my_right_t){FOR_WORK, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_alone"});
 }
 

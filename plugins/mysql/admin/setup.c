@@ -332,6 +332,19 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
     administrator_grant_object (self, name, is_new);
 }
 
+/* On an older schema, the libraries of 0.7 call txcoord_one_phase until they have heard of the new version.
+ * So that procedure stays until the next setup. */
+static void s_drop_obsolete_procedures (administrator_t *self)
+{
+    static const char *const obsolete[] = {"txcoord_one_phase", MY_VERSION_PREFIX "3"};
+    if (self->former_version < SCHEMA_0_7)
+        return;
+
+    for (size_t i = 0; i < sizeof obsolete / sizeof *obsolete; i++)
+        if (administrator_ask (self, S_COUNT_PROCEDURE, self->schema, obsolete[i]))
+            administrator_change (self, "DROP PROCEDURE %s.%s", self->schema, obsolete[i]);
+}
+
 #define S_FUNCTION "txcoord_savepoint_warns"
 
 /* MariaDB refuses SAVEPOINT after any use of an Aria table, except in a function.  With a binary log, an
@@ -549,6 +562,7 @@ static void s_set_up (administrator_t *self)
 
     s_make_tables (self);
     s_each_statement (self, my_procedures_sql, s_make_procedure);
+    s_drop_obsolete_procedures (self);
     s_make_function (self);
     if (self->request->extra_sql)
         administrator_change (self, "%s", self->request->extra_sql);

@@ -17,8 +17,6 @@
 #include <string.h>
 
 #include "base/id.h"
-#include "base/version.h"
-
 #include "mysql/recovery/recovery.h"
 
 /* The newest series whose XA COMMIT is known to flush InnoDB's log before it answers. */
@@ -28,8 +26,7 @@ enum { S_LAST_TESTED_VERSION = 110899 };
 int my_can_commit_alone (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     my_binlog_t binlog = {0};
-    bool is_fit = identity->needs_prepare && identity->schema_version >= SCHEMA_0_7 &&
-                  my_server_version (conn) <= S_LAST_TESTED_VERSION;
+    bool is_fit = identity->needs_prepare && my_server_version (conn) <= S_LAST_TESTED_VERSION;
     int rc = is_fit ? my_binlog_read_state (conn, &binlog, error) : 0;
     identity->commits_alone = rc == 0 && binlog.kind == MY_BINLOG_WATCHED;
     return rc == MY_LOST ? MY_LOST : 0;

@@ -22,13 +22,12 @@
 
 enum { PG_DEFAULT_CONNECTIONS = 64 }; /* the default of the agent's key connections */
 
-/* The objects of sql/postgresql/schema.sql, as lists in SQL, by the release that has added them. */
-#define PG_RELATIONS_0_5 "'identity', 'secret', 'branch', 'branch_xid', 'swept', 'participant', 'enlisted'"
-#define PG_ROUTINES_0_5  "'version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch'"
-#define PG_RELATIONS_0_6 "'serializable'"
-#define PG_ROUTINES_0_6  "'mark_serializable', 'is_overtaken', 'check_order', 'validate'"
-#define PG_ROUTINES_0_7  "'refuse_commit', 'check_table_locks'"
-#define PG_ROUTINES      PG_ROUTINES_0_5 ", " PG_ROUTINES_0_6 ", " PG_ROUTINES_0_7
+/* The objects of sql/postgresql/schema.sql, as lists in SQL. */
+#define PG_RELATIONS                                                                                         \
+    "'identity', 'secret', 'branch', 'branch_xid', 'swept', 'participant', 'enlisted', 'serializable'"
+#define PG_ROUTINES                                                                                          \
+    "'version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch', 'mark_serializable',"             \
+    " 'is_overtaken', 'check_order', 'validate', 'refuse_commit', 'check_table_locks'"
 
 /* The last number in the text of txcoord.version.  It is the schema's true version, or 1 before 0.7. */
 #define PG_SQL_STATED_VERSION                                                                                \

@@ -14,11 +14,8 @@
 #include "base/check.h"
 #include "shared/schema.h"
 
-/* The true version of the schema.  That of 0.6 states 1, but has new objects. */
-#define S_VERSION                                                                                            \
-    "greatest((" PG_SQL_STATED_VERSION "), CASE WHEN to_regclass('txcoord.serializable') IS NOT NULL"        \
-    " OR to_regproc('txcoord.validate') IS NOT NULL THEN 2 END)"
-_Static_assert(SCHEMA_0_5 == 1 && SCHEMA_0_6 == 2, "S_VERSION and s_examine_schema have these numbers");
+/* The two numbers of shared/schema.h: the required version and the true one. */
+#define S_VERSIONS "txcoord.version(), coalesce((" PG_SQL_STATED_VERSION "), 0)"
 
 /* --- settings and privileges -------------------------------------------------------- */
 
@@ -247,8 +244,9 @@ static txc_rm_status_t s_check_table_rights (txc_rm_conn_t *conn, txc_rm_error_t
 static txc_rm_status_t s_check_schema_version (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "1I", "SELECT txcoord.version()", 0, NULL, &result, error);
-    if (status == TXC_RM_OK && !schema_is_served (pg_get_int8 (result, 0, 0), error))
+    txc_rm_status_t status = pg_query_rows (conn, "1II", "SELECT " S_VERSIONS, 0, NULL, &result, error);
+    if (status == TXC_RM_OK &&
+        !schema_is_served (pg_get_int8 (result, 0, 0), pg_get_int8 (result, 0, 1), error))
         status = TXC_RM_ERROR;
     PQclear (result);
     return status;
@@ -313,15 +311,12 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
     return status;
 }
 
-/* The check "rights" reports a schema without a version. */
 static txc_rm_status_t s_examine_schema (txc_rm_conn_t *conn, const findings_t *findings,
                                          txc_rm_error_t *error)
 {
     static const char sql[] =
-        "SELECT string_agg(name, ', ') FROM (VALUES (1, ARRAY[" PG_RELATIONS_0_5 ", " PG_ROUTINES_0_5 "]),"
-        " (2, ARRAY[" PG_RELATIONS_0_6 ", " PG_ROUTINES_0_6 "]), (3, ARRAY[" PG_ROUTINES_0_7 "]))"
-        " added (since, names), unnest(names) name"
-        " WHERE since <= " S_VERSION " AND to_regclass('txcoord.' || name) IS NULL AND NOT EXISTS"
+        "SELECT string_agg(name, ', ') FROM unnest(ARRAY[" PG_RELATIONS ", " PG_ROUTINES "]) name"
+        " WHERE to_regclass('txcoord.' || name) IS NULL AND NOT EXISTS"
         " (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord') AND proname = name)";
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (conn, "1T", sql, 0, NULL, &result, error);
@@ -522,8 +517,7 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
 /* --- identity ------------------------------------------------------------------------- */
 
 static const char s_identify[] =
-    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " S_VERSION
-    ", txcoord.version()";
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " S_VERSIONS;
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
@@ -535,9 +529,9 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     /* The right to end a session depends on its role, so the library checks it for each connection. */
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0),
                                     .ends_sessions = true,
-                                    .schema_version = (uint32_t) pg_get_int8 (result, 0, 2)};
+                                    .schema_version = (uint32_t) pg_get_int8 (result, 0, 3)};
 
-    if (!schema_is_served (pg_get_int8 (result, 0, 3), error))
+    if (!schema_is_served (pg_get_int8 (result, 0, 2), identity->schema_version, error))
         status = TXC_RM_RETRY;
     else if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,

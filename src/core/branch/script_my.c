@@ -546,10 +546,8 @@ static void s_send_end (script_t *self)
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
     bool changes_marker = self->op == WORK_COMMIT_ONE_PHASE && self->my.marked;
-    if (changes_marker && self->my.has_checks)
+    if (changes_marker)
         my_sql_mark_alone (&steps, &marking, self->my.commits_alone);
-    else if (changes_marker)
-        my_sql_mark_one_phase (&steps, &marking);
     else if ((self->my.marked || self->my.changes > 0) && self->my.has_checks)
         my_sql_check_branch (&steps, self->my.schema, &self->key);
 

@@ -266,7 +266,7 @@ static void application_cannot_change_markers (void **state)
     uint64_t proof = app.script.proof.marker;
     for (uint64_t wrong = 0; wrong < 2; wrong++)
         assert_int_equal (
-            fx_try (other, "CALL " FX_PROCEDURES ".txcoord_one_phase(0, %lld, %lld, %lld, %lld, %lld, %lld)",
+            fx_try (other, "CALL " FX_PROCEDURES ".txcoord_alone(0, %lld, %lld, %lld, %lld, %lld, %lld, 0)",
                     (long long) FX_LOCK, (long long) key->rm, (long long) key->session, (long long) key->n,
                     (long long) key->token, (long long) (proof ^ wrong)),
             wrong ? 31001 : 31004);

@@ -15,7 +15,7 @@
 #define ROLLBACK "XA ROLLBACK " XID
 #define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL"
 #define MARK     "CALL `bank`.txcoord_mark("
-#define CHANGE   "CALL `bank`.txcoord_one_phase("
+#define CHANGE   "CALL `bank`.txcoord_alone("
 #define WARNING  "SHOW WARNINGS LIMIT 0, 1"
 #define JOINED   "BEGIN NOT ATOMIC "
 

@@ -15,7 +15,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-SECRET = re.compile(r"txcoord[._](mark|one_phase)\w*\(.*\d{10}|txc-ticket|txc-receipt|"
+SECRET = re.compile(r"txcoord[._](mark|alone)\w*\(.*\d{10}|txc-ticket|txc-receipt|"
                     r"SET LOCAL application_name = 'txc")
 
 exporter = InMemorySpanExporter()

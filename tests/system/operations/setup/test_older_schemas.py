@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Agents tell the true version of a schema, and serve those of 0.5 and 0.6, which do not state it."""
+"""Agents serve the schema of 0.7, and refuse older ones until the setup has run.
+
+tests/system/packaging/upgrade/test_stored_data.py has the real schemas of the earlier releases.
+"""
 import contextlib
 import json
 
@@ -43,29 +46,24 @@ def drop_the_repair(cluster):
                         "DROP TABLE IF EXISTS log_position, stand_in", database=SCHEMA)
 
 
-def inline_the_wrapper(cluster):
-    """In 0.6, txcoord_one_phase did the work of txcoord_alone itself."""
-    with pymysql.connect(unix_socket=cluster.mariadb.socket, user="root", database=SCHEMA) as connection:
-        cursor = connection.cursor()
-        cursor.execute("SHOW CREATE PROCEDURE txcoord_alone")
-        sql = cursor.fetchone()[2].replace("CREATE", "CREATE OR REPLACE", 1)
-        cursor.execute(sql.replace("txcoord_alone", "txcoord_one_phase").replace(", prepares BOOL", "")
-                       .replace(" AND NOT prepares", ""))
+def state_version(cluster, text):
+    cluster.postgres.rows(f"CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT {text}'")
+
+
+def return_to_0_7(cluster):
+    state_version(cluster, "1 /* version 3 */")
+    cluster.mariadb.sql("CREATE PROCEDURE txcoord_one_phase () DO 0; CREATE PROCEDURE txcoord_version_3 () DO 0;"
+                        "GRANT EXECUTE ON PROCEDURE txcoord_version_3 TO txagent_recovery@localhost;"
+                        "DROP PROCEDURE txcoord_version_4", database=SCHEMA)
+    await_older(cluster, RMS)
 
 
 def return_to_0_6(cluster):
-    inline_the_wrapper(cluster)
-    cluster.postgres.rows("CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1'")
-    for name in "version_3", "alone", "check_branch", "check_rollback":
+    state_version(cluster, "1")
+    cluster.postgres.rows("DROP ROUTINE txcoord.check_table_locks")
+    cluster.mariadb.sql("CREATE PROCEDURE txcoord_one_phase () DO 0", database=SCHEMA)
+    for name in "version_4", "alone", "check_branch", "check_rollback":
         cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_{name}")
-
-
-def return_to_0_5(cluster):
-    cluster.postgres.rows("DROP ROUTINE txcoord.mark_serializable, txcoord.is_overtaken, txcoord.check_order, "
-                          "txcoord.validate; DROP TABLE txcoord.serializable")
-    cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_begin")
-    drop_the_repair(cluster)
-    return_to_0_6(cluster)
 
 
 def await_older(cluster, rms):
@@ -84,8 +82,8 @@ def complaints(cluster):
     return " ".join(one["text"] for one in checks if one["result"] == "failed")
 
 
-def over_http(cluster, rms, isolation="serializable"):
-    body = {"isolation": isolation, "statements": [{"rm": rm, "sql": CHANGE} for rm in rms]}
+def over_http(cluster, rms):
+    body = {"isolation": "serializable", "statements": [{"rm": rm, "sql": CHANGE} for rm in rms]}
     headers = {"Authorization": f"Bearer {cluster.gate.key}", "Content-Type": "application/json"}
     return send(cluster.gate.port, "POST", "/v1/oneshot", body, headers)[:2]
 
@@ -111,35 +109,19 @@ def check_serializable(cluster):
 
 
 @pytest.mark.parametrize("has_repair", [True, False])
-def test_the_schema_of_0_6_has_all_that_it_had(cluster, has_repair):
+def test_the_schema_of_0_7_is_served_and_the_setup_drops_its_obsolete_procedures(cluster, has_repair):
     if not has_repair:
         drop_the_repair(cluster)
-    return_to_0_6(cluster)
-    await_older(cluster, RMS)
+    return_to_0_7(cluster)
     check_serializable(cluster)
     assert complaints(cluster) == ""
     set_up(cluster)
+    assert routines_of_mariadb(cluster, "txcoord_version%") == ["txcoord_version_4"]
+    assert routines_of_mariadb(cluster, "txcoord_one_phase") == []
 
 
-def test_the_schema_of_0_5_refuses_serializable_work_before_it_begins(cluster):
-    return_to_0_5(cluster)
-    await_older(cluster, RMS)
-    assert over_http(cluster, RMS, "repeatable read")[0] == 200
-    assert complaints(cluster) == ""
-
-    before = balances(cluster)
-    for rm in RMS:
-        status, problem = over_http(cluster, [rm])
-        assert status != 200 and "serializable" in str(problem) and "txctl setup" in str(problem)
-        with pytest.raises(txcoord.Error, match="serializable.*txctl setup") as refusal:
-            enlisted(cluster, rm, read_only=rm == "bank_my")
-        assert not refusal.value.retryable and refusal.value.rm == rm
-    assert balances(cluster) == before
-
-    enlisted(cluster, "bank_my")  # A writer begins with its marker, and so needs nothing new.
-
-
-def test_the_setup_keeps_a_prepared_branch_and_running_programs_get_the_feature(cluster):
+def test_the_setup_keeps_a_prepared_branch(cluster):
+    return_to_0_7(cluster)
     before = balances(cluster)
     with contextlib.closing(cluster.client.begin()) as tx:
         for rm in RMS:
@@ -148,18 +130,42 @@ def test_the_setup_keeps_a_prepared_branch_and_running_programs_get_the_feature(
         set_up(cluster)
         tx.commit()
     assert balances(cluster) == (before[0] + 1, before[1] + 1)
+    assert complaints(cluster) == ""
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_the_schema_of_0_6_is_refused_until_the_setup_has_run(cluster, is_restarted):
+    def refuses(kind):
+        rms = cluster.ask_agent(kind, "status").get("rms", ())
+        return any("older than that of txcoord 0.7: run txctl setup" in rm["last_error"] and not rm["up"] for rm in rms)
+
+    return_to_0_6(cluster)
+    before = balances(cluster)
+    for kind in "pg", "my":
+        if is_restarted:
+            cluster.start_agent(kind)
+        poll(lambda: refuses(kind), 30, "the agent names the step")
+        assert cluster.txsql(f"@bank_{kind} {CHANGE};")[0] != 0
+    assert balances(cluster) == before
+
+    set_up(cluster)
+    cluster.wait_ready()
     check_serializable(cluster)
     assert complaints(cluster) == ""
+
+    # Programs of 0.7 may still call this procedure during the first setup.
+    assert routines_of_mariadb(cluster, "txcoord_one_phase") != []
+    set_up(cluster)
+    assert routines_of_mariadb(cluster, "txcoord_one_phase") == []
 
 
 # --- absent objects
 
 
-def test_doctor_names_a_routine_that_the_schema_of_0_6_has_lost(cluster):
-    return_to_0_6(cluster)
+def test_doctor_names_a_routine_that_the_schema_of_0_7_has_lost(cluster):
+    return_to_0_7(cluster)
     cluster.postgres.rows("DROP ROUTINE txcoord.check_order")
     cluster.mariadb.sql(f"DROP PROCEDURE {SCHEMA}.txcoord_begin")
-    await_older(cluster, RMS)
     said = complaints(cluster)
     assert "check_order" in said and "txcoord_begin" in said
     set_up(cluster)
@@ -182,10 +188,10 @@ def test_doctor_notices_each_absent_object_of_postgresql(cluster):
 
 @pytest.mark.slow
 def test_doctor_notices_each_absent_object_of_mariadb(cluster):
-    # Only the setup calls the first one, after it has created it.  Without the second, the schema is that of 0.6.
-    # The third is a function that some administrators may not create, and so is optional.
+    # Only the setup calls the first one, after it has created it.
+    # The second is a function that some administrators may not create, and so is optional.
     objects = [("PROCEDURE", name) for name in routines_of_mariadb(cluster)
-               if name not in ("txcoord_binlog_watch", "txcoord_version_3", "txcoord_savepoint_warns")]
+               if name not in ("txcoord_binlog_watch", "txcoord_savepoint_warns")]
     assert len(objects) > 10
     for kind, name in [*objects, ("TABLE", "log_position"), ("TABLE", "stand_in")]:
         cluster.mariadb.sql(f"DROP {kind} {SCHEMA}.{name}")

@@ -13,6 +13,7 @@ FILES = {"pg": ["postgresql/schema.sql"], "my": ["mariadb/tables.sql", "mariadb/
                                                  "mariadb/binlog.sql"]}
 SET_VERSION = {"pg": "CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT {}'",
                "my": "UPDATE txcoord_database SET version = {}"}
+TODAY = {"pg": "1 /* version 4 */", "my": 1}
 # These statements give the schema the mark by which txctl setup recognises version 0.4, and take it away again.
 MAKE_OLD = {"pg": "CREATE FUNCTION txcoord.mark_enlisted_branch(" + ", ".join(["int"] * 11) + ") RETURNS int RETURN 0",
             "my": "ALTER TABLE txcoord_database RENAME COLUMN version TO hidden"}
@@ -90,7 +91,7 @@ def test_nobody_uses_or_changes_a_newer_schema(cluster, server, kind):
             set_up(server.url(), *options)
     cluster.start_agent(kind)
     await_refusal(cluster, kind, "has version 12")
-    server.rows(SET_VERSION[kind].format(1))
+    server.rows(SET_VERSION[kind].format(TODAY[kind]))
     cluster.wait_ready()
 
 
@@ -105,7 +106,7 @@ def test_a_newer_schema_that_only_adds_things_is_served_but_not_changed(cluster,
     cluster.start_agent(kind)
     cluster.wait_ready()
     assert cluster.txsql(f"@bank_{kind} UPDATE acct SET bal = bal;")[0] == 0
-    server.rows(SET_VERSION[kind].format(1) if kind == "pg" else f"DROP {procedure}")
+    server.rows(SET_VERSION[kind].format(TODAY[kind]) if kind == "pg" else f"DROP {procedure}")
 
 
 def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(cluster):
@@ -121,6 +122,6 @@ def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(clus
         psql(*install)
     psql("-c", MAKE_NEW["pg"])
 
-    psql("-c", SET_VERSION["pg"].format("1 /* version 4 */"))
+    psql("-c", SET_VERSION["pg"].format("1 /* version 12 */"))
     with pytest.raises(Failure, match="newer"):
         psql(*install)

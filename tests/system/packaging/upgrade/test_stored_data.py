@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A whole installation of an earlier release dies in the middle of a commit.  Today's programs start on its disks.
 
-They find the log, the tables, the markers and the prepared branches as that release has left them.  The module needs
-the history of git.
+They find the log, the tables, the markers and the prepared branches as that release has left them.  The agents
+refuse the schemas of 0.5 and 0.6, and leave their branches prepared until the setup has run.  The module needs the
+history of git.
 """
 import os
 import sys
@@ -79,6 +80,10 @@ def set_up(cluster):
     cluster.mariadb.install(whole_database=False)
 
 
+def refuses_the_schema(cluster, kind):
+    return any("run txctl setup" in rm["last_error"] for rm in cluster.ask_agent(kind, "status").get("rms", ()))
+
+
 @pytest.mark.parametrize("is_setup_first", [False, True], ids=["setup_last", "setup_first"])
 @pytest.mark.parametrize("way, victim, point, branches, is_decided", CRASHES,
                          ids=["-".join(crash[:3]) for crash in CRASHES])
@@ -105,7 +110,14 @@ def test_today_finishes_the_commit(old_build, monkeypatch, way, victim, point, b
         if is_setup_first:
             set_up(cluster)
         assert prepared(cluster) == branches
-        cluster.start_daemons()
+        cluster.group.start_all()
+        for kind in cluster.agents:
+            cluster.start_agent(kind)
+        if not is_setup_first and COMMIT_OF_0_7 not in old_build:
+            poll(lambda: all(refuses_the_schema(cluster, kind) for kind in cluster.agents), 60, "agents name the step")
+            assert prepared(cluster) == branches
+            set_up(cluster)
+        cluster.wait_ready()
         poll(lambda: prepared(cluster) == (0, 0), 90, "the branches have ended")
         await_nothing_in_doubt(cluster)
         if not is_setup_first:
