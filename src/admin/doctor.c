@@ -13,7 +13,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/upgrade.h"
 #include "base/accept.h"
 #include "base/duration.h"
 #include "os/system.h"
@@ -24,7 +23,6 @@ typedef struct doctor {
     const doctor_options_t *options;
     survey_t *survey;
     health_findings_t checks;
-    health_finding_list_t refusals; /* those of the checks that come from upgrade.h */
 } doctor_t;
 
 FIELDS_DEFINE (doctor_report, DOCTOR_REPORT)
@@ -302,19 +300,8 @@ static health_finding_t s_about (const status_rm_t *rm, const status_finding_t *
 
 static void s_add_findings (doctor_t *self, const status_rm_t *rm, status_finding_list_t findings)
 {
-    region_t *region = self->checks.region;
-    status_finding_list_t refusals = upgrade_refusals (self->survey, findings);
     for (size_t i = 0; i < findings.n; i++)
-        if (!upgrade_supersedes (refusals, &findings.items[i]))
-            health_finding_list_add (&self->checks.list, s_about (rm, &findings.items[i]), region);
-
-    for (size_t i = 0; i < refusals.n; i++) {
-        health_finding_t refusal = s_about (rm, &refusals.items[i]);
-        health_finding_list_add (&self->refusals, refusal, region);
-        if (refusal.result == RESULT_ACCEPTED)
-            refusal.consequence = refusal.remedy = "";
-        health_finding_list_add (&self->checks.list, refusal, region);
-    }
+        health_finding_list_add (&self->checks.list, s_about (rm, &findings.items[i]), self->checks.region);
 }
 
 /* Adds the checks of one database.  Returns the sentence that says what a failover can lose. */
@@ -426,19 +413,4 @@ doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error)
     report->checks = self.checks.list;
     report->verdict = health_of (self.checks.list);
     return report;
-}
-
-health_finding_list_t doctor_foresee (const doctor_options_t *options)
-{
-    errinfo_t error;
-    const cluster_t *cluster = &options->cluster;
-    doctor_t self = {
-        .options = options, .survey = survey_new (cluster, &error), .checks.region = cluster->region};
-    if (!self.survey || self.survey->first.agent)
-        return self.refusals;
-
-    survey_ask_replicas (self.survey, cluster->timeout_ms);
-    survey_ask_agents (self.survey, cluster, SURVEY_HEARD, cluster->timeout_ms);
-    s_check_databases (&self);
-    return self.refusals;
 }

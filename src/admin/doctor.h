@@ -26,8 +26,4 @@ FIELDS_DECLARE (doctor_report, DOCTOR_REPORT);
  * *error. */
 doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error);
 
-/* Returns only what the agents will refuse after their upgrade (upgrade.h), whether they accept it now or
- * not. The list is in the cluster's region.  Daemons that do not answer add nothing. */
-health_finding_list_t doctor_foresee (const doctor_options_t *options);
-
 #endif

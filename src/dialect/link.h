@@ -13,9 +13,8 @@
 #include <string.h>
 #include <strings.h>
 
-/* The name that chooses plain text in a resource manager's setting `accept`.  The agent of version 0.6
- * ignores it, so the choice can be installed before an upgrade.  A plugin asks for it as for a key of its
- * section. */
+/* The name that chooses plain text in a resource manager's setting `accept`.  A plugin asks for it as for
+ * a key of its section. */
 #define LINK_PLAIN_TEXT "plain_text"
 
 /* Each refusal has these words, by which txctl apply tells it from a wrong password. */

@@ -125,7 +125,7 @@ static ctl_status_t s_plan (store_t *store, const ctl_options_t *options)
 {
     const layout_t *layout = &store->layout;
     ctl_verification_t found;
-    if (!s_find_installed (store, options, &found) || !store_check_upgrade (store, options))
+    if (!s_find_installed (store, options, &found))
         return CTL_USAGE;
 
     bool is_open = layout->revision > 0 && !layout->is_verified;
@@ -181,7 +181,7 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
 {
     const layout_t *layout = &store->layout;
     ctl_verification_t found;
-    if (!s_find_installed (store, options, &found) || !store_check_upgrade (store, options))
+    if (!s_find_installed (store, options, &found))
         return CTL_USAGE;
 
     uint64_t revision = layout->revision;

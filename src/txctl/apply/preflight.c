@@ -12,8 +12,6 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "admin/doctor.h"
-#include "base/accept.h"
 #include "base/quote.h"
 #include "dialect/link.h"
 #include "os/program.h"
@@ -23,7 +21,7 @@
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
-enum { OUTPUT_MAX = 8192, ASK_MS = 2000 };
+enum { OUTPUT_MAX = 8192 };
 
 typedef struct preflight {
     description_t *description;
@@ -292,58 +290,4 @@ preflight_result_t preflight_check (description_t *description, const layout_t *
     if (!is_valid)
         return PREFLIGHT_FAILED;
     return self.has_refused_login ? PREFLIGHT_LOGIN_REFUSED : PREFLIGHT_PASSED;
-}
-
-/* --- the running agents -------------------------------------------------------------------------- */
-
-/* True if the description has an option for the TLS of this database, or has turned it off by name. */
-static bool s_has_chosen_link (description_t *description, const described_database_t *database)
-{
-    const char *text = region_printf (&description->region, "%s %s", database->url, database->settings);
-    bool falls_back = strstr (text, "sslmode=prefer") || strstr (text, "sslmode=allow");
-    return (strstr (text, "sslmode=") && !falls_back) || strstr (text, "ssl_ca") ||
-           strstr (text, "ssl_verify");
-}
-
-static bool s_is_settled (description_t *description, const health_finding_t *refusal)
-{
-    const described_database_t *database = layout_database (&description->wanted, refusal->subject);
-    if (!database || accept_covers (description_accepted (description, refusal->subject), refusal->check))
-        return true;
-    return names_have ("tls," LINK_PLAIN_TEXT, refusal->check) && s_has_chosen_link (description, database);
-}
-
-/* Returns a line for each certain refusal, or for each possible one, that the description does not settle. */
-static const char *s_unsettled (description_t *description, health_finding_list_t refusals, bool is_certain)
-{
-    const char *lines = "";
-    for (size_t i = 0; i < refusals.n; i++) {
-        const health_finding_t *one = &refusals.items[i];
-        if ((one->result != RESULT_WARNING) != is_certain)
-            continue;
-        if (!s_is_settled (description, one))
-            lines = region_printf (&description->region, "%s%s%s: %s\n  consequence: %s\n  remedy: %s\n",
-                                   lines, is_certain ? "" : "Warning: ", one->subject, one->text,
-                                   one->consequence, one->remedy);
-    }
-    return lines;
-}
-
-bool preflight_check_upgrade (description_t *description, const cluster_t *cluster,
-                              const preflight_options_t *options)
-{
-    /* Usually there is nothing to find, so the first question waits for no examination and no absent machine.
-     */
-    doctor_options_t doctor = {.cluster = *cluster, .program = "txctl", .reuse_ms = UINT32_MAX};
-    doctor.cluster.timeout_ms = cluster->timeout_ms < ASK_MS ? cluster->timeout_ms : ASK_MS;
-    doctor.cluster.look_ms = 0;
-    health_finding_list_t refusals = doctor_foresee (&doctor);
-
-    /* The operator may just have repaired a setting. */
-    if (*s_unsettled (description, refusals, true))
-        refusals = doctor_foresee (&(doctor_options_t){.cluster = *cluster, .program = "txctl"});
-
-    fputs (s_unsettled (description, refusals, false), stderr);
-    const char *findings = s_unsettled (description, refusals, true);
-    return !*findings || s_report_unsafe (options, findings);
 }

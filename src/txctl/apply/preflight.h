@@ -9,7 +9,6 @@
 #ifndef TXCTL_APPLY_PREFLIGHT_H
 #define TXCTL_APPLY_PREFLIGHT_H
 
-#include "admin/cluster.h"
 #include "txctl/apply/description.h"
 
 typedef struct preflight_options {
@@ -30,11 +29,5 @@ typedef enum preflight_result {
  * out. */
 preflight_result_t preflight_check (description_t *description, const layout_t *next,
                                     const preflight_options_t *options);
-
-/* Asks running agents of the previous version what this version will refuse, because they also reach the
- * databases that this machine cannot check.  False: stderr has the findings that the description does not
- * settle. */
-bool preflight_check_upgrade (description_t *description, const cluster_t *cluster,
-                              const preflight_options_t *options);
 
 #endif

@@ -363,23 +363,6 @@ static preflight_options_t s_preflight_options (const store_t *self, const layou
                                                  !options->force};
 }
 
-bool store_check_upgrade (store_t *self, const ctl_options_t *options)
-{
-    const layout_t *running = self->installed.verified;
-    if (!running || running->is_kubernetes || options->verified)
-        return true;
-    char *endpoints = store_use_operator (self, running);
-    if (!endpoints)
-        return true;
-
-    cluster_t cluster = ctl_cluster (options);
-    cluster.endpoints = endpoints;
-    preflight_options_t preflight = s_preflight_options (self, &self->description.wanted, options);
-    bool has_passed = preflight_check_upgrade (&self->description, &cluster, &preflight);
-    free (endpoints);
-    return has_passed;
-}
-
 static bool s_check (store_t *self, const layout_t *next, const ctl_options_t *options)
 {
     preflight_options_t preflight = s_preflight_options (self, next, options);

@@ -44,9 +44,6 @@ ctl_status_t store_set_passwords (store_t *self, const ctl_options_t *options);
 /* Notes in memory that all daemons have the revision. */
 void store_note_verified (store_t *self);
 
-/* See preflight_check_upgrade.  Does nothing if txctl cannot ask the daemons. */
-bool store_check_upgrade (store_t *self, const ctl_options_t *options);
-
 /* Plans and checks the next layout, and makes it the store's.  Changes no file and no database. */
 ctl_status_t store_preview (store_t *self, const ctl_options_t *options);
 

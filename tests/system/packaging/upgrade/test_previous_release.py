@@ -19,7 +19,7 @@ import jvm
 import txcoord
 from cluster import await_nothing_in_doubt, poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
-from paths import COMMIT_OF_0_6, COMMIT_OF_0_7, TOP
+from paths import COMMIT_OF_0_7, TOP
 from programs import run
 from releases import build_of
 from shop import Gateway
@@ -30,11 +30,6 @@ HERE, CALLERS = Path(__file__).parent, Path(TOP, PROGRAMS)
 LEVELS = ["default", "read_committed", "repeatable_read", "serializable"]
 JAVA_LEVELS = 5  # Java also has READ_UNCOMMITTED.
 PYTHON_FEATURES = 8  # in feature_callers.py
-
-
-@pytest.fixture(scope="module")
-def old_build():
-    return build_of(COMMIT_OF_0_6)
 
 
 class Release:
