@@ -37,8 +37,9 @@ _Static_assert(VERSION_WRITES <= VERSION_READS && VERSION_READS < 128,
 /* The version of a cluster is the lowest one among its replicas and agents, and the leader keeps it in the
  * log. A feature that needs other daemons waits for its version, instead of having a flag of its own. */
 enum {
-    CLUSTER_0_6 = 1, /* and older releases; they send no version */
+    CLUSTER_0_6 = 1, /* only in a log without a version; such daemons send none, and are refused */
     CLUSTER_0_7 = 2, /* the replication barrier, and the refusal of unsafe settings */
+    CLUSTER_OLDEST = CLUSTER_0_7,
     CLUSTER_VERSION = CLUSTER_0_7
 };
 

@@ -273,7 +273,6 @@ FIELDS_DECLARE (status_versions, STATUS_VERSIONS);
     X (TEXT, awaited_rms, ) /* those that have not accepted the leader's log yet, separated by commas */     \
     X (PART_IF_ANY, versions, status_versions)                                                               \
     X (TEXT_IF_ANY, programs_behind, ) /* some that may still use an earlier list of the agents' keys */     \
-    X (TEXT_IF_ANY, programs_of_0_6, ) /* some with a key whose library keeps no agent lease */              \
     X (LIST, rms, status_rm)                                                                                 \
     X (LIST, agents, status_known_agent)                                                                     \
     X (LIST, refused_agents, status_refused_agent)                                                           \

@@ -59,7 +59,7 @@ static const msg_t *s_report_without_values (const msg_t *message)
 
 static void s_handle_message (void *arg, const msg_t *message)
 {
-    static report_limit_t limit;
+    static report_limit_t limit, outdated;
     coord_t *self = arg;
     /* The core refuses a relayed command.  No follower would pass one on. */
     if (message->type == MSG_ADMIN && message->relay.step == RELAY_NONE) {
@@ -76,7 +76,12 @@ static void s_handle_message (void *arg, const msg_t *message)
         return;
     }
 
-    if (message->type == MSG_AGENT_HELLO)
+    if (msg_is_outdated_keepalive (message))
+        report_limited (
+            &outdated, REPORT_WARNING, NULL,
+            "the program \"%s\" is refused, because its library is older than txcoord 0.7: upgrade it",
+            message->session_keepalive.client);
+    else if (message->type == MSG_AGENT_HELLO)
         message = s_granted_hello (self, message);
     else if (message->type == MSG_MIXED_REPORT && message->error)
         message = s_report_without_values (message);

@@ -177,10 +177,25 @@ static bool s_is_from_own_group (const coord_t *self, const msg_t *message)
     return true;
 }
 
+/* A replica of 0.6 names no run.  It cannot answer a roll call, so a group with it could lose a decision. */
+static bool s_is_outdated (const msg_t *message)
+{
+    static report_limit_t limit;
+    bool is_beat = message->type == MSG_PAXOS_HEARTBEAT || message->type == MSG_PAXOS_GRANT;
+    if (!is_beat || message->paxos.heartbeat.run != 0)
+        return false;
+
+    report_limited (&limit, REPORT_ERROR, NULL,
+                    "replica %u is refused, because it is older than txcoord 0.7: upgrade all replicas to "
+                    "0.7 first",
+                    message->paxos.replica);
+    return true;
+}
+
 bool coord_peers_heard (coord_t *self, const msg_t *message)
 {
     if (message->paxos.replica == 0 || message->paxos.replica == self->group.id ||
-        !s_is_from_own_group (self, message))
+        !s_is_from_own_group (self, message) || s_is_outdated (message))
         return false;
 
     coord_peer_t *peer = s_add (self, message->paxos.replica);

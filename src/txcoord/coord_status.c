@@ -315,37 +315,25 @@ static bool s_count_stuck (void *arg, const gtx_view_t *view)
     return true;
 }
 
-/* The names of the first few programs of one kind. */
+/* The names of the first few programs that are behind. */
 typedef struct programs {
     const char *names; /* NULL: there is none */
     uint32_t count;
+    region_t *region;
 } programs_t;
 
-typedef struct key_holders {
-    programs_t behind, of_0_6;
-    region_t *region;
-} key_holders_t;
-
-static void s_add_program (programs_t *programs, const key_holder_view_t *view, region_t *region)
+static void s_add_program (void *arg, const key_holder_view_t *view)
 {
     enum { NAMES_MAX = 5 };
-    if (++programs->count > NAMES_MAX + 1)
+    programs_t *self = arg;
+    if (++self->count > NAMES_MAX + 1)
         return;
 
     const char *name = "...";
-    if (programs->count <= NAMES_MAX)
-        name = region_printf (region, "session %" PRIu64 "%s%s", view->session, *view->client ? " of " : "",
-                              view->client);
-    programs->names = programs->names ? region_printf (region, "%s, %s", programs->names, name) : name;
-}
-
-static void s_add_key_holder (void *arg, const key_holder_view_t *view)
-{
-    key_holders_t *holders = arg;
-    if (view->is_behind)
-        s_add_program (&holders->behind, view, holders->region);
-    if (view->is_of_0_6)
-        s_add_program (&holders->of_0_6, view, holders->region);
+    if (self->count <= NAMES_MAX)
+        name = region_printf (self->region, "session %" PRIu64 "%s%s", view->session,
+                              *view->client ? " of " : "", view->client);
+    self->names = self->names ? region_printf (self->region, "%s, %s", self->names, name) : name;
 }
 
 json_t *coord_status (const coord_t *self, const json_t *request)
@@ -356,8 +344,8 @@ json_t *coord_status (const coord_t *self, const json_t *request)
     replica_status_t status;
     replica_status (self->replica, &status);
     replica_each_running (self->replica, STUCK_MS, s_count_stuck, &stuck);
-    key_holders_t holders = {.region = &region};
-    replica_each_key_holder (self->replica, s_add_key_holder, &holders);
+    programs_t behind = {.region = &region};
+    replica_each_key_holder (self->replica, s_add_program, &behind);
     status_leader_t leader;
     status_replica_t answer = {.ok = true,
                                .role = STATUS_OF_REPLICA,
@@ -400,8 +388,7 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .snapshots = s_snapshots (&status.snapshots),
                                .awaited_rms = status.leading ? s_awaited_rms (self, &region) : "",
                                .versions = s_versions (self, &status, &region),
-                               .programs_behind = holders.behind.names,
-                               .programs_of_0_6 = holders.of_0_6.names,
+                               .programs_behind = behind.names,
                                .rms = s_rms (self, &region),
                                .agents = s_agents (self, &region),
                                .refused_agents = s_refused_agents (self, &region),

@@ -20,7 +20,6 @@ typedef struct check {
     const survey_t *survey;
     region_t *region;
     ctl_verification_t found;
-    const char *programs_of_0_6; /* see status_replica_t */
 } check_t;
 
 /* A principal has several keys, and a gateway reports to several replicas, so a problem can be found
@@ -54,8 +53,6 @@ static void s_check_programs (check_t *self, const status_replica_t *replica)
         s_add (self, "cluster", "the leader is changing", "");
     if (replica->programs_behind)
         s_add (self, "programs", "these may still use the agents' former keys: ", replica->programs_behind);
-    if (replica->programs_of_0_6)
-        self->programs_of_0_6 = region_text (self->region, replica->programs_of_0_6);
 }
 
 static void s_check_daemon (check_t *self, const principal_t *principal)
@@ -206,13 +203,6 @@ static ctl_verification_t s_ask_once (const ctl_options_t *options, const keyrin
                     .found.problems = ""};
     s_check_cluster (&self);
     region_clear (&answers);
-
-    if (!*self.found.problems && self.programs_of_0_6)
-        fprintf (stderr,
-                 "warning: these programs have the library of 0.6, which trusts the agents in its own "
-                 "keyring: %s\n  If you have revoked an agent's key or narrowed its rm=, restart them with "
-                 "the new keyring.\n",
-                 self.programs_of_0_6);
     return self.found;
 }
 

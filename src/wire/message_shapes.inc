@@ -61,7 +61,6 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (needs_prepare, needs_prepare)},
        {SHAPE_U64 (left, left)},
        {SHAPE_U64 (age_ms, age_ms)},
-       {SHAPE_BOOL (unmasks_tokens, unmasks_tokens)},
        {SHAPE_BOOL (is_replicated, is_replicated)},
        {SHAPE_TEXT (left_out, left_out, STANDBY_NAME_MAX, PRINTABLE)},
        {SHAPE_U32 (schema_version, schema_version)},
@@ -308,8 +307,7 @@ SHAPE (s_exec_reply, exec_reply,
        {SHAPE_BOOL (marked, exec_reply.marked)},
        {SHAPE_U64 (era, exec_reply.era)},
        {SHAPE_BOOL (needs_prepare, exec_reply.needs_prepare)},
-       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)},
-       {SHAPE_BOOL (keeps_order, exec_reply.keeps_order)})
+       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)})
 #undef WIRE
 #undef CORE
 
@@ -638,7 +636,6 @@ SHAPE (s_heartbeat, heartbeat,
        {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
        {SHAPE_U64 (run, paxos.heartbeat.run)},
        {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
-       {SHAPE_BOOL (takes_relayed, paxos.heartbeat.takes_relayed)},
        {SHAPE_U64 (stored_slot, paxos.heartbeat.stored_slot)})
 #undef WIRE
 #undef CORE

@@ -25,6 +25,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/version.h"
 #include "core/protocol/record.h"
 #include "net/net.h"
 
@@ -123,10 +124,12 @@ static void s_run_agent (const char *endpoints)
 {
     group_t group = {0};
     rm_entry_t entries[BRANCHES] = {0};
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO,
-        .agent_hello = {
-            .agent = "bench", .incarnation = (uint64_t) getpid(), .n_entries = BRANCHES, .entries = entries}};
+    msg_t hello = {.type = MSG_AGENT_HELLO,
+                   .agent_hello = {.version = CLUSTER_VERSION,
+                                   .agent = "bench",
+                                   .incarnation = (uint64_t) getpid(),
+                                   .n_entries = BRANCHES,
+                                   .entries = entries}};
     for (int i = 0; i < BRANCHES; i++) {
         strcpy (entries[i].rm, s_rms[i]);
         strcpy (entries[i].agent, "bench");

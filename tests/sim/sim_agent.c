@@ -255,7 +255,7 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         config->last_resource = rm->last;
         config->snapshots = !rm->service;
         config->service = rm->service;
-        config->statement_size = sim->seed % 4 == 0 ? 0 : STATEMENT_MAX; /* 0: as an agent of 0.6 */
+        config->statement_size = STATEMENT_MAX;
         config->connections = sim_crowded ? (uint32_t) sim_between (sim, 1, 4) : 0;
     }
 

@@ -60,9 +60,9 @@ void sim_revocation_check (sim_t *sim, const sim_client_t *client, const msg_t *
 
 /* --- the operator ------------------------------------------------------------------------------- */
 
-static void s_note_behind (void *arg, const key_holder_view_t *view)
+static void s_note_behind (void *arg, const key_holder_view_t *)
 {
-    *(bool *) arg |= view->is_behind;
+    *(bool *) arg = true;
 }
 
 /* Judges as src/txctl/ctl_verify.c does. */

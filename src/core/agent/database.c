@@ -999,7 +999,6 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     memcpy (entry->schema, self->schema, sizeof entry->schema);
     entry->is_mariadb = self->is_mariadb;
     entry->schema_version = self->schema_version;
-    entry->unmasks_tokens = true;
     entry->needs_prepare = facts->needs_prepare;
     entry->commits_alone = facts->commits_alone;
     entry->foreign = self->n_foreign;

@@ -205,7 +205,7 @@ bool replica_is_alive (const replica_t *self, uint32_t id);
 uint32_t replica_version_of_member (const replica_t *self, uint32_t id);
 uint32_t replica_version_of_agent (const replica_t *self, const char *name);
 
-/* On a leader with a keyring: visits the sessions with a key that are behind, or have a library of 0.6. */
+/* On a leader with a keyring: visits the sessions with a key that are behind. */
 void replica_each_key_holder (const replica_t *self, key_holder_visit_fn *visit, void *arg);
 
 /* Returns the histogram of this leadership, which is empty on a follower. */

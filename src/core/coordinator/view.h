@@ -84,12 +84,10 @@ typedef struct refusal {
     uint64_t heard_ms;
 } refusal_t;
 
-/* A session for which a revocation of an agent's key is not certain. */
+/* A session that may still use an earlier list of the agents' keys. */
 typedef struct key_holder_view {
     uint64_t session;
     const char *client; /* the name of its process; "": this leader has not heard it */
-    bool is_behind;     /* it may still use an earlier list of the agents' keys */
-    bool is_of_0_6;     /* its library keeps no agent lease */
 } key_holder_view_t;
 
 typedef void key_holder_visit_fn (void *arg, const key_holder_view_t *view);

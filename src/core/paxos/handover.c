@@ -53,7 +53,6 @@ void paxos_tell_condition (const paxos_t *self, msg_t *message)
     fields->handover_round = self->now_ms < self->rest_until_ms ? self->handover_round : 0;
     fields->run = self->run;
     fields->stored_slot = self->stored_slot;
-    fields->takes_relayed = message->type == MSG_PAXOS_HEARTBEAT;
     if (message->type != MSG_PAXOS_GRANT)
         return;
 
@@ -221,7 +220,7 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
     const msg_paxos_heartbeat_t *fields = &grant->paxos.heartbeat;
     paxos_condition_t own = s_own_condition (self);
     from->condition = (paxos_condition_t){fields->space_low, fields->is_stalled};
-    from->version = fields->version ? fields->version : CLUSTER_0_6;
+    from->version = fields->version;
 
     bool serves = self->role == PAXOS_LEADING && self->chosen >= self->barrier_slot;
     if (!serves || !s_is_alive (self, from) || !s_is_better (from->condition, own))

@@ -9,8 +9,7 @@
  * A member that stays silent while a majority answers is down, and the replica goes on without it.  The
  * member is still asked, because it may remember more than this replica has (progress.c).
  *
- * The question is a pre-vote without a ballot.  A replica of 0.6 answers it, too, with its promise and its
- * commit index.
+ * The question is a pre-vote without a ballot.
  */
 #include "core/paxos/private.h"
 
@@ -216,7 +215,7 @@ int paxos_on_roll_answer (paxos_t *self, paxos_peer_t *from, const msg_t *messag
 {
     ASSERT (message->type == MSG_PAXOS_PREVOTED);
     const msg_paxos_prevoted_t *fields = &message->paxos.prevoted;
-    if (fields->run && fields->run != self->run)
+    if (fields->run != self->run)
         return update_refuse (self->update, message, TXC_ESTALE, "an answer for an earlier run");
     if (!self->voter || !s_is_member (self, from))
         return update_refuse (self->update, message, TXC_ESTALE, "its sender or receiver is no member");

@@ -214,6 +214,13 @@ static inline uint64_t token_bit (uint64_t token)
     return UINT64_C (1) << token / 2 % 64;
 }
 
+/* True for a keepalive of a library before 0.7 with a key.  Such a library keeps no agent lease, and so would
+ * go on trusting a revoked agent.  No earlier message of a session shows the release. */
+static inline bool msg_is_outdated_keepalive (const msg_t *self)
+{
+    return self->type == MSG_SESSION_KEEPALIVE && self->sender && self->session_keepalive.sent_ms == 0;
+}
+
 /* Returns the member with this id, or NULL. */
 static inline const member_t *member_find (const member_t *members, uint32_t n, uint32_t id)
 {

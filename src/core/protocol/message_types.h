@@ -183,8 +183,6 @@ typedef struct rm_entry {
     bool needs_prepare;
     uint64_t left;
     uint64_t age_ms;
-    /* in AgentHello: always true, because a leader of 0.6 reads it */
-    bool unmasks_tokens;
     /* in AgentHello: a yes vote counts only after a ReplicationReply */
     bool is_replicated;
     /* a standby for which commits no longer wait, or empty */
@@ -193,7 +191,7 @@ typedef struct rm_entry {
     uint32_t schema_version;
     /* in AgentHello: the agent has read the cursor, for which it must know its cluster */
     bool has_cursor;
-    /* the most bytes of Statements that the agent takes; 0: not known, as with daemons of 0.6 */
+    /* the most bytes of Statements that the agent takes */
     uint32_t statement_size;
     /* with needs_prepare: a sole branch may be prepared and committed without the leader */
     bool commits_alone;
@@ -309,8 +307,6 @@ typedef struct msg_paxos_heartbeat {
     uint64_t run;
     /* of a leader that has given way to a better replica in the last minute; 0: none has */
     uint64_t handover_round;
-    /* always true in a heartbeat, because a follower of 0.6 reads it */
-    bool takes_relayed;
     /* as in Accepted */
     uint64_t stored_slot;
     /* the disk of this replica's log is nearly full */
@@ -379,11 +375,11 @@ typedef struct msg_session_keepalive {
     uint64_t probe;
     /* the process's name, for operators: at most 63 printable ASCII bytes, or empty */
     char client[CLIENT_NAME_MAX + 1];
-    /* the n of the session's next transaction; 0: a library of 0.6, which sends no body either */
+    /* the n of the session's next transaction; 0: the client does not tell, and sends no body */
     uint64_t next;
     /* the digest of the AgentKeys that the client uses; 0: none has come */
     uint64_t agent_keys;
-    /* by the client's clock */
+    /* by the client's clock; a client with a key must send it */
     uint64_t sent_ms;
 } msg_session_keepalive_t;
 
@@ -401,7 +397,7 @@ typedef struct msg_session_alive {
     uint64_t directory;
     /* of the SessionKeepalive that it answers */
     uint64_t probe;
-    /* the digest of the leader's AgentKeys; 0: it has no keyring, or is of 0.6 */
+    /* the digest of the leader's AgentKeys; 0: it has no keyring */
     uint64_t agent_keys;
     /* of the SessionKeepalive, if that has the same digest: the agent lease counts from then */
     uint64_t sent_ms;
@@ -528,8 +524,6 @@ typedef struct msg_exec_reply {
     bool needs_prepare;
     /* for how long the branch has waited for its connection */
     uint32_t waited_ms;
-    /* repeats that of Exec, because a library of 0.6 rolls back without it */
-    bool keeps_order;
 } msg_exec_reply_t;
 
 /* BRANCH_COMMIT */
@@ -562,7 +556,7 @@ typedef struct msg_agent_hello {
     const rm_entry_t *entries;
     uint64_t incarnation;
     char agent[AGENT_NAME_MAX + 1];
-    /* the highest version of the cluster that the agent knows (src/base/version.h); 0 means 1 */
+    /* the highest version of the cluster that the agent knows (src/base/version.h) */
     uint32_t version;
 } msg_agent_hello_t;
 

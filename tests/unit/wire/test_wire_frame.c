@@ -368,13 +368,12 @@ static void s_message_of_no_kind_is_refused (void **state)
     SPOILT (s_wire->messages[1].kind_case = TXCOORD__MESSAGE__KIND__NOT_SET, TXC_ECORRUPT);
 }
 
-/* A library of 0.6 can put a probe into the frame of a statement. */
 static void s_message_of_an_unknown_kind_is_skipped (void **state)
 {
     (void) state;
-    enum { PROBE_OF_0_6 = 73 };
+    enum { RESERVED_KIND = 73 };
     uint8_t empty[] = {0};
-    ProtobufCMessageUnknownField probe = {PROBE_OF_0_6, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED, 1, empty};
+    ProtobufCMessageUnknownField probe = {RESERVED_KIND, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED, 1, empty};
     s_wire_init (s_wire);
     s_wire->messages[1].kind_case = TXCOORD__MESSAGE__KIND__NOT_SET;
     s_wire->messages[1].base.n_unknown_fields = 1;

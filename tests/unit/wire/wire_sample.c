@@ -128,7 +128,6 @@ static void s_entry (rm_entry_t *entry)
     entry->no_snapshots = s_bool();
     wire_sample_text (entry->schema, SCHEMA_MAX);
     entry->is_mariadb = s_bool();
-    entry->unmasks_tokens = s_bool();
     entry->statement_size = (uint32_t) s_u64();
     entry->needs_prepare = s_bool();
     entry->commits_alone = s_bool();
@@ -272,7 +271,6 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
         m->paxos.heartbeat.space_low = type == MSG_PAXOS_GRANT && s_bool();
         m->paxos.heartbeat.handover_round = s_u64();
         m->paxos.heartbeat.is_stalled = type == MSG_PAXOS_GRANT && s_bool();
-        m->paxos.heartbeat.takes_relayed = type == MSG_PAXOS_HEARTBEAT && s_bool();
         break;
     case MSG_PAXOS_TRANSFER:
         m->paxos.transfer.reason = s_u32();
@@ -433,7 +431,6 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec_reply.has_result = s_bool();
         m->exec_reply.marked = s_bool();
         m->exec_reply.needs_prepare = s_bool();
-        m->exec_reply.keeps_order = s_bool();
         m->exec_reply.lock = s_u64();
         m->exec_reply.era = s_u64();
         m->exec_reply.incarnation = s_u64();
@@ -958,7 +955,7 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
         assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
         assert_true (x->no_snapshots == y->no_snapshots && x->is_mariadb == y->is_mariadb);
-        assert_true (x->unmasks_tokens == y->unmasks_tokens && x->statement_size == y->statement_size);
+        assert_true (x->statement_size == y->statement_size);
         assert_true (x->needs_prepare == y->needs_prepare && x->age_ms == y->age_ms);
         assert_true (x->commits_alone == y->commits_alone);
         assert_true (x->is_held == y->is_held);

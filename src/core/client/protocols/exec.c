@@ -291,13 +291,6 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
         message->body = blob_ref (statement->body);
 }
 
-/* True if the branch's agent understands Exec.is_reminder.  An agent of 0.6 announces no statement_size. */
-static bool s_takes_reminders (const client_parts_t *self, const client_branch_t *branch)
-{
-    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
-    return entry && entry->statement_size > 0 && entry->incarnation == branch->incarnation;
-}
-
 /* True if this agent is known by a key that may have been revoked.  A Unix socket needs no key. */
 static bool s_lacks_agent_lease (const client_parts_t *self, const client_tx_t *tx, const char *endpoint)
 {
@@ -320,17 +313,13 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
 
-    bool is_repetition = branch->retry.tries > 0 && branch->delivery != DELIVERY_DUE;
-    bool is_reminder = is_repetition && s_takes_reminders (self, branch);
-    if (is_repetition && !branch->has_news &&
-        !client_links_may_repeat (self->links, branch->route, is_reminder))
+    bool is_reminder = branch->retry.tries > 0 && branch->delivery != DELIVERY_DUE;
+    if (is_reminder && !branch->has_news && !client_links_may_repeat (self->links, branch->route))
         return;
 
     const client_statement_t *statement = &branch->statement;
     size_t size = is_reminder ? 0 : blob_size (statement->body);
-
-    /* Only the answer to a reminder tells that a slow statement no longer counts for the backlog. */
-    bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch) && s_takes_reminders (self, branch);
+    bool is_newcomer = !is_reminder && s_is_newcomer (self, tx, branch);
     if (s_lacks_agent_lease (self, tx, client_directory_endpoint (self->directory, branch->route)) ||
         !client_links_admit (self->links, branch, size, is_newcomer)) {
         if (!branch->sent && !branch->ref.token)

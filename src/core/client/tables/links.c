@@ -195,15 +195,13 @@ bool client_links_admit_entries (client_links_t *self, size_t size)
 
 /* A link that brings answers is working, and the missing answer is probably behind them.  Its repetitions are
  * therefore rare.  They do not stop, because an agent that lacks memory can drop a message. */
-bool client_links_may_repeat (client_links_t *self, uint64_t route, bool is_paced)
+bool client_links_may_repeat (client_links_t *self, uint64_t route)
 {
     link_t *link = &self->links[route];
     if (s_is_down (self, link))
         return true; /* The request then waits for the link. */
     if (s_is_full (self, link))
         return false;
-    if (!is_paced)
-        return true;
 
     const client_context_t *context = self->context;
     uint64_t used_ms = link->heard_ms > link->repeated_ms ? link->heard_ms : link->repeated_ms;

@@ -46,9 +46,9 @@ bool client_links_admit (client_links_t *self, client_branch_t *branch, size_t s
  * other replicas. */
 bool client_links_admit_entries (client_links_t *self, size_t size);
 
-/* True if an unanswered request should be repeated now, although nothing says that it was lost.  With
- * is_paced, the requests of the link share a small number of repetitions. */
-bool client_links_may_repeat (client_links_t *self, uint64_t route, bool is_paced);
+/* True if an unanswered request should be repeated now, although nothing says that it was lost.  The
+ * requests of the link share a small number of repetitions. */
+bool client_links_may_repeat (client_links_t *self, uint64_t route);
 
 /* True if the branch waits for a link that is down. */
 bool client_links_is_down (const client_links_t *self, const client_branch_t *branch);

@@ -10,10 +10,10 @@
  *   txc-ticket-3  GTRID CALL SEAL MS N { RM }*N [ independent ] [ serializable ]
  *   txc-receipt-3 GTRID CALL N { RM TOKEN VOUCHER }*N OUTCOME [ -CODE NATIVE SQLSTATE RM TEXT | readers ]
  *
- * With REPEATABLE READ, MS begins with a 0.  The library of 0.6 would refuse a further word.
+ * With REPEATABLE READ, MS begins with a 0.
  *
- * A receipt has the error unless OUTCOME is 0.  Only the receipt for a serializable ticket can say "readers",
- * because the library of 0.5 knows neither word.  An empty word is written as "?".
+ * A receipt has the error unless OUTCOME is 0.  Only the receipt for a serializable ticket can say "readers".
+ * An empty word is written as "?".
  */
 #ifndef CORE_CLIENT_TABLES_TICKET_H
 #define CORE_CLIENT_TABLES_TICKET_H

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/version.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/protocol.h"
@@ -131,8 +130,7 @@ static bool s_fence (leadership_t *self, const msg_t *query)
 
     unrecorded_tx_t *known = unrecorded_get (self->unrecorded, &query->gtrid);
     s_take_branch (known, query);
-    if (!known->token || known->code != TXC_PENDING || !state_rm (self->state, known->rm) ||
-        self->state->version < CLUSTER_0_7)
+    if (!known->token || known->code != TXC_PENDING || !state_rm (self->state, known->rm))
         return false;
 
     known->route = query->route;

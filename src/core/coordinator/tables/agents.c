@@ -240,18 +240,23 @@ static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg
     agent->key = message->grant.key;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
-    agent->version = message->agent_hello.version ? message->agent_hello.version : CLUSTER_0_6;
+    agent->version = message->agent_hello.version;
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
 {
     const known_agent_t *twin = s_twin (self, hello);
-    if (twin)
+    bool is_outdated = hello->agent_hello.version < CLUSTER_OLDEST;
+    if (is_outdated)
+        error_set (error, TXC_EVERSION, "this agent is older than txcoord 0.7: upgrade it");
+    else if (twin)
         error_set (error, TXC_ELOCKED,
                    "another agent is named %s, too, and runs at %s: give each agent its own agent/name",
                    twin->name, twin->rms[0].endpoint);
-    s_note_refusal (self, hello->agent_hello.agent, twin ? error->text : "");
-    return !twin;
+
+    bool is_refused = is_outdated || twin;
+    s_note_refusal (self, hello->agent_hello.agent, is_refused ? error->text : "");
+    return !is_refused;
 }
 
 const known_agent_t *agents_register (agents_t *self, const msg_t *hello)

@@ -9,20 +9,11 @@
 
 #include "core/coordinator/context.h"
 
-typedef enum holder_library {
-    LIBRARY_UNHEARD,     /* this leader has had no keepalive */
-    LIBRARY_KEEPS_LEASE, /* it sends no statement without an agent lease */
-    LIBRARY_OF_0_6       /* it knows no lists, and only follows the directory */
-} holder_library_t;
-
 /* All 0: the client has closed the session, or an earlier leader has. */
 typedef struct key_holder {
-    holder_library_t library;
+    bool keeps_lease;  /* a keepalive has shown that the client keeps an agent lease */
     uint64_t keys;     /* the digest of the list that the session has confirmed; 0: none */
     uint64_t until_ms; /* the end of its latest agent lease */
-
-    /* LIBRARY_OF_0_6: the leader's list at the last keepalive, and the route of that answer. */
-    uint64_t told_keys, told_route;
 } key_holder_t;
 
 /* Returns the holder for a session that this leader has opened. */
@@ -36,8 +27,5 @@ bool key_holder_keepalive (key_holder_t *self, const replica_context_t *context,
 
 /* True if the session may still send statements by another list than the leader's. */
 bool key_holder_is_behind (const key_holder_t *self, const replica_context_t *context, bool is_open);
-
-/* True if a library of 0.6 has the session, or has lost it before the leader's list came into force. */
-bool key_holder_is_of_0_6 (const key_holder_t *self, const replica_context_t *context, bool is_open);
 
 #endif

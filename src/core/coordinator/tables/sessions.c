@@ -16,6 +16,8 @@ enum {
     LOW_WATER_STEP = 1024,
     /* A peer that has used up its share of sessions is refused for this long, without counting them again. */
     GREEDY_MS = 1000,
+    /* After the keepalive of an outdated library, its connection gets no new session for this long. */
+    OUTDATED_MS = 600000,
     /* The leader looks for ended transactions when the mark has passed an eighth of the session's
        transactions. */
     PRUNE_PART = 8,
@@ -51,6 +53,7 @@ typedef struct lease {
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
     uint64_t markers_until_ms;        /* see sessions_keep_markers; 0: they end with the session */
+    uint64_t outdated_until_ms;       /* see OUTDATED_MS */
     time_outs_t time_outs;
     key_holder_t holder;
 } lease_t;
@@ -65,9 +68,10 @@ struct sessions {
 
     hash_t leases; /* by the number of the session */
     list_t openings;
-    uint64_t lease_due_ms;    /* when leases are checked next */
-    uint64_t greedy;          /* the last peer that was found to have used up its share of sessions */
-    uint64_t greedy_until_ms; /* until this time, `greedy` is refused without counting its sessions again */
+    uint64_t lease_due_ms;      /* when leases are checked next */
+    uint64_t greedy;            /* the last peer that was found to have used up its share of sessions */
+    uint64_t greedy_until_ms;   /* until this time, `greedy` is refused without counting its sessions again */
+    uint64_t outdated_until_ms; /* the latest one of all leases */
 };
 
 /* mix64 is a bijection, so equal hashes mean equal numbers. */
@@ -329,6 +333,17 @@ bool sessions_is_of_other_principal (const sessions_t *self, const msg_t *messag
     return message->sender && session->principal != message->sender;
 }
 
+static bool s_has_outdated_library (const sessions_t *self, uint64_t route)
+{
+    if (self->context->now_ms >= self->outdated_until_ms)
+        return false;
+
+    HASH_EACH (&self->leases, const lease_t, lease)
+        if (lease->route == route && self->context->now_ms < lease->outdated_until_ms)
+            return true;
+    return false;
+}
+
 void sessions_open (sessions_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_OPEN);
@@ -341,6 +356,11 @@ void sessions_open (sessions_t *self, const msg_t *message)
     if (session) {
         s_lease (self, session)->route = message->route;
         s_send_opened (self, session, message->route);
+        return;
+    }
+
+    if (s_has_outdated_library (self, message->route)) {
+        s_refuse (self, message, TXC_EVERSION);
         return;
     }
 
@@ -446,7 +466,10 @@ void sessions_keepalive (sessions_t *self, const msg_t *message)
         lease->peer = s_peer (message);
         copy_text (lease->client, sizeof lease->client, message->session_keepalive.client);
         s_take_time_outs (lease, message);
-        if (lease->state == LEASE_RUNNING) {
+        if (msg_is_outdated_keepalive (message)) {
+            lease->outdated_until_ms = self->outdated_until_ms = self->context->now_ms + OUTDATED_MS;
+            lease->until_ms = self->lease_due_ms = self->context->now_ms;
+        } else if (lease->state == LEASE_RUNNING) {
             sessions_renew (self, session);
             grants_agent_lease = key_holder_keepalive (&lease->holder, self->context, message);
         }
@@ -481,13 +504,9 @@ void sessions_each_key_holder (const sessions_t *self, key_holder_visit_fn *visi
 {
     HASH_EACH (&self->state->sessions, const state_session_t, session) {
         const lease_t *lease = s_lease (self, session);
-        bool is_open = !session->closed;
-        key_holder_view_t view = {.session = session->number,
-                                  .client = lease->client,
-                                  .is_behind = key_holder_is_behind (&lease->holder, self->context, is_open),
-                                  .is_of_0_6 = key_holder_is_of_0_6 (&lease->holder, self->context, is_open)};
-        if (session->principal && self->context->agent_keys && (view.is_behind || view.is_of_0_6))
-            visit (arg, &view);
+        bool is_behind = key_holder_is_behind (&lease->holder, self->context, !session->closed);
+        if (session->principal && self->context->agent_keys && is_behind)
+            visit (arg, &(key_holder_view_t){.session = session->number, .client = lease->client});
     }
 }
 

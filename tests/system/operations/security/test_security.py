@@ -79,7 +79,8 @@ class World:
         """A registration for somebody else's endpoint."""
         entry = {"rm": rm.encode(), "agent": agent.encode(), "endpoint": b"tcp://127.0.0.1:6666", "up": True,
                  "incarnation": 7}
-        return {"agent": agent.encode(), "incarnation": 7, "cluster": self.session.cluster, "entries": [entry]}
+        return {"agent": agent.encode(), "incarnation": 7, "cluster": self.session.cluster, "entries": [entry],
+                "version": 2}
 
     def attacks(self):
         """What only others may say to a coordinator."""
@@ -91,7 +92,7 @@ class World:
             "phase2_done": {**branch, "outcome": self.proto.VOTE_YES},
             "inquiry": branch,
             "decided": {**branch, "vote": self.proto.VOTE_YES},
-            "session_keepalive": {**mine, "low": 1000},
+            "session_keepalive": {**mine, "low": 1000, "sent_ms": 1},
             "session_close": mine,
             "commit": {"gtrid": gtrid, "low": 1, "timeout_ms": 1000},
             "rollback": {"gtrid": gtrid},
@@ -106,7 +107,7 @@ class World:
 
     def check_unharmed(self, before):
         alive = self.victim.ask("session_keepalive", "session_alive", session=self.session.session,
-                                cluster=self.session.cluster, low=1)
+                                cluster=self.session.cluster, low=1, sent_ms=1)
         assert alive.code == 0 and alive.low <= 1, f"the session lives, and its mark is where it was: {alive}"
         assert directory(self.cluster) == before, "the directory is as before"
         assert self.cluster.group.leader() == self.leader, "the same replica leads"
@@ -292,8 +293,8 @@ def test_a_relayed_request_has_the_rights_of_its_sender(cluster, proto):
     world = World(cluster, proto)
     before, follower = directory(cluster), cluster.group.followers()[0]
     owner = world.peer("shop", follower)
-    relay(owner, "session_keepalive", {"session": world.session.session, "cluster": world.session.cluster, "low": 1},
-          relay_step=proto.RELAY_REQUESTED)
+    keepalive = {"session": world.session.session, "cluster": world.session.cluster, "low": 1, "sent_ms": 1}
+    relay(owner, "session_keepalive", keepalive, relay_step=proto.RELAY_REQUESTED)
     assert owner.receive("session_alive").code == 0
 
     for kind in "session_close", "session_keepalive", "commit", "rollback":

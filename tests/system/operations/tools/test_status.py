@@ -108,7 +108,7 @@ def fields(value, path=()):
 def each_dropped(answer):
     """Removes one field after the other, and yields its path meanwhile.  An answer without "ok" is a refusal.
 
-    A daemon of 0.6 sends neither the versions nor the state of the replication.
+    Only a leader sends the versions, and only some databases have a state of the replication.
     """
     for parent, path in fields(answer):
         if path not in (("ok",), ("versions",), ("rms", "replication")):

@@ -49,7 +49,7 @@ def register(daemon):
     agent = daemon.connect()
     entries = [{"rm": rm, "endpoint": b"tcp://127.0.0.1:7411", "up": True, "lock": LOCK, "database": number}
                for number, rm in enumerate(TOKENS, 1)]
-    agent.ask("agent_hello", "agent_welcome", agent=b"agent1", incarnation=5, entries=entries)
+    agent.ask("agent_hello", "agent_welcome", agent=b"agent1", incarnation=5, entries=entries, version=2)
     poll(lambda: all([is_accepted(rm) for rm in TOKENS]), PATIENCE, "the leader accepts the agent")
     return agent
 

@@ -22,7 +22,7 @@ static void s_list (app_t *self, const char *lines)
     blob_destroy (&keys.body);
 }
 
-/* The leader has these lines; NULL: it is of 0.6. */
+/* The leader has these lines; NULL: it has no keyring. */
 static void s_alive (app_t *self, const char *lines, uint64_t sent_ms)
 {
     app_hear (self, (msg_t){.type = MSG_SESSION_ALIVE,
@@ -133,7 +133,7 @@ static void an_old_list_that_comes_late_is_not_used (void **state)
     assert_false (s_sends (self, PG));
 }
 
-static void a_leader_of_0_6_gives_a_lease_with_each_answer (void **state)
+static void a_leader_without_a_keyring_gives_a_lease_with_each_answer (void **state)
 {
     app_t *self = *state;
     s_alive (self, NULL, 0);
@@ -173,7 +173,7 @@ int main (void)
         TEST (an_answer_that_has_waited_in_a_paused_process_gives_no_lease),
         TEST (a_leader_with_another_list_gives_no_lease_and_is_asked_for_it),
         TEST (an_old_list_that_comes_late_is_not_used),
-        TEST (a_leader_of_0_6_gives_a_lease_with_each_answer),
+        TEST (a_leader_without_a_keyring_gives_a_lease_with_each_answer),
         TEST (an_agent_on_a_unix_socket_needs_no_lease),
         TEST (a_transaction_ends_without_a_lease),
     };

@@ -144,18 +144,6 @@ static void data_is_repeated_only_if_the_agent_lacks_it (void **state)
     assert_int_equal (self->codes[operation], TXC_OK);
 }
 
-static void an_agent_of_0_6_gets_no_reminder (void **state)
-{
-    app_t *self = *state;
-    self->entries[PG].statement_size = 0;
-    app_send_directory (self);
-    s_link (self, 1, false);
-    s_exec (self);
-    s_pass (self, 1);
-    assert_int_equal (app_count (self, MSG_EXEC), 2);
-    assert_int_equal (s_count_bodies (self), 2);
-}
-
 static void a_cut_link_fails_a_statement_and_is_named (void **state)
 {
     app_t *self = *state;
@@ -237,7 +225,6 @@ int main (void)
         TEST (a_statement_that_runs_is_no_backlog),
         TEST (a_backlog_holds_only_its_own_database_back),
         TEST (data_is_repeated_only_if_the_agent_lacks_it),
-        TEST (an_agent_of_0_6_gets_no_reminder),
         TEST (a_cut_link_fails_a_statement_and_is_named),
         TEST (a_silent_agent_is_no_cut_link),
         TEST (an_agent_that_restarts_is_no_cut_link),

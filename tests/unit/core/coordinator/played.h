@@ -5,6 +5,7 @@
 #ifndef UNIT_CORE_PLAYED_H
 #define UNIT_CORE_PLAYED_H
 
+#include "base/version.h"
 #include "../../test.h"
 
 #include "base/mem.h"
@@ -166,17 +167,23 @@ static inline void s_restart_from_checkpoint (void)
 static inline void s_hello (void)
 {
     s_send (AGENT, (msg_t){.type = MSG_AGENT_HELLO,
-                           .agent_hello = {
-                               .agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}});
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "agent",
+                                           .incarnation = 1,
+                                           .n_entries = RMS,
+                                           .entries = w.offers}});
 }
 
 static inline void s_hello_spare (uint64_t database)
 {
     rm_entry_t offer = {
         .rm = "bank_a", .up = true, .markers = true, .lock = SPARE_LOCK, .database = database};
-    s_send (SPARE,
-            (msg_t){.type = MSG_AGENT_HELLO,
-                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+    s_send (SPARE, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "spare",
+                                           .incarnation = 2,
+                                           .n_entries = 1,
+                                           .entries = &offer}});
 }
 
 static inline msg_t s_about (msg_type_t type, int rm, gtrid_t gtrid)

@@ -23,16 +23,6 @@ static void s_ask_about_vote (gtrid_t gtrid)
     s_send (AGENT, inquiry);
 }
 
-static void s_hello_of_0_7 (void)
-{
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO,
-        .agent_hello = {.agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}};
-    hello.agent_hello.version = CLUSTER_0_7;
-    s_send (AGENT, hello);
-    assert_int_equal (s_status().version, CLUSTER_0_7);
-}
-
 /* Another process gives the transaction up, and names its branch in bank_a. */
 static void s_give_up (gtrid_t gtrid)
 {
@@ -112,7 +102,6 @@ static void a_missing_marker_counts_for_a_minute_after_the_lease (void **)
 {
     s_share (s_gtrid (1), TXC_PENDING);
     s_skip (w.config.lease_ms);
-    s_hello_of_0_7();
     assert_int_equal (s_fence_unmarked (s_gtrid (1)), TXC_ROLLED_BACK);
 }
 
@@ -121,16 +110,7 @@ static void a_marker_that_may_be_swept_proves_nothing (void **)
     s_share (s_gtrid (1), TXC_PENDING);
     s_skip (w.config.lease_ms);
     s_skip (MARKERS_KEPT_MS);
-    s_hello_of_0_7();
     assert_int_equal (s_fence_unmarked (s_gtrid (1)), TXC_UNKNOWN);
-}
-
-static void agents_of_0_6_get_no_fence (void **)
-{
-    s_give_up (s_gtrid (1));
-    s_give_up (s_gtrid (1));
-    assert_null (s_sent (MSG_FENCE));
-    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_UNKNOWN);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
@@ -144,7 +124,6 @@ int main (void)
         TEST (the_owner_s_notice_answers_a_question),
         TEST (a_missing_marker_counts_for_a_minute_after_the_lease),
         TEST (a_marker_that_may_be_swept_proves_nothing),
-        TEST (agents_of_0_6_get_no_fence),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

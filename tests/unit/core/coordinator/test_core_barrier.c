@@ -78,7 +78,7 @@ static void a_query_without_success_is_repeated (void **state)
     s_expect (MSG_PHASE2_COMMIT);
 }
 
-static void the_cluster_has_the_version_of_its_oldest_daemon (void **state)
+static void the_version_of_the_cluster_is_stored (void **state)
 {
     (void) state;
     assert_int_equal (s_status().version, CLUSTER_VERSION);
@@ -86,10 +86,15 @@ static void the_cluster_has_the_version_of_its_oldest_daemon (void **state)
     assert_int_equal (s_status().version, CLUSTER_VERSION);
     s_restart_from_checkpoint();
     assert_int_equal (s_status().version, CLUSTER_VERSION);
+}
 
-    s_hello_with (CLUSTER_VERSION);
-    s_hello_spare (1);
-    assert_int_equal (s_status().version, CLUSTER_0_6);
+static void an_agent_of_0_6_is_refused (void **)
+{
+    s_hello_with (0);
+    const msg_t *welcome = s_expect (MSG_AGENT_WELCOME);
+    assert_int_equal (welcome->agent_welcome.code, TXC_EVERSION);
+    assert_non_null (strstr (welcome->error->text, "upgrade"));
+    assert_int_equal (s_status().version, CLUSTER_VERSION);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup_with_standby, s_teardown)
@@ -100,7 +105,8 @@ int main (void)
         TEST (a_database_without_standbys_is_not_asked),
         TEST (one_query_serves_all_votes_that_came_before_it),
         TEST (a_query_without_success_is_repeated),
-        TEST (the_cluster_has_the_version_of_its_oldest_daemon),
+        TEST (the_version_of_the_cluster_is_stored),
+        TEST (an_agent_of_0_6_is_refused),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

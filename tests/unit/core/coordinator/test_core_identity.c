@@ -94,9 +94,12 @@ static void a_second_copy_is_served_only_with_consent (void **state)
 static int s_consent_while_waiting (uint64_t database)
 {
     rm_entry_t offer = {.rm = "bank_a", .markers = true, .code = TXC_ELOCKED, .database = database};
-    s_send (SPARE,
-            (msg_t){.type = MSG_AGENT_HELLO,
-                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+    s_send (SPARE, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "spare",
+                                           .incarnation = 2,
+                                           .n_entries = 1,
+                                           .entries = &offer}});
     return s_consent ("spare");
 }
 
@@ -128,9 +131,12 @@ static void an_acknowledgement_is_no_consent (void **state)
     assert_int_equal (s_step ((event_t){.type = EVENT_ACKNOWLEDGE, .number = s_status().applied_slot}),
                       TXC_OK);
     s_pass (6000);
-    s_send (SPARE,
-            (msg_t){.type = MSG_AGENT_HELLO,
-                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+    s_send (SPARE, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "spare",
+                                           .incarnation = 2,
+                                           .n_entries = 1,
+                                           .entries = &offer}});
     assert_false (s_spare_serves ((cursor_t){0}));
 }
 
@@ -152,9 +158,12 @@ static void late_messages_of_a_replaced_agent_prove_no_second_copy (void **state
 static bool s_is_ordered (void)
 {
     rm_entry_t offer = {.rm = "bank_a", .markers = true, .code = TXC_ELOCKED, .last_error_ms = 60000};
-    s_send (SPARE,
-            (msg_t){.type = MSG_AGENT_HELLO,
-                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+    s_send (SPARE, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "spare",
+                                           .incarnation = 2,
+                                           .n_entries = 1,
+                                           .entries = &offer}});
     return s_sent (MSG_SWEEP) && s_sent (MSG_SWEEP)->sweep.take_over == w.offers[A].database;
 }
 

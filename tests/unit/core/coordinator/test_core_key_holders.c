@@ -36,14 +36,14 @@ static bool s_confirm (uint64_t digest)
 static void s_note (void *arg, const key_holder_view_t *view)
 {
     assert_true (view->session == w.session); /* The session without a key never counts. */
-    *(key_holder_view_t *) arg = *view;
+    *(bool *) arg = true;
 }
 
-static key_holder_view_t s_view (void)
+static bool s_is_behind (void)
 {
-    key_holder_view_t view = {0};
-    replica_each_key_holder (w.replica, s_note, &view);
-    return view;
+    bool is_behind = false;
+    replica_each_key_holder (w.replica, s_note, &is_behind);
+    return is_behind;
 }
 
 static int s_setup_with_keys (void **state)
@@ -58,11 +58,11 @@ static void a_session_is_behind_until_it_confirms_the_list (void **state)
 {
     (void) state;
     assert_true (s_confirm (OLD));
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
     s_keyring (NEW, "");
-    assert_true (s_view().is_behind);
+    assert_true (s_is_behind());
     assert_true (s_confirm (NEW));
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
 }
 
 static void keepalives_with_the_old_list_do_not_extend_its_lease (void **state)
@@ -72,9 +72,9 @@ static void keepalives_with_the_old_list_do_not_extend_its_lease (void **state)
     s_keyring (NEW, "");
     s_pass (AGENT_LEASE_MAX_MS - 1);
     assert_false (s_confirm (OLD));
-    assert_true (s_view().is_behind);
+    assert_true (s_is_behind());
     s_pass (1);
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
 }
 
 static void sessions_that_come_and_go_hold_nothing_up (void **state)
@@ -83,11 +83,11 @@ static void sessions_that_come_and_go_hold_nothing_up (void **state)
     assert_true (s_confirm (OLD));
     s_keyring (NEW, "");
     s_close();
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
     s_open_with_key();
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
     assert_false (s_confirm (0));
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
 }
 
 static void a_new_leader_with_a_shorter_lease_waits_out_the_longest_one (void **state)
@@ -99,24 +99,35 @@ static void a_new_leader_with_a_shorter_lease_waits_out_the_longest_one (void **
     s_keyring (NEW, "");
     s_pass (AGENT_LEASE_MAX_MS - 1);
     assert_int_equal (s_status().sessions, 1); /* A third leader would not wait for a closed session. */
-    assert_true (s_view().is_behind);
+    assert_true (s_is_behind());
     s_pass (1);
-    assert_false (s_view().is_behind);
+    assert_false (s_is_behind());
 }
 
-static void a_library_of_0_6_is_awaited_and_named (void **state)
+static int s_open_on (uint64_t route)
 {
-    (void) state;
-    s_keep_alive (w.session, 1);
+    s_send (route,
+            (msg_t){.type = MSG_SESSION_OPEN, .sender = PRINCIPAL, .session_open.nonce = test_random() | 1});
+    return s_expect (MSG_SESSION_OPENED)->session_opened.code;
+}
+
+static void a_library_of_0_6_loses_its_session_and_gets_no_other (void **)
+{
+    s_send (CLIENT, (msg_t){.type = MSG_SESSION_KEEPALIVE,
+                            .sender = PRINCIPAL,
+                            .session_keepalive = {.session = w.session, .cluster = CLUSTER, .low = 1}});
+    s_pass (1);
+    assert_int_equal (s_keep_alive (w.session, 1)->session_alive.code, TXC_ESESSION);
+    assert_int_equal (s_open_on (CLIENT), TXC_EVERSION);
+    assert_int_equal (s_open_on (CLIENT + 100), TXC_OK);
+}
+
+static void a_client_that_keeps_no_lease_stays_behind (void **)
+{
     s_keyring (NEW, "");
-    s_pass (2 * AGENT_LEASE_MAX_MS);
-    s_keep_alive (w.session, 1);
-    assert_true (s_view().is_behind);
-    s_keep_alive (w.session, 1);
-    assert_false (s_view().is_behind);
-    assert_true (s_view().is_of_0_6);
-    s_close();
-    assert_false (s_view().is_of_0_6);
+    for (int i = 0; i < 2; i++)
+        s_keep_alive (w.session, 1);
+    assert_true (s_is_behind());
 }
 
 static bool s_is_offered (int rm)
@@ -133,8 +144,11 @@ static void the_directory_drops_at_once_what_the_keyring_does_not_grant (void **
     (void) state;
     s_send (AGENT, (msg_t){.type = MSG_AGENT_HELLO,
                            .grant.key = AGENT_KEY,
-                           .agent_hello = {
-                               .agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}});
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "agent",
+                                           .incarnation = 1,
+                                           .n_entries = RMS,
+                                           .entries = w.offers}});
     s_keyring (OLD, "bank_a,bank_b");
     assert_true (s_is_offered (A) && s_is_offered (B));
     s_keyring (NEW, "bank_b");
@@ -149,11 +163,12 @@ static void the_directory_drops_at_once_what_the_keyring_does_not_grant (void **
 int main (void)
 {
     const struct CMUnitTest tests[] = {
+        TEST (a_library_of_0_6_loses_its_session_and_gets_no_other),
+        TEST (a_client_that_keeps_no_lease_stays_behind),
         TEST (a_session_is_behind_until_it_confirms_the_list),
         TEST (keepalives_with_the_old_list_do_not_extend_its_lease),
         TEST (sessions_that_come_and_go_hold_nothing_up),
         TEST (a_new_leader_with_a_shorter_lease_waits_out_the_longest_one),
-        TEST (a_library_of_0_6_is_awaited_and_named),
         TEST (the_directory_drops_at_once_what_the_keyring_does_not_grant),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

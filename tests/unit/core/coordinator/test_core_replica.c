@@ -2,6 +2,7 @@
 /*
  * The coordinator: refused requests, messages that must not be trusted, and the decisions of operators.
  */
+#include "base/version.h"
 #include "../../test.h"
 
 #include "base/mem.h"
@@ -116,10 +117,11 @@ static void a_full_log_and_a_drain_refuse_new_commits_only (void **state)
 static int s_keep_alive (world_t *w, uint64_t session, uint64_t sender)
 {
     w->last[MSG_SESSION_ALIVE] = (msg_t){.session_alive.code = TXC_PENDING};
-    world_forge (w, 'L',
-                 (msg_t){.type = MSG_SESSION_KEEPALIVE,
-                         .sender = sender,
-                         .session_keepalive = {.session = session, .cluster = s_session (w).cluster}});
+    world_forge (
+        w, 'L',
+        (msg_t){.type = MSG_SESSION_KEEPALIVE,
+                .sender = sender,
+                .session_keepalive = {.sent_ms = 1, .session = session, .cluster = s_session (w).cluster}});
     return w->last[MSG_SESSION_ALIVE].session_alive.code;
 }
 
@@ -267,7 +269,10 @@ static int s_hello (world_t *w, const char *name, const char *rm, uint32_t n_ent
 {
     static rm_entry_t entries[WORLD_RMS];
     msg_t hello = {.type = MSG_AGENT_HELLO,
-                   .agent_hello = {.entries = entries, .n_entries = n_entries, .incarnation = 9 + s_machine},
+                   .agent_hello = {.version = CLUSTER_VERSION,
+                                   .entries = entries,
+                                   .n_entries = n_entries,
+                                   .incarnation = 9 + s_machine},
                    .epoch = s_status (w).epoch};
     snprintf (entries[0].endpoint, sizeof entries[0].endpoint, "tcp://machine-%u:7441", s_machine);
     copy_text (entries[0].rm, sizeof entries[0].rm, rm);
@@ -290,8 +295,9 @@ static void registrations_are_checked (void **state)
     uint64_t dropped = s_status (w).dropped;
     assert_int_equal (s_hello (w, "", "bank_xy", 1), TXC_ENOTA);
     assert_int_equal (s_status (w).dropped, dropped + 1);
-    msg_t huge = {
-        .type = MSG_AGENT_HELLO, .agent_hello = {.agent = "huge", .n_entries = RMS_MAX + 1}, .route = 7};
+    msg_t huge = {.type = MSG_AGENT_HELLO,
+                  .agent_hello = {.version = CLUSTER_VERSION, .agent = "huge", .n_entries = RMS_MAX + 1},
+                  .route = 7};
     world_replica_event (w, (event_t){.type = EVENT_MESSAGE, .message = &huge});
     assert_int_equal (s_status (w).dropped, dropped + 2);
     assert_int_equal (s_hello (w, "other", "bank_xy", 1), TXC_OK);
@@ -790,7 +796,9 @@ static void an_operator_speaks_for_branches_that_do_not_come_back (void **state)
 static void an_epoch_that_nobody_can_follow_is_not_believed (void **state)
 {
     world_t *w = *state;
-    msg_t hello = {.type = MSG_AGENT_HELLO, .agent_hello.agent = "other", .epoch = {UINT64_MAX, 1}};
+    msg_t hello = {.type = MSG_AGENT_HELLO,
+                   .agent_hello = {.version = CLUSTER_VERSION, .agent = "other"},
+                   .epoch = {UINT64_MAX, 1}};
     uint64_t dropped = s_status (w).dropped;
     world_forge (w, 'L', hello);
     hello.epoch.round = UINT64_MAX - 70000;

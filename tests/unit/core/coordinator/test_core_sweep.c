@@ -745,8 +745,11 @@ static void a_retired_database_does_not_stop_presumed_abort_for_ever (void **sta
     s_hello();
     assert_int_equal (s_step (forget), TXC_ELOCKED);
     s_send (AGENT, (msg_t){.type = MSG_AGENT_HELLO,
-                           .agent_hello = {
-                               .agent = "agent", .incarnation = 2, .n_entries = 1, .entries = w.offers}});
+                           .agent_hello = {.version = CLUSTER_VERSION,
+                                           .agent = "agent",
+                                           .incarnation = 2,
+                                           .n_entries = 1,
+                                           .entries = w.offers}});
     s_accept (A);
     assert_false (replica_log_is_whole (w.replica));
     assert_int_equal (s_step (forget), TXC_OK);
@@ -819,8 +822,11 @@ static void an_agent_with_a_new_connection_gets_its_orders_at_once (void **state
     assert_null (s_sent (MSG_PHASE2_COMMIT));
     assert_null (s_sent (MSG_DIRECTORY_REPLY));
     s_send (7, (msg_t){.type = MSG_AGENT_HELLO,
-                       .agent_hello = {
-                           .agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}});
+                       .agent_hello = {.version = CLUSTER_VERSION,
+                                       .agent = "agent",
+                                       .incarnation = 1,
+                                       .n_entries = RMS,
+                                       .entries = w.offers}});
     assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, 7);
 }
 

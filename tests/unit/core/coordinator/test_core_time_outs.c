@@ -49,7 +49,7 @@ static void the_key_and_a_known_time_out_limit_that (void **state)
     assert_true (s_aborts (2, 501, 500));
 }
 
-static void a_library_of_0_6_gets_the_default (void **state)
+static void a_client_that_lists_nothing_gets_the_default (void **state)
 {
     (void) state;
     s_keep_alive (w.session, 1);
@@ -93,7 +93,7 @@ int main (void)
     const struct CMUnitTest tests[] = {
         TEST (a_branch_lives_as_long_as_its_client_says),
         TEST (the_key_and_a_known_time_out_limit_that),
-        TEST (a_library_of_0_6_gets_the_default),
+        TEST (a_client_that_lists_nothing_gets_the_default),
         TEST (a_new_leader_waits_for_the_first_keepalive),
         TEST (a_commit_that_waits_for_votes_keeps_its_time),
     };

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/version.h"
 #include "base/mem.h"
 #include "core/paxos/private.h"
 #include "core/protocol/hlc.h"
@@ -344,7 +345,8 @@ static void s_make_witnesses (uint32_t leader)
     msg_t hello = {.type = MSG_AGENT_HELLO,
                    .route = CLIENT,
                    .epoch = s_status (leader).epoch,
-                   .agent_hello = {.agent = "agent",
+                   .agent_hello = {.version = CLUSTER_VERSION,
+                                   .agent = "agent",
                                    .cluster = s_status (leader).cluster,
                                    .incarnation = 1,
                                    .entries = &entry,
@@ -934,11 +936,13 @@ static void group_of_one_that_grows_during_its_recovery_gets_a_leader (void **st
     s_world.slow = true;
     assert_int_equal (s_add (1, 2), TXC_OK);
     s_world.slow = false;
-    s_forge (1,
-             (msg_t){.type = MSG_AGENT_HELLO,
-                     .route = CLIENT,
-                     .epoch = {s_status (1).epoch.round + 1, 1},
-                     .agent_hello = {.agent = "agent", .cluster = s_status (1).cluster, .incarnation = 1}});
+    s_forge (1, (msg_t){.type = MSG_AGENT_HELLO,
+                        .route = CLIENT,
+                        .epoch = {s_status (1).epoch.round + 1, 1},
+                        .agent_hello = {.version = CLUSTER_VERSION,
+                                        .agent = "agent",
+                                        .cluster = s_status (1).cluster,
+                                        .incarnation = 1}});
     assert_int_equal (s_status (1).n_members, 2);
     assert_false (s_status (1).leading);
     s_pass (3000);
@@ -1132,7 +1136,11 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
                                {.rm = "b", .up = true, .lock = 1, .database = 2}};
     s_forge (1, (msg_t){.type = MSG_AGENT_HELLO,
                         .route = CLIENT,
-                        .agent_hello = {.agent = "agent", .incarnation = 1, .entries = rms, .n_entries = 2}});
+                        .agent_hello = {.version = CLUSTER_VERSION,
+                                        .agent = "agent",
+                                        .incarnation = 1,
+                                        .entries = rms,
+                                        .n_entries = 2}});
     s_pass (10);
     s_forge (1, (msg_t){.type = MSG_SWEEP_REQUEST, .route = CLIENT, .rm = "a", .sweep_request.lock = 1});
     s_forge (1, (msg_t){.type = MSG_SWEEP_REQUEST, .route = CLIENT, .rm = "b", .sweep_request.lock = 1});
