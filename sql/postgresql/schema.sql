@@ -215,6 +215,28 @@ DECLARE
     locked regclass;
     later int8;
 BEGIN
+    -- Reading the locks costs more than all the rest of a branch.  It is needless unless a transaction has committed
+    -- since the snapshot.
+    IF NOT EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) xid WHERE pg_xact_status(xid) = 'committed') THEN
+        later := pg_snapshot_xmax(pg_current_snapshot())::text;
+        BEGIN
+            WHILE pg_xact_status(later::text::xid8) IS DISTINCT FROM 'committed' LOOP
+                later := later + 1;
+            END LOOP;
+        EXCEPTION WHEN invalid_parameter_value THEN -- No transaction has this id yet.
+            RETURN;
+        END;
+    END IF;
+
+    -- The usual branch has neither a strong lock nor a rewritten table, and this query is cheaper than the next one.
+    IF NOT EXISTS (
+        SELECT FROM pg_lock_status() l WHERE pid = pg_backend_pid() AND relation IS NOT NULL
+        AND (mode = ANY ('{ShareLock,ShareRowExclusiveLock,ExclusiveLock,AccessExclusiveLock}')
+             OR (SELECT relfilenode NOT IN (0, pg_relation_filenode(oid)) FROM pg_class WHERE oid = l.relation)))
+    THEN
+        RETURN;
+    END IF;
+
     -- Other statements take strong locks, too.  So a table does not count if the caller has created it, and with it its
     -- row type; or if the caller has truncated or altered it, and has not read it.
     SELECT min(c.oid) FILTER (WHERE c.relfilenode NOT IN (0, pg_relation_filenode(c.oid))),
@@ -228,23 +250,10 @@ BEGIN
     IF replaced IS NOT NULL THEN
         RAISE 'txcoord: the table % was emptied or rewritten after the snapshot of the branch: run the transaction '
               'again', replaced USING ERRCODE = 'serialization_failure';
-    ELSIF locked IS NULL THEN
-        RETURN;
+    ELSIF locked IS NOT NULL THEN
+        RAISE 'txcoord: the branch took its snapshot before it locked the table %, so it may have missed rows: lock '
+              'tables only at the level READ COMMITTED', locked USING ERRCODE = 'serialization_failure';
     END IF;
-
-    -- Has any transaction committed since the snapshot?
-    IF NOT EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) xid WHERE pg_xact_status(xid) = 'committed') THEN
-        later := pg_snapshot_xmax(pg_current_snapshot())::text;
-        BEGIN
-            WHILE pg_xact_status(later::text::xid8) IS DISTINCT FROM 'committed' LOOP
-                later := later + 1;
-            END LOOP;
-        EXCEPTION WHEN invalid_parameter_value THEN -- No transaction has this id yet.
-            RETURN;
-        END;
-    END IF;
-    RAISE 'txcoord: the branch took its snapshot before it locked the table %, so it may have missed rows: lock tables '
-          'only at the level READ COMMITTED', locked USING ERRCODE = 'serialization_failure';
 END
 $$;
 
@@ -377,35 +386,45 @@ BEGIN
 
     BEGIN
         CLOSE refusal;
+    EXCEPTION WHEN invalid_cursor_name THEN -- The application has run CLOSE ALL.
+    END;
+
+    -- As in txcoord.mark, one test covers all that is unusual.
+    IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed'
+        OR pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) 'on'
+        OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
+    THEN
         IF pg_catalog.current_setting('transaction_isolation')
             OPERATOR(pg_catalog.=) ANY ('{repeatable read,serializable}')
         THEN
             PERFORM txcoord.check_table_locks();
         END IF;
-    EXCEPTION WHEN invalid_cursor_name THEN -- The application has run CLOSE ALL.
-    END;
 
-    -- A branch that will surely be prepared keeps the role at once.  If the transaction fails, that is undone, too.
-    former := pg_catalog.current_setting('role');
-    unused := pg_catalog.set_config('role', owner::pg_catalog.text,
-        (always AND NOT one_phase AND former OPERATOR(pg_catalog.=) restorable) IS NOT TRUE);
-    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
-
-    -- The session's default replaces the application's synchronous_commit, because that default may be remote_apply.
-    IF (CASE WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply'
-             THEN 'remote_apply' ELSE pg_catalog.set_config('synchronous_commit', NULL, true)
-        END) OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')
-        OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
-    THEN
-        PERFORM pg_catalog.set_config('synchronous_commit', 'on', true)
-        WHERE pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) 'remote_apply';
-        PERFORM pg_catalog.set_config('client_min_messages', 'warning', true)
-        WHERE pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}');
+        -- A value that is too low is first replaced by the session's default, because that may be remote_apply.
+        unused := CASE
+            WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{on,remote_apply}')
+            THEN NULL
+            WHEN pg_catalog.set_config('synchronous_commit', NULL, true) OPERATOR(pg_catalog.<>) 'remote_apply'
+            THEN pg_catalog.set_config('synchronous_commit', 'on', true) END;
+        unused := CASE
+            WHEN pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
+            THEN pg_catalog.set_config('client_min_messages', 'warning', true) END;
     END IF;
 
+    -- A branch that will surely be prepared keeps the role at once.  If the transaction fails, that is undone, too.
+    IF always THEN
+        unused := pg_catalog.set_config('role', owner::pg_catalog.text,
+            (pg_catalog.current_setting('role') OPERATOR(pg_catalog.=) restorable) IS NOT TRUE);
+        RETURN txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
+    END IF;
+
+    former := pg_catalog.current_setting('role');
+    unused := pg_catalog.set_config('role', owner::pg_catalog.text, true);
+    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
+
     -- A branch that is not prepared gets its role back, because COMMIT runs the queries of holdable cursors.
-    unused := CASE WHEN one_phase OR NOT (wrote OR always) THEN pg_catalog.set_config('role', former, true)
-                   WHEN NOT always AND former OPERATOR(pg_catalog.=) restorable
+    unused := CASE WHEN one_phase OR NOT wrote THEN pg_catalog.set_config('role', former, true)
+                   WHEN former OPERATOR(pg_catalog.=) restorable
                    THEN pg_catalog.set_config('role', owner::pg_catalog.text, false) END;
     RETURN wrote;
 END

@@ -705,6 +705,7 @@ static void test_a_branch_fails_if_it_may_have_missed_the_rows_of_a_locked_table
     } cases[] = {
         {TXC_ISOLATION_REPEATABLE_READ, update, "LOCK acct IN SHARE MODE",
          "only at the level READ COMMITTED"},
+        {TXC_ISOLATION_REPEATABLE_READ, update, "LOCK acct; CLOSE ALL", "only at the level READ COMMITTED"},
         {TXC_ISOLATION_REPEATABLE_READ, update, "SAVEPOINT a; LOCK acct; RELEASE a",
          "locked the table public.acct"},
         {TXC_ISOLATION_REPEATABLE_READ, "CLUSTER acct USING acct_pkey", "LOCK acct IN ACCESS SHARE MODE",
