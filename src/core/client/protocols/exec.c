@@ -169,12 +169,6 @@ static bool s_takes_statements (const rm_entry_t *entry)
     return entry->code != TXC_ENOTREADY && entry->code != TXC_EDOWN;
 }
 
-/* True if the branch cannot begin in the entry's database. */
-static bool s_needs_setup (const client_branch_t *branch, const rm_entry_t *entry)
-{
-    return !branch->route && branch->needs_schema_0_6 && client_directory_lacks_schema_0_6 (entry);
-}
-
 /* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
 static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
@@ -196,9 +190,7 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         return false;
     }
 
-    /* Only a new directory refuses the branch, because txctl setup may have run since the last one. */
-    if (!s_takes_statements (entry) || s_needs_setup (branch, entry) ||
-        (branch->refused && client_directory_is_requested (self->directory))) {
+    if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
         client_directory_request (self->directory);
         return false;
     }
@@ -299,13 +291,6 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
         message->body = blob_ref (statement->body);
 }
 
-/* True if the branch's agent understands Exec.is_reminder.  An agent of 0.6 announces no statement_size. */
-static bool s_takes_reminders (const client_parts_t *self, const client_branch_t *branch)
-{
-    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
-    return entry && entry->statement_size > 0 && entry->incarnation == branch->incarnation;
-}
-
 /* True if this agent is known by a key that may have been revoked.  A Unix socket needs no key. */
 static bool s_lacks_agent_lease (const client_parts_t *self, const client_tx_t *tx, const char *endpoint)
 {
@@ -328,17 +313,13 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
 
-    bool is_repetition = branch->retry.tries > 0 && branch->delivery != DELIVERY_DUE;
-    bool is_reminder = is_repetition && s_takes_reminders (self, branch);
-    if (is_repetition && !branch->has_news &&
-        !client_links_may_repeat (self->links, branch->route, is_reminder))
+    bool is_reminder = branch->retry.tries > 0 && branch->delivery != DELIVERY_DUE;
+    if (is_reminder && !branch->has_news && !client_links_may_repeat (self->links, branch->route))
         return;
 
     const client_statement_t *statement = &branch->statement;
     size_t size = is_reminder ? 0 : blob_size (statement->body);
-
-    /* Only the answer to a reminder tells that a slow statement no longer counts for the backlog. */
-    bool is_newcomer = !is_repetition && s_is_newcomer (self, tx, branch) && s_takes_reminders (self, branch);
+    bool is_newcomer = !is_reminder && s_is_newcomer (self, tx, branch);
     if (s_lacks_agent_lease (self, tx, client_directory_endpoint (self->directory, branch->route)) ||
         !client_links_admit (self->links, branch, size, is_newcomer)) {
         if (!branch->sent && !branch->ref.token)
@@ -615,9 +596,6 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
             s_fail (self, tx, &error);
     } else if (entry && entry->code == TXC_EDOWN && branch->statement.seq) {
         client_directory_down (entry, &error);
-        s_fail (self, tx, &error);
-    } else if (entry && s_needs_setup (branch, entry) && branch->statement.seq) {
-        client_directory_old_schema (entry, &error);
         s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);
