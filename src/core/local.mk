@@ -152,6 +152,9 @@ client_sources = \
 	src/core/client/protocols/sharing.c src/core/client/protocols/sharing.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
+	src/core/client/protocols/scripts.c src/core/client/protocols/scripts.h \
+	src/core/client/protocols/offers.c src/core/client/protocols/offers.h \
+	src/core/client/tables/session_cache.c src/core/client/tables/session_cache.h \
 	src/core/client/tables/links.c src/core/client/tables/links.h \
 	src/core/client/tables/sessions.c src/core/client/tables/sessions.h \
 	src/core/client/tables/session.c src/core/client/tables/session.h src/core/client/tables/transaction.c \

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_steps.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sized.h"

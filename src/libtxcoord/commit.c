@@ -70,7 +70,6 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
      * of a rollback. */
     if (self->stage == STAGE_OPEN) {
         tx_adopt_errors (self, true);
-        enlist_abandon_offers (self);
         savepoints_check_own (self);
     }
     tx_set_limit (self, wait_ms);
@@ -101,7 +100,6 @@ int txc_tx_rollback_start (txc_tx_t *self)
         return rc;
 
     tx_adopt_errors (self, false);
-    enlist_abandon_offers (self);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->pending = OP_ROLLBACK;
     return TXC_OK;

@@ -102,10 +102,8 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
 
     s_name_process (config.client, sizeof config.client);
     engine_t *self = calloc (1, sizeof *self);
-    session_cache_t *cache = self ? session_cache_new() : NULL;
-    int rc = cache ? s_start_loop (self, &config, options, error) : error_no_memory (error);
+    int rc = self ? s_start_loop (self, &config, options, error) : error_no_memory (error);
     if (rc != TXC_OK) {
-        session_cache_destroy (&cache);
         free (self);
         return NULL;
     }
@@ -113,7 +111,6 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     MAGIC_SET (self, ENGINE_MAGIC);
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
-    self->session_cache = cache;
     self->wants_whole_results = options->whole_results != 0;
 
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
@@ -146,7 +143,6 @@ void engine_unref (engine_t **self_p)
     int guest_state = guest_enter();
     loop_fini (&self->loop);
     guest_leave (guest_state);
-    session_cache_destroy (&self->session_cache);
 
     MAGIC_CLEAR (self, ENGINE_MAGIC);
     free (self);

@@ -11,7 +11,6 @@
 
 #include <txcoord/txcoord.h>
 
-#include "libtxcoord/enlist/session_cache.h"
 #include "libtxcoord/loop.h"
 
 typedef struct engine {
@@ -20,7 +19,6 @@ typedef struct engine {
     unsigned generation;      /* of the process, see fork.h */
     bool wants_whole_results; /* the option whole_results */
     loop_t loop;
-    session_cache_t *session_cache; /* of enlisted connections */
 } engine_t;
 
 /* Connects to the coordinators at these endpoints, and opens a session within connect_timeout_ms.  Returns

@@ -49,7 +49,6 @@ static int s_run (txc_tx_t *self, set_kind_t kind, int n, const txc_statement_t 
             self, TXC_EPROTO,
             "no statement can follow those of txc_tx_exec_at_commit: run it before them, or add it to them");
 
-    self->has_statements = true;
     if (kind == SET_LIST && self->engine->wants_whole_results)
         kind = SET_WHOLE;
     set_form_t form = statements_form (self, kind, results != NULL);
@@ -85,7 +84,6 @@ int txc_tx_exec_at_commit_sized (txc_tx_t *self, int n, const txc_statement_t *s
     if (self->role == TX_CALLEE)
         return s_refuse (self, TXC_EPROTO, "a called service cannot commit: enlist a connection, and detach");
 
-    self->has_statements = true;
     self->at_commit =
         statements_copy (self, statements_form (self, SET_AT_COMMIT, true), n, statements, size);
     return self->at_commit ? TXC_OK : tx_set_rollback_only (self);

@@ -21,7 +21,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/engine.c src/libtxcoord/engine.h \
 	src/libtxcoord/enlist/enlist.c src/libtxcoord/enlist/enlist.h src/libtxcoord/enlist/callbacks.c \
 	src/libtxcoord/steps.c \
-	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/enlist/session_cache.c src/libtxcoord/enlist/session_cache.h \
+	src/libtxcoord/fork.c src/libtxcoord/fork.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
 	src/libtxcoord/kv.c src/libtxcoord/param.c \
 	src/libtxcoord/shell.c src/libtxcoord/shell.h \

@@ -61,7 +61,7 @@ void report_describe (report_t *self, const txc_tx_t *tx)
 
     self->discard.n = 0;
     for (const enlisted_t *one = tx->enlisted; one && self->discard.n < BRANCHES_MAX; one = one->next)
-        if (!one->script.is_reusable)
+        if (!one->is_reusable)
             copy_text (self->discard.all[self->discard.n++], sizeof *self->discard.all, one->script.rm);
 
     s_publish (self, tx->outcome);

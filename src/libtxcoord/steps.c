@@ -5,8 +5,8 @@
  * s_advance does all work that is possible now.  A blocking call then waits, and repeats it.  A non-blocking
  * call arms the transaction, and txc_tx_poll repeats it.
  *
- * Enlist, commit and rollback alternate between a call of the core and steps on the application's
- * connections.
+ * An enlist, a commit, a detach or a rollback is submitted to the core once.  Until the core has the result,
+ * it returns steps for the application's connections, and takes their replies.
  */
 #include "config.h"
 
@@ -37,34 +37,29 @@ void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
         self->limit_ms = wait_ms == TXC_FOREVER ? NEVER_MS : now_ms + wait_ms;
 }
 
-static client_event_t s_event (const txc_tx_t *self)
+/* Returns how long the core may let the operation wait. */
+static uint32_t s_left_ms (const txc_tx_t *self)
 {
     uint32_t left_ms = shell_left_ms (self->limit_ms);
-    if (self->pending == OP_COMMIT)
-        return (client_event_t){.op = OP_COMMIT,
-                                .flags = options_commit_flags (&self->options),
-                                .timeout_ms = left_ms,
-                                .rm = enlist_probable_writer (self)};
     if (self->pending == OP_DETACH)
-        return (client_event_t){.op = OP_DETACH};
-    if (self->pending == OP_ROLLBACK)
-        return (client_event_t){.op = OP_ROLLBACK,
-                                .flags = self->rollback_flags,
-                                .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
-    return enlist_event (&self->enlisted->script, OP_ENLIST);
+        return 0;
+    return self->pending == OP_ROLLBACK && left_ms > ROLLBACK_WAIT_MS ? ROLLBACK_WAIT_MS : left_ms;
 }
 
-/* Makes or continues the operation's call of the core, which keeps the limit by itself. */
-static int s_call_core (txc_tx_t *self)
+static void s_submit (txc_tx_t *self)
 {
-    if (self->call.waiter)
-        return tx_end_call (self);
+    client_event_t event = {.op = (uint8_t) self->pending, .timeout_ms = s_left_ms (self)};
+    if (event.op == OP_ENLIST)
+        event.enlist.script = &self->enlisting->script;
+    else if (event.op == OP_COMMIT)
+        event.flags = options_commit_flags (&self->options);
+    else if (event.op == OP_ROLLBACK)
+        event.flags = self->rollback_flags;
 
-    if (self->pending == OP_COMMIT && self->at_commit && self->commit.op == OP_NONE)
-        tx_begin_commit_with_statements (self, options_commit_flags (&self->options));
+    if (event.op == OP_COMMIT && self->at_commit && self->commit.op == OP_NONE)
+        tx_begin_commit_with_statements (self, event.flags);
     else
-        tx_begin_call (self, s_event (self));
-    return tx_end_call (self);
+        tx_begin_call (self, event);
 }
 
 /* --- the results --------------------------------------------------------------------------------- */
@@ -133,79 +128,61 @@ typedef struct wait {
     txc_step_t *steps; /* the binding must run these */
 } wait_t;
 
-/* True if the limit allows the operation to wait for a socket. */
-static bool s_may_wait (const txc_tx_t *self, wait_t *wait)
+/* Runs the steps that the core has returned, and begins the next call as soon as there is a reply.  False:
+ * the operation must wait for a socket, or for the binding. */
+static bool s_answer_steps (txc_tx_t *self, wait_t *wait)
 {
-    if (shell_now_ms() >= self->limit_ms)
-        return false;
-    wait->until_ms = self->limit_ms;
+    if (!enlist_run_steps (self)) {
+        const char *silent = enlist_awaited_rm (self);
+        if (!silent) {
+            wait->steps = enlist_hand_out_steps (self);
+            return false;
+        }
+        if (shell_now_ms() < self->limit_ms) {
+            wait->until_ms = self->limit_ms;
+            return false;
+        }
+
+        /* A commit can be continued later.  Other operations give a silent connection up. */
+        if (self->pending == OP_COMMIT) {
+            uint32_t flags = options_commit_flags (&self->options);
+            tx_begin_call (self, (client_event_t){.op = OP_STOP_WAITING, .flags = flags, .rm = silent});
+            return true;
+        }
+        enlist_give_up_awaited (self);
+    }
+
+    tx_begin_call (self, (client_event_t){.op = OP_REPLIES, .timeout_ms = s_left_ms (self)});
     return true;
 }
 
-/* Runs the steps on the application's connections.  TXC_OK: all are over.  TX_WAITS.  TXC_UNKNOWN: a commit
- * has reached its limit, and can be continued.  Other operations give a silent connection up. */
-static int s_run_steps (txc_tx_t *self, wait_t *wait)
+/* Continues an enlist, a commit, a detach or a rollback.  Returns the core's answer, or TX_WAITS. */
+static int s_await_answer (txc_tx_t *self, wait_t *wait)
 {
-    while ((wait->steps = enlist_advance (self)) == NULL) {
-        const char *rm = enlist_awaited_rm (self);
-        if (!rm)
-            return TXC_OK;
-        if (s_may_wait (self, wait))
+    if (!self->call.waiter && self->call.code != CLIENT_STEPS)
+        s_submit (self);
+
+    while (self->call.waiter || s_answer_steps (self, wait)) {
+        int rc = tx_end_call (self);
+        if (rc == TX_WAITS)
             break;
-        if (self->pending == OP_COMMIT)
-            return TXC_UNKNOWN;
-        enlist_give_up_awaited (self);
+        enlist_note_reusable (self);
+        if (rc != CLIENT_STEPS)
+            return rc;
+        self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
     }
     return TX_WAITS;
 }
 
 static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
 {
-    const script_t *script = &self->enlisted->script;
     if (self->cancel.state == CANCEL_REQUESTED && shell_left_ms (self->limit_ms) > CANCEL_MS)
         tx_set_limit (self, CANCEL_MS);
 
-    while (s_run_steps (self, wait) == TXC_OK) {
-        /* TXC_ENOTREADY means that the database did not have the agent's lock.  The core is then called again
-         * with this lock, and answers when the leader has named a new one. */
-        if (script->over && script->done.error.code != TXC_ENOTREADY) {
-            self->error = script->done.error;
-            return script->done.status == WORK_OK ? enlist_succeed (self) : enlist_give_up (self);
-        }
-        int rc = s_call_core (self);
-        if (rc == TX_WAITS)
-            break;
-        if (rc != TXC_OK)
-            return enlist_give_up (self);
-        enlist_start_begin (self);
-    }
-    return TX_WAITS;
-}
-
-/* Continues a commit, a detach or a rollback.  Returns the core's answer, or TX_WAITS. */
-static int s_await_answer (txc_tx_t *self, wait_t *wait)
-{
-    int rc;
-    while ((rc = s_run_steps (self, wait)) == TXC_OK) {
-        rc = s_call_core (self);
-        if (rc == CLIENT_WORK_IS_DUE) {
-            self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
-            enlist_start_work (self);
-            continue;
-        }
-
-        /* The cleanup rolls back enlisted branches that are still open, and restores their roles.  The next
-         * round of the loop runs these steps, and gets the same outcome from the core. */
-        if (rc == TX_WAITS || self->call.number != STAGE_ENDED || !enlist_start_cleanup (self))
-            return rc;
-    }
-    if (rc == TX_WAITS)
-        return rc;
-
-    tx_begin_call (self, (client_event_t){.op = OP_STOP_WAITING,
-                                          .flags = options_commit_flags (&self->options),
-                                          .rm = enlist_awaited_rm (self)});
-    return tx_end_call (self);
+    int rc = s_await_answer (self, wait);
+    if (rc != TX_WAITS)
+        enlist_finish (self, rc);
+    return rc;
 }
 
 static int s_advance_end (txc_tx_t *self, wait_t *wait)

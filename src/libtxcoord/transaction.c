@@ -201,10 +201,11 @@ int tx_set_rollback_only (txc_tx_t *self)
 }
 
 /* Makes the last error of an enlisted connection the reason of the rollback, if another try can help. */
-static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool is_commit)
+static void s_take_temporary_error (txc_tx_t *self, enlisted_t *one, bool is_commit)
 {
     txc_sql_reply_t reply = {0};
     one->driver.last_error (one->arg, &reply);
+    one->script.last_error = reply;
 
     /* The commit finds a lost connection itself.  And only in PostgreSQL does a failed statement stop it. */
     if (is_commit && (reply.lost || one->driver.dialect != TXC_DIALECT_POSTGRESQL))
@@ -226,12 +227,9 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
 void tx_adopt_errors (txc_tx_t *self, bool is_commit)
 {
     errinfo_t kept = self->error;
-    for (const enlisted_t *one = self->enlisted; one; one = one->next) {
-        /* If the last script was the beginning, only the program's own SQL has run since. */
-        bool is_open = one->state == CONNECTION_IDLE && one->script.op == SCRIPT_BEGIN;
-        if (is_open && one->driver.last_error)
+    for (enlisted_t *one = self->enlisted; one; one = one->next)
+        if (enlist_is_open (self, one) && one->driver.last_error)
             s_take_temporary_error (self, one, is_commit);
-    }
     self->error = kept;
 }
 

@@ -65,11 +65,11 @@ struct txc_tx {
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
     bool is_in_work;                            /* txc_run has called its work, which must not commit */
     bool has_called;                            /* it has made a ticket */
-    bool has_statements;                        /* a function that runs statements was called */
 
     /* The started operation */
     op_t pending;            /* OP_NONE, or the operation whose result the program has not taken yet */
     uint32_t rollback_flags; /* of OP_ROLLBACK */
+    enlisted_t *enlisting;   /* of OP_ENLIST */
     client_call_t list_call; /* runs `list` or `at_commit` */
     client_event_t commit;   /* follows `at_commit`, within commit_limit_ms; OP_NONE: that has not begun */
     uint64_t commit_limit_ms;

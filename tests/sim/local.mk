@@ -27,6 +27,8 @@ SIM_SOURCES = \
 	tests/sim/sim_rm.c tests/sim/sim_rm.h tests/sim/sim_rm_copy.c tests/sim/sim_rm_participants.c tests/sim/sim_rm_run.c tests/sim/sim_service.c tests/sim/sim_run.c \
 	tests/sim/sim_batches.c tests/sim/sim_batches.h tests/sim/sim_lists.c tests/sim/sim_lists.h \
 	tests/sim/sim_revocation.c tests/sim/sim_revocation.h tests/sim/sim_sql.c tests/sim/sim_sql.h \
+	tests/sim/sim_session.c tests/sim/sim_session.h tests/sim/sim_session_my.c tests/sim/sim_session_pg.c \
+	tests/sim/sim_session_xa.c tests/sim/sim_enlisted.h \
 	tests/sim/sim_standby.c tests/sim/sim_standby.h tests/sim/sim_standby_faults.c tests/sim/sim_check_standby.c \
 	tests/sim/sim_bad_standby.c tests/sim/sim_bad_standby.h \
 	tests/sim/sim_trace.c tests/sim/sim_trace.h tests/sim/sim_truth.c tests/sim/sim_truth.h \
@@ -36,7 +38,8 @@ SIM_SOURCES = \
 check_PROGRAMS += tests/sim/txsim
 tests_sim_txsim_SOURCES = $(SIM_SOURCES)
 tests_sim_txsim_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir) -I$(top_srcdir)/tests/sim
-tests_sim_txsim_LDADD = tests/sim/libcoremutants.a src/wire/libwire.la src/log/liblog.la \
+# libbranch adds only the objects of src/dialect, because the copy of the core has the scripts.
+tests_sim_txsim_LDADD = tests/sim/libcoremutants.a src/core/branch/libbranch.la src/wire/libwire.la src/log/liblog.la \
 	tests/lib/libfakedisk.la src/base/libbase.la
 
 EXTRA_DIST += tests/sim/compare-traces tests/sim/flips tests/sim/mutants.mk tests/sim/mutants.txt

@@ -28,6 +28,28 @@
     X (SETTLE_ABORT_PROVES, "another process's Abort proves a rollback, although a branch may commit in one phase")  \
     X (SETTLE_IGNORES_SWEEP, "the leader believes a missing marker that a sweep may have deleted")                   \
     X (SETTLE_NAMES_READER, "any enlisted branch counts as the deciding one")                                        \
+    X (ROUND_NO_CLEANUP, "a branch that was left to its agent stays open on its connection")                         \
+    X (ROUND_ANY_STEP_IS_LAST, "the last step of a script is called the last one of the commit")                     \
+    X (ROUND_STALE_LOCK, "the end of a branch tests the lock with which the branch began")                           \
+    X (ROUND_UNSERVED_FAILS, "an enlist fails if the lock of the agent was not held")                                \
+    X (ROUND_VOTE_UNREAD, "a rollback takes a branch that has voted early for an open one")                          \
+    X (ROUND_LAST_ERROR_IGNORED, "the scripts do not hear that the program has sent its own COMMIT")                 \
+    X (ROUND_VETO_IGNORED, "a prepared branch commits although its script has objected")                             \
+    X (SCRIPT_PG_NO_MARKER, "PostgreSQL: a branch is prepared without its marker")                                   \
+    X (SCRIPT_PG_WRITER_READS, "PostgreSQL: the habit of a session replaces the answer whether a branch has written") \
+    X (SCRIPT_PG_COMMIT_UNNOTICED, "PostgreSQL: the program's own COMMIT is taken for a rollback")                   \
+    X (SCRIPT_PG_LOST_COMMIT_UNSENT, "PostgreSQL: a commit in one phase without an answer counts as not sent")       \
+    X (SCRIPT_PG_ABSENT_IS_DONE, "PostgreSQL: a prepared branch that is gone counts as ended as decided")            \
+    X (SCRIPT_PG_KEEPS_ROLE, "PostgreSQL: a session keeps the owner's role after its branch")                        \
+    X (SCRIPT_PG_STAYS_READ_ONLY, "PostgreSQL: a session stays read-only after a rollback")                          \
+    X (SCRIPT_PG_WARNING_IGNORED, "PostgreSQL: a prepare counts although the standby has not confirmed it")          \
+    X (SCRIPT_MY_UNCHECKED, "MariaDB: a branch is prepared without a look at its marker")                            \
+    X (SCRIPT_MY_LOST_COMMIT_UNSENT, "MariaDB: a commit in one phase without an answer counts as not sent")          \
+    X (SCRIPT_MY_ALONE_UNPREPARED, "MariaDB: a single branch commits without a prepare, although there is a binary log") \
+    X (SCRIPT_MY_WRITER_READS, "MariaDB: a callee's branch counts as a reader, whatever the counters say")           \
+    X (SCRIPT_MY_PREPARED_REUSED, "MariaDB: a connection is reused while it holds a prepared branch")                \
+    X (SCRIPT_XA_LOST_IS_ROLLED_BACK, "XA: a prepare or a commit without an answer counts as rolled back")           \
+    X (SCRIPT_XA_NO_END, "XA: a branch is rolled back without xa_end")                                               \
     X (OFFER_LATE_EPOCH, "an early vote gets the epoch of the commit request")                                       \
     X (OFFER_ONE_PHASE, "a branch that may have voted early commits in one phase")                                   \
     X (OFFER_UNREPORTED_IS_NO, "an offer without a report counts as rolled back")                                 \

@@ -214,10 +214,15 @@ static void s_check_servers (sim_t *sim, const sim_tx_t *tx)
 {
     if (tx->gtrid.mode != MODE_2PC || tx->logged != SIM_OUTCOME_COMMIT || sim->restored)
         return;
-    SIM_EACH_BRANCH (branch, tx)
-        if (branch->unserved && sim_check_is_listed (tx, branch->token))
+    SIM_EACH_BRANCH (branch, tx) {
+        if (!branch->unserved || !sim_check_is_listed (tx, branch->token))
+            continue;
+        if (branch->owned && !branch->rm->markers) /* XA has no call that tests the agent's lock. */
+            sim_waive (sim, branch->tx, SIM_WAIVER_NO_MARKERS);
+        else
             sim_violation (sim, "vote-from-clone", "%s is in a Commit, it was prepared on another server",
                            sim_branch_name (branch));
+    }
 }
 
 /* An outcome on record leaves for the first time. */

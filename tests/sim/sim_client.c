@@ -12,6 +12,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_enlisted.h"
 #include "sim_kv.h"
 #include "sim_net.h"
 #include "sim_revocation.h"
@@ -25,7 +26,7 @@ static const char *s_op_name (op_t op)
     static const char *const names[] = {
         "none", "open", "close", "begin", "await-window", "exec", "commit", "stop-waiting", "rollback", "cancel",
         "set-rollback-only", "outcome", "share-outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
-        "response", "savepoint", "forbid-writes", "enlist", "offer", "offer-begun", "offer-unused", "owned",
+        "response", "savepoint", "forbid-writes", "enlist", "replies", "offer", "offer-end", "kind",
         "change", "get", "list", "watch", "release", "await", "interrupt", "item", "snapshot", "pause", "refused",
         "link", "message", "tick"};
     /* clang-format on */
@@ -68,7 +69,8 @@ static void s_complete (sim_t *sim, sim_client_t *self, const completion_t *comp
             if (!gtrid_is_none (&pending.gtrid))
                 gtrid_format (&pending.gtrid, gtrid);
             sim_trace (sim, self->proc.name, "is told: %s %s -> %s %s", s_op_name (pending.op), gtrid,
-                       txc_code_name (completion->code), completion->error.text);
+                       completion->code == CLIENT_STEPS ? "steps" : txc_code_name (completion->code),
+                       completion->error.text);
         }
         if (pending.op >= OP_KV_CHANGE && pending.op <= OP_TX_ITEM)
             sim_kv_completed (sim, self, &pending, completion);
@@ -146,8 +148,8 @@ void sim_client_receive (sim_t *sim, sim_client_t *self, const msg_t *message)
     s_step (sim, self, &event, NULL);
 }
 
-void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, uint32_t statement,
-                    uint64_t *tx)
+static void s_note_pending (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot,
+                            uint32_t statement)
 {
     ASSERT (self->n_pending < SIM_PENDING_MAX);
     event->operation = ++self->operations;
@@ -168,7 +170,20 @@ void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint3
         sim_trace (sim, self->proc.name, "asks: %s %s %s", s_op_name (event->op), gtrid,
                    event->rm ? event->rm : "");
     }
+}
+
+void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, uint32_t statement,
+                    uint64_t *tx)
+{
+    s_note_pending (sim, self, event, slot, statement);
     s_step (sim, self, event, tx);
+}
+
+void sim_client_continue (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, op_t op)
+{
+    s_note_pending (sim, self, event, slot, 0);
+    self->pending[self->n_pending - 1].op = op;
+    s_step (sim, self, event, nullptr);
 }
 
 sim_slot_t *sim_client_slot (sim_client_t *self, uint32_t slot)
@@ -215,6 +230,7 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
 
 static void s_clear_slot (sim_slot_t *slot)
 {
+    sim_enlisted_free (slot);
     slot->generation++;
     slot->waiting = 0;
     slot->tx = 0;
@@ -230,6 +246,7 @@ static void s_forget (sim_t *sim, sim_client_t *self)
     while (self->n_pending > 0)
         statement_set_destroy (&self->pending[--self->n_pending].set);
     self->open = self->closing = false;
+    memset (self->pools, 0, sizeof self->pools);
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         s_clear_slot (&self->slots[i]);
     for (uint32_t i = 0; i < SIM_CALLEES; i++)

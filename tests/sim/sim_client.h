@@ -41,11 +41,8 @@ typedef enum sim_slot_state {
 /* A branch on a connection of the application's own. */
 typedef struct sim_own {
     bool wanted; /* the transaction's branch at this resource manager will be enlisted */
-    bool begun, failed;
-    bool is_offered; /* the library waits for the report of an offer */
-    bool has_vote;   /* the branch was prepared early, and the library has not asked for `vote` yet */
-    work_done_t vote;
-    sim_link_t link;
+    bool begun;
+    struct sim_connection *connection; /* see sim_enlisted.c; NULL: none was enlisted or offered */
     uint64_t token;
 } sim_own_t;
 
@@ -102,9 +99,10 @@ typedef struct sim_slot {
     bool hangs;          /* its thread never goes on, while the library keeps the session alive */
     bool may_stall;      /* it may hang before a step of the end */
     sim_own_t own[SIM_RMS_MAX];
-    uint32_t works;       /* pieces of work under way there, for the end */
-    op_t end_op;          /* COMMIT, DETACH or ROLLBACK, */
-    uint32_t end_timeout; /* asked again when they are done */
+    uint32_t enlisting; /* the issued statement for which a connection is being enlisted */
+    bool was_promised;  /* the latest steps had is_last, and have succeeded */
+    op_t end_op;        /* COMMIT, DETACH or ROLLBACK */
+    uint32_t end_timeout;
     uint32_t end_flags;
 } sim_slot_t;
 
@@ -130,6 +128,10 @@ struct sim_client {
     uint32_t audits_left;
     sim_slot_t slots[SIM_SLOTS];
     sim_slot_t callees[SIM_CALLEES];
+    struct {
+        uint64_t kind;   /* of the connection that was last enlisted; 0: none */
+        sim_link_t link; /* of that connection */
+    } pools[SIM_RMS_MAX];
     sim_reader_t reader;
     sim_caller_t callers[SIM_CALLERS];
     uint32_t n_pending;
@@ -152,6 +154,8 @@ bool sim_client_is_over (const sim_client_t *self);
 /* Gives an operation to the session machine. */
 void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, uint32_t statement,
                     uint64_t *tx);
+/* The same for an event that continues the operation `op`, and completes in its place. */
+void sim_client_continue (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, op_t op);
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                            const completion_t *completion);
 sim_slot_t *sim_client_slot (sim_client_t *self, uint32_t slot);
@@ -161,27 +165,9 @@ void sim_client_advance (sim_t *sim, sim_client_t *self, uint32_t slot);
 void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t slot);
 /* A statement ran on a connection of the application's own. */
 void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t slot, uint32_t issued, bool ok);
-/* The work on those connections is done: the end is asked for again. */
-void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t slot);
 
 /* After this time, each application that has finished runs some more transactions. */
 void sim_workload_resume (sim_t *sim, uint64_t delay_us);
-
-/* --- connections of the application's own (sim_enlisted.c) */
-
-/* Asks the library to enlist a connection for this statement, or to do so again with a newer lock. */
-void sim_enlisted_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
-/* Runs a statement.  The first one begins the branch. */
-void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
-/* Asks for offers for the branches that the transaction wants to enlist, and for some that it will not use.
- */
-void sim_enlisted_offer (sim_t *sim, sim_client_t *self, uint32_t slot);
-/* Reports the offers, or prepares their branches early.  True: the slot goes on when they are prepared. */
-bool sim_enlisted_end_offers (sim_t *sim, sim_client_t *self, uint32_t slot);
-/* Does about this share of the work that the library lists.  The rest is never answered. */
-void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t slot, uint32_t percent);
-/* Closes the connections of a slot's transaction, or with NULL all connections. */
-void sim_enlisted_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot);
 
 /* Its session is over: a new one, as a fresh process would. */
 void sim_client_renew (sim_t *sim, sim_client_t *self);

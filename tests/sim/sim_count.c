@@ -12,6 +12,7 @@
 #include "core/paxos/values.h"
 #include "core/coordinator/replica.h"
 #include "core/client/client.h"
+#include "core/branch/script.h"
 #include "wire/codec.h"
 
 enum { REPLICAS = 5, AGENTS = 16, MAIL = 4096, CLIENT = 0, OF_REPLICA = 1, OF_AGENT = 100 };
@@ -47,6 +48,7 @@ static struct {
     agent_t *agents[AGENTS];
     cursor_t cursors[AGENTS]; /* of their databases */
     client_t *session;
+    script_t scripts[BRANCHES_MAX];
     mail_t *mail[MAIL];
     uint32_t n_mail;
     item_t items[AGENTS * 4];
@@ -237,8 +239,11 @@ static void s_item_due (const item_t *item)
         done.status = WORK_PREPARED;
     if (work->op == WORK_SWEEP)
         s.cursors[item->agent] = work->to;
-    done.scan =
-        (scan_t){.database = 0xdb + item->agent, .ends_sessions = true, .cursor = s.cursors[item->agent]};
+    done.scan = (scan_t){.database = 0xdb + item->agent,
+                         .ends_sessions = true,
+                         .schema = "txcoord",
+                         .is_mariadb = true,
+                         .cursor = s.cursors[item->agent]};
     s_agent_step (item->agent, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
@@ -454,29 +459,42 @@ static void s_wait (uint64_t units)
     s.now = until;
 }
 
-/* Simulates the library's work on the enlisted connections, which runs in all databases in parallel. */
-static void s_own_work (uint64_t tx)
+/* Lets the steps on the enlisted connections succeed.  They run in all databases in parallel, and only the
+ * beginning needs no write. */
+static void s_run_steps (void)
 {
-    client_work_t work[BRANCHES_MAX];
-    uint32_t n = client_work (s.session, tx, work);
-    bool commits = n > 0 && work[0].op == WORK_COMMIT;
-    if (commits)
-        s.commit_at = s.now;
-    for (uint32_t i = 0; i < n; i++)
-        s_written (commits);
-    s_wait (WRITE);
-    for (uint32_t i = 0; i < n; i++) {
-        work_done_t done = {.op = work[i].op, .marked = true, .lock = work[i].lock};
-        s_session_step ((client_event_t){.op = OP_WORK_DONE, .tx = tx, .rm = work[i].rm, .done = &done});
+    bool writes = false;
+    for (uint32_t i = 0; i < s.n; i++) {
+        script_t *script = &s.scripts[i];
+        if (script->turn != TURN_STEP)
+            continue;
+        script->turn = TURN_REPLY;
+        script->step.reply = (txc_sql_reply_t){};
+
+        txc_phase_t phase = script->step.phase;
+        if (phase == TXC_PHASE_COMMIT)
+            s.commit_at = s.now;
+        writes = phase != TXC_PHASE_BEGIN;
+        if (writes)
+            s_written (phase == TXC_PHASE_COMMIT);
     }
+    if (writes)
+        s_wait (WRITE);
+}
+
+static int s_do_with_steps (client_event_t event)
+{
+    int code = s_do (event, NULL);
+    while (code == CLIENT_STEPS) {
+        s_run_steps();
+        code = s_do ((client_event_t){.op = OP_REPLIES, .tx = event.tx}, NULL);
+    }
+    return code;
 }
 
 static int s_commit (uint64_t tx)
 {
-    int code;
-    while ((code = s_do ((client_event_t){.op = OP_COMMIT, .tx = tx}, NULL)) == CLIENT_WORK_IS_DUE)
-        s_own_work (tx);
-    return code;
+    return s_do_with_steps ((client_event_t){.op = OP_COMMIT, .tx = tx});
 }
 
 static bool s_prepare (unsigned mode, bool own, uint64_t *tx)
@@ -490,8 +508,10 @@ static bool s_prepare (unsigned mode, bool own, uint64_t *tx)
                          tx) == TXC_OK;
     for (uint32_t i = 0; i < s.n && good; i++) {
         statement_set_t *set = one_statement (s_name ('b', i, rm, sizeof rm), false);
-        good = s_do ((client_event_t){.op = own ? OP_ENLIST : OP_EXEC, .tx = *tx, .rm = rm, .set = set},
-                     NULL) == TXC_OK;
+        script_init (&s.scripts[i], rm, &(txc_connection_t){.dialect = TXC_DIALECT_MARIADB});
+        client_event_t event = {
+            .op = own ? OP_ENLIST : OP_EXEC, .tx = *tx, .set = set, .enlist.script = &s.scripts[i]};
+        good = s_do_with_steps (event) == TXC_OK;
         statement_set_destroy (&set);
     }
     s_pass (1000); /* marks and the like are on record, and on every disk */

@@ -33,6 +33,7 @@ void sim_rm_new (sim_t *sim, uint32_t index)
     self->database = sim_random (sim) | 1;
     self->binary_log = self->kind == SIM_RM_MYSQL && (self->database & 2) != 0;
     self->commits_alone = self->binary_log && self->markers && (self->database & 4) != 0;
+    self->is_mariadb = self->binary_log || (self->kind == SIM_RM_MYSQL && (self->database & 4) != 0);
     self->takeover_us = sim_between (sim, 3, 8) * SIM_S;
     for (uint32_t i = 0; i < SIM_SERVERS; i++)
         self->servers[i] = (sim_server_t){.rm = self, .index = i};
@@ -151,6 +152,7 @@ void sim_rm_prepare (sim_t *sim, sim_server_t *server, sim_branch_t *branch)
     s_trace (sim, server, branch, "prepares");
     s_set_state (server, branch, (sim_row_t){SIM_BRANCH_PREPARED, branch->rows[server->index].marker});
     branch->prepared_at = sim->now;
+    branch->position = server->n_undo;
     branch->unserved = server->rm->served && server->rm->served != server;
     sim_check_prepared (sim, branch);
     if (sim_strikes (sim, SIM_FAULT_STRANGER))
@@ -228,6 +230,7 @@ void sim_rm_close_session (sim_t *sim, sim_branch_t *branch)
         return;
     sim_server_t *server = branch->server;
     s_trace (sim, server, branch, "ends the session of");
+    branch->session.is_closed = true;
     s_detach (server, branch);
     if (branch->rows[server->index].state == SIM_BRANCH_ACTIVE)
         sim_rm_roll_back (sim, server, branch, false);
@@ -340,6 +343,7 @@ void sim_rm_expect_late (sim_t *sim, const sim_request_t *request)
     ASSERT (request->stage == 0);
     sim_request_t *copy = mem_alloc (sizeof *copy);
     *copy = *request;
+    copy->reply = nullptr;
     copy->work.body = blob_ref (request->work.body);
     sim_branch_t *branch = sim_rm_branch (sim, request);
     if (branch) {

@@ -20,6 +20,8 @@
 #ifndef SIM_SIM_RM_H
 #define SIM_SIM_RM_H
 
+#include <txcoord/txc_steps.h>
+
 #include "core/protocol/work.h"
 #include "sim.h"
 #include "sim_standby.h"
@@ -61,10 +63,13 @@ struct sim_server {
 
 enum { SIM_FORGED_MAX = 8 };
 
+#define SIM_SCHEMA "txcoord_sim" /* the database with the procedures of MariaDB and MySQL */
+
 struct sim_rm {
     sim_proc_t proc; /* of the primary */
     sim_rm_kind_t kind;
     bool markers;
+    bool is_mariadb;      /* false with SIM_RM_MYSQL: the server is MySQL */
     bool binary_log;      /* only MariaDB has one */
     bool commits_alone;   /* with a binary log: see txc_rm_identity_t */
     bool last;            /* a last resource: a PostgreSQL that cannot prepare */
@@ -112,7 +117,8 @@ typedef struct sim_request {
     uint64_t sender_life;
     uint64_t incarnation; /* of the agent */
     bool pinned;          /* the request uses the branch's own connection */
-    bool read_only;       /* the first statement of an enlisted branch that is declared READ ONLY */
+    bool is_step;         /* the body has a step of a script (sim_session.h), and work.op names that script */
+    txc_sql_reply_t *reply; /* gets the step's reply; NULL: nobody waits for it */
     bool cancelled;
     uint32_t stage;    /* the number of queries that have run, if there are several */
     uint64_t deadline; /* of a try at a service */
@@ -189,6 +195,15 @@ bool sim_rm_step (sim_t *sim, sim_request_t *request);
 
 /* Runs all queries of a request. */
 void sim_rm_run (sim_t *sim, sim_request_t *request);
+
+/* Begins the request's branch. */
+void sim_rm_begin (sim_t *sim, const sim_request_t *request);
+
+/* Commits or rolls back the request's prepared branch, and returns a work_status_t. */
+uint8_t sim_rm_finish (sim_t *sim, const sim_request_t *request, bool commit);
+
+/* Sometimes ends the session of a branch between the two steps of a commit alone, and then returns true. */
+bool sim_rm_kill_alone (sim_t *sim, sim_branch_t *branch);
 
 /* --- the lock and the marker table, sim_rm_markers.c */
 

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_forger.h"
@@ -164,6 +165,10 @@ static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
         scan->database = request->rm->database;
         scan->secret = s_secret (request->rm);
         scan->ends_sessions = true;
+        scan->schema_version = SCHEMA_VERSION;
+        scan->is_mariadb = request->rm->is_mariadb;
+        if (request->rm->kind == SIM_RM_MYSQL)
+            copy_text (scan->schema, sizeof scan->schema, SIM_SCHEMA);
         scan->needs_prepare = request->rm->binary_log;
         scan->commits_alone = request->rm->commits_alone;
         sim_standby_list (sim, request);

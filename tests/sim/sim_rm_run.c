@@ -7,6 +7,7 @@
 #include "sim_forger.h"
 #include "sim_outdated.h"
 #include "sim_rm.h"
+#include "sim_session.h"
 #include "sim_sql.h"
 #include "sim_trace.h"
 
@@ -34,11 +35,6 @@ static const char *s_finish_work (sim_t *sim, const sim_request_t *request, sim_
         return "the transaction is aborted";
     if (sim_strikes (sim, SIM_FAULT_PREPARE_REFUSED))
         return "could not serialize access";
-    /* An enlisted branch in MariaDB has already tested the lock and inserted the marker at its start. */
-    if (branch->owned && branch->rm->kind == SIM_RM_MYSQL)
-        return NULL;
-    branch->tx->has_stale_offer |=
-        branch->is_early && branch->wrote && branch->server->lock != request->link.lock;
     if (branch->wrote && !sim_rm_mark (branch->server, branch, request->link.lock))
         return "the marker was refused";
     return NULL;
@@ -56,10 +52,6 @@ static uint8_t s_prepare (sim_t *sim, sim_request_t *request)
         return s_refuse (sim, request, branch, why);
     if (!branch->wrote)
         return WORK_READ_ONLY;
-    if (branch->owned) {
-        request->result.marked = branch->marked;
-        request->result.lock = branch->lock;
-    }
     if (branch->rm->last)
         sim_rm_commit (sim, branch->server, branch);
     else
@@ -68,14 +60,11 @@ static uint8_t s_prepare (sim_t *sim, sim_request_t *request)
     return WORK_OK;
 }
 
-/* Begins a branch.  False: the branch is enlisted, and the agent's lock is not held at its server. */
-static bool s_begin (sim_t *sim, sim_request_t *request)
+void sim_rm_begin (sim_t *sim, const sim_request_t *request)
 {
     const branch_id_t *id = &request->work.id;
     sim_server_t *server = request->link.server;
     bool owned = request->sender->kind == SIM_CLIENT;
-    if (owned && server->lock != request->link.lock && !MUTANT (MARK_WITHOUT_LOCK))
-        return false;
     sim_branch_t *branch = sim_branch_get (sim, request->rm, &id->gtrid, id->token);
     if (branch->server)
         sim_violation (sim, "recreated", "%s is begun again", sim_branch_name (branch));
@@ -89,11 +78,6 @@ static bool s_begin (sim_t *sim, sim_request_t *request)
     branch->holder_life = request->sender_life;
     branch->lock = request->link.lock;
     branch->server_attached = branch->client_attached = true;
-    if (owned && request->rm->kind == SIM_RM_MYSQL && !request->read_only) {
-        branch->failed = !sim_rm_mark (server, branch, request->link.lock);
-        branch->wrote = branch->marked;
-    }
-    return true;
 }
 
 /* Runs a step of a snapshot.  The position of a snapshot is the time at which it was taken. */
@@ -121,10 +105,8 @@ static uint8_t s_exec (sim_t *sim, sim_request_t *request)
 {
     work_done_t *result = &request->result;
     result->prepare_status = WORK_ROLLED_BACK;
-    if (request->work.first && !s_begin (sim, request)) {
-        error_set (&result->error, TXC_ENOTREADY, "the agent's lock is not held");
-        return WORK_ERROR;
-    }
+    if (request->work.first)
+        sim_rm_begin (sim, request);
     sim_branch_t *branch = s_open_branch (sim, request);
     if (!branch)
         return WORK_LOST;
@@ -141,7 +123,7 @@ static uint8_t s_exec (sim_t *sim, sim_request_t *request)
 
 /* --- ends ------------------------------------------------------------------------------ */
 
-static uint8_t s_finish (sim_t *sim, sim_request_t *request, bool commit)
+uint8_t sim_rm_finish (sim_t *sim, const sim_request_t *request, bool commit)
 {
     sim_server_t *server = request->link.server;
     sim_branch_t *branch = sim_rm_branch (sim, request);
@@ -164,6 +146,14 @@ static uint8_t s_finish (sim_t *sim, sim_request_t *request, bool commit)
     return WORK_OK;
 }
 
+bool sim_rm_kill_alone (sim_t *sim, sim_branch_t *branch)
+{
+    if (sim->calm || sim->healed || mix64 (branch->token) % 8 != 0)
+        return false;
+    sim_rm_close_session (sim, branch);
+    return true;
+}
+
 static uint8_t s_commit_one_phase (sim_t *sim, sim_request_t *request)
 {
     sim_branch_t *branch = s_open_branch (sim, request);
@@ -175,10 +165,8 @@ static uint8_t s_commit_one_phase (sim_t *sim, sim_request_t *request)
     if (branch->wrote && branch->rm->commits_alone) {
         branch->is_alone = true;
         sim_rm_prepare (sim, branch->server, branch);
-        if (!sim->calm && !sim->healed && mix64 (branch->token) % 8 == 0) { /* The session is killed here. */
-            sim_rm_close_session (sim, branch);
+        if (sim_rm_kill_alone (sim, branch))
             return WORK_LOST;
-        }
     }
     branch->one_phase = true;
     sim_rm_commit (sim, branch->server, branch);
@@ -213,6 +201,8 @@ static uint8_t s_step (sim_t *sim, sim_request_t *request)
 {
     if (!sim_rm_is_connected (request))
         return WORK_LOST;
+    if (request->is_step)
+        return sim_session_run (sim, request);
     switch (request->work.op) {
     case WORK_RECOVER:
         return sim_rm_recover (sim, request);
@@ -236,9 +226,9 @@ static uint8_t s_step (sim_t *sim, sim_request_t *request)
     case WORK_PREPARE:
         return s_prepare (sim, request);
     case WORK_COMMIT:
-        return s_finish (sim, request, true);
+        return sim_rm_finish (sim, request, true);
     case WORK_ROLLBACK:
-        return s_finish (sim, request, false);
+        return sim_rm_finish (sim, request, false);
     case WORK_COMMIT_ONE_PHASE:
         return s_commit_one_phase (sim, request);
     case WORK_END:

@@ -91,6 +91,46 @@ typedef struct sim_sight {
     uint8_t seen[]; /* sim_seen_t, by the branch's place */
 } sim_sight_t;
 
+/* How an application reaches one resource manager.  This stays the same while the application lives. */
+typedef struct sim_driver {
+    bool is_binding;   /* it runs all steps of a list before it replies, and may drop their rows */
+    bool is_pooled;    /* PostgreSQL: a pooler is in between */
+    bool is_owner;     /* PostgreSQL: it logs in with the role that owns prepared branches */
+    bool is_unwatched; /* see txc_connection_t */
+    bool pipelines;
+    uint8_t roles; /* PostgreSQL: see PG_CHECK_PROCESS */
+} sim_driver_t;
+
+typedef enum sim_session_state : uint8_t {
+    SIM_SESSION_IDLE,    /* It has no transaction. */
+    SIM_SESSION_OPEN,    /* Its transaction takes statements. */
+    SIM_SESSION_FAILED,  /* Its transaction can only be rolled back. */
+    SIM_SESSION_ENDED,   /* XA END has run. */
+    SIM_SESSION_PREPARED /* It holds a prepared branch of XA. */
+} sim_session_state_t;
+
+/* The settings of a session of PostgreSQL. */
+typedef struct sim_settings {
+    bool is_read_only; /* default_transaction_read_only */
+    bool names_branch; /* txcoord.committed */
+    bool has_owner_role;
+} sim_settings_t;
+
+/* An application's session in a database (sim_session.h). */
+typedef struct sim_session {
+    sim_driver_t driver;
+    bool is_elsewhere; /* it leads to another database */
+    bool is_closed;    /* the server has ended it */
+    sim_session_state_t state;
+    bool is_read_only, is_one_phase; /* these describe its transaction */
+
+    /* PostgreSQL */
+    bool is_branch, has_cursor, has_savepoint;
+    sim_settings_t settings, next_settings; /* outside of the transaction, and in it */
+} sim_session_t;
+
+constexpr int SIM_SESSION_PID = 4711;
+
 /* A branch. If no database has ever begun the branch, only the key is filled in. */
 struct sim_branch {
     list_t node;    /* in the list of its transaction */
@@ -121,10 +161,11 @@ struct sim_branch {
     sim_server_t *server;     /* NULL: the branch never began */
     const sim_proc_t *holder; /* the agent or application */
     uint64_t holder_life;
-    uint64_t lock;        /* the agent's lock that the session tests */
-    bool server_attached; /* the session exists at the server */
-    bool client_attached; /* the holder still has its end of the connection */
-    bool op_pending;      /* a request that was reported lost can still run */
+    uint64_t lock;         /* the agent's lock that the session tests */
+    bool server_attached;  /* the session exists at the server */
+    bool client_attached;  /* the holder still has its end of the connection */
+    sim_session_t session; /* only of an enlisted branch */
+    bool op_pending;       /* a request that was reported lost can still run */
 
     const sim_server_t *refuser; /* has got the marker `refused` last; NULL: none has */
 

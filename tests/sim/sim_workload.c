@@ -12,6 +12,7 @@
 #include "sim_calls.h"
 #include "sim_check.h"
 #include "sim_client.h"
+#include "sim_enlisted.h"
 #include "sim_kv.h"
 #include "sim_lists.h"
 #include "sim_reflog.h"
@@ -154,7 +155,6 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->last_hint = sim_percent (sim, 30);
     slot->decision_logged = sim_percent (sim, 35);
     memset (slot->own, 0, sizeof slot->own);
-    slot->works = 0;
     bool enlists = sim_percent (sim, sim->enlisting);
     uint8_t mode = s_mode (sim);
     if (mode == MODE_3PC && sim->calm && (!s_all_have_markers (sim) || sim_standby_is_any_asynchronous (sim)))
@@ -201,17 +201,6 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 
 /* --- statements -------------------------------------------------------------------------- */
 
-/* Runs a statement on a connection of the application's own, which is enlisted first. */
-static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
-{
-    sim_slot_t *slot = sim_client_slot (self, index);
-    slot->waiting++;
-    if (slot->own[rm->proc.index].begun || slot->own[rm->proc.index].is_offered)
-        sim_enlisted_exec (sim, self, index, rm, issued);
-    else
-        sim_enlisted_enlist (sim, self, index, rm, issued);
-}
-
 void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t issued, bool ok)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
@@ -224,25 +213,19 @@ void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t is
     sim_client_advance (sim, self, index);
 }
 
-static void s_enlisted (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
-                        const completion_t *completion)
+static void s_enlisted (sim_t *sim, sim_client_t *self, uint32_t index, const completion_t *completion)
 {
-    sim_slot_t *slot = sim_client_slot (self, pending->slot);
-    sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
-    sim_rm_t *rm = sim_rm_named (sim, tx->issued[pending->statement].rm);
-    if (completion->code != TXC_OK) {
-        bool is_early = completion->code == TXC_ENORM && sim->now <= 3 * SIM_S;
-        bool has_lost_root =
-            slot->depth > 0 && (completion->code == TXC_ENOTA || completion->code == TXC_EINVAL);
-        if (sim->calm && !self->closing && !is_early && !has_lost_root)
-            sim_violation (sim, "needless-failure", "%s: enlisting fails with %s although nothing went wrong",
-                           self->proc.name, txc_code_name (completion->code));
-        slot->waiting++;
-        sim_client_ran (sim, self, pending->slot, pending->statement, false);
-        return;
-    }
+    sim_slot_t *slot = sim_client_slot (self, index);
+    int code = completion->code;
+    bool is_early = code == TXC_ENORM && sim->now <= 3 * SIM_S;
+    bool has_lost_root = slot->depth > 0 && (code == TXC_ENOTA || code == TXC_EINVAL);
+    if (code < 0 && sim->calm && !self->closing && !is_early && !has_lost_root)
+        sim_violation (sim, "needless-failure", "%s: enlisting fails with %s although nothing went wrong",
+                       self->proc.name, txc_code_name (code));
+
     slot->waiting++;
-    sim_enlisted_exec (sim, self, pending->slot, rm, pending->statement);
+    sim_enlisted_check (sim, slot, completion);
+    sim_enlisted_completed (sim, self, index, code);
 }
 
 static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
@@ -261,7 +244,8 @@ static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->written |= (uint32_t) slot->plan[i].statement.writes << slot->plan[i].rm;
     tx->issued[issued].statement = slot->plan[i].statement;
     copy_text (tx->issued[issued].rm, sizeof tx->issued[issued].rm, rm->proc.name);
-    s_exec_own (sim, self, index, rm, issued);
+    slot->waiting++;
+    sim_enlisted_exec (sim, self, index, rm, issued);
 }
 
 /* --- ends ---------------------------------------------------------------------------------- */
@@ -278,6 +262,7 @@ void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t index)
         if (!self->proc.up)
             return;
     }
+    sim_enlisted_free (slot);
     slot->generation++;
     slot->waiting = 0;
     slot->left -= slot->left > 0;
@@ -320,15 +305,6 @@ static void s_roll_back (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
-/* Returns the application's guess of the only writer, or NULL.  A plan begins with its writers.  A wrong
- * guess names one of several writers, a reader, or a resource manager without a branch. */
-static const char *s_guess_writer (sim_t *sim, const sim_slot_t *slot)
-{
-    if (slot->n_statements == 0 || !slot->own[slot->plan[0].rm].wanted || sim_percent (sim, 20))
-        return NULL;
-    return sim->rms[sim_percent (sim, 75) ? slot->plan[0].rm : sim_below (sim, sim->n_rms)]->proc.name;
-}
-
 static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
@@ -340,6 +316,7 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
     }
     if (sim_enlisted_end_offers (sim, self, index))
         return;
+    sim_enlisted_stray_commit (sim, slot);
     sim_abandon_give_up (sim, self, index);
     bool is_careless = slot->may_call || slot->script.moves;
     slot->failed |= sim_slot_is_doomed (slot);
@@ -350,7 +327,6 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
     client_event_t event = {.op = slot->depth ? OP_DETACH : OP_COMMIT,
                             .tx = slot->tx,
                             .timeout_ms = sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
-    event.rm = s_guess_writer (sim, slot);
     event.flags = slot->end_flags = slot->depth == 0 && sim_percent (sim, 50) ? FLAG_SETTLES : 0;
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
@@ -361,7 +337,7 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
-void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t index)
+static void s_commit_again (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     client_event_t event = {.op = (uint8_t) slot->end_op,
@@ -379,7 +355,7 @@ static void s_on_vanish (sim_t *sim, sim_event_t *event)
     sim_client_t *self = sim->clients[event->owner->index];
     uint32_t index = (uint32_t) event->a;
     const sim_slot_t *slot = sim_client_slot (self, index);
-    if (slot->generation != event->b || slot->works == 0)
+    if (slot->generation != event->b || !sim_enlisted_has_steps (slot))
         return;
     client_event_t query = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
     sim_client_over (sim, self, index);
@@ -415,19 +391,22 @@ static void s_stopped_waiting (sim_t *sim, const sim_client_t *self, sim_slot_t 
                     is_enough ? SIM_PROMISE_DECISION : SIM_PROMISE_ENDED);
 }
 
-static void s_work (sim_t *sim, sim_client_t *self, uint32_t index)
+static void s_run_steps (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     if (slot->may_stall && sim_percent (sim, 30)) { /* its connections stay open */
         slot->hangs = true;
         return;
     }
-    if (slot->end_op == OP_COMMIT && !sim_cut_link && sim_percent (sim, sim->listing / 2))
+    if (slot->end_op == OP_COMMIT && !sim_cut_link && sim_percent (sim, sim->listing / 2)) {
         s_stop_waiting (sim, self, index);
-    if (!self->proc.up)
+        if (self->proc.up)
+            s_commit_again (sim, self, index);
         return;
+    }
+    slot->waiting++;
     bool vanishes = sim_strikes (sim, SIM_FAULT_HOST_VANISHED);
-    sim_enlisted_work (sim, self, index, vanishes ? 70 : 100);
+    sim_enlisted_run_steps (sim, self, index, vanishes ? 70 : 100);
     if (!vanishes)
         return;
     sim_event_t *event =
@@ -503,8 +482,10 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     sim_slot_t *slot = sim_client_slot (self, index);
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     bool has_waited = pending->op != OP_OUTCOME && s_has_waited (self, slot);
-    if (completion->code == CLIENT_WORK_IS_DUE) {
-        s_work (sim, self, index);
+    if (pending->op != OP_OUTCOME)
+        sim_enlisted_check (sim, slot, completion);
+    if (completion->code == CLIENT_STEPS) {
+        s_run_steps (sim, self, index);
         return;
     }
     const char *wrong = pending->op != OP_OUTCOME ? s_wrong_answer (self, slot, completion) : NULL;
@@ -688,8 +669,8 @@ static void s_asked (sim_t *sim, sim_client_t *self, const sim_pending_t *pendin
 /* False for the operations that a slot does not count in `waiting`. */
 static bool s_is_awaited (op_t op)
 {
-    bool is_of_offer = op == OP_OFFER || op == OP_OFFER_BEGUN || op == OP_OFFER_UNUSED;
-    return !is_of_offer && op != OP_BEGIN && op != OP_SHARE_OUTCOME && op != OP_FORGET && op != OP_WORK_DONE;
+    bool is_of_offer = op == OP_OFFER || op == OP_OFFER_END || op == OP_KIND;
+    return !is_of_offer && op != OP_BEGIN && op != OP_SHARE_OUTCOME && op != OP_FORGET;
 }
 
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
@@ -716,7 +697,10 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
         sim_client_advance (sim, self, pending->slot);
         break;
     case OP_ENLIST:
-        s_enlisted (sim, self, pending, completion);
+        s_enlisted (sim, self, pending->slot, completion);
+        break;
+    case OP_KIND:
+        self->pools[pending->statement].kind = completion->number;
         break;
     case OP_EXPORT:
     case OP_JOIN:

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 
 static void s_dialect (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -44,12 +45,21 @@ static void s_take_level (script_t *self, const txc_sql_reply_t *reply)
     }
 }
 
+void script_init (script_t *self, const char *rm, const txc_connection_t *connection)
+{
+    *self = (script_t){.connection = *connection,
+                       .keeps_order = connection->isolation == TXC_ISOLATION_SERIALIZABLE,
+                       .is_reusable = true};
+    copy_text (self->rm, sizeof self->rm, rm);
+}
+
 void script_start (script_t *self, uint8_t op, bool prepared)
 {
+    bool follows_program = self->op == SCRIPT_BEGIN && op != SCRIPT_BEGIN;
     memset (&self->done, 0, sizeof self->done);
     self->done.op = self->op = op;
     self->prepared = prepared;
-    self->over = self->may_have_ended = self->gone = false;
+    self->may_have_ended = self->gone = false;
     self->state = self->tries = 0;
     if (op == SCRIPT_BEGIN && self->connection.in_transaction)
         script_refuse (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
@@ -57,11 +67,14 @@ void script_start (script_t *self, uint8_t op, bool prepared)
         s_ask_level (self);
     else
         s_dialect (self, NULL);
+
+    if (follows_program && self->connection.dialect == TXC_DIALECT_POSTGRESQL)
+        script_pg_take_last_error (self, &self->last_error);
 }
 
 void script_next (script_t *self)
 {
-    ASSERT (!self->over);
+    ASSERT (self->turn != TURN_IDLE && self->turn != TURN_RESULT);
     txc_sql_reply_t reply = self->step.reply; /* the next step overwrites the original */
     if (self->state == STEP_ASK_LEVEL)
         s_take_level (self, &reply);

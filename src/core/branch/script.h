@@ -18,21 +18,33 @@
 #include <txcoord/txc_rm.h>
 #include <txcoord/txc_steps.h>
 
-#include "core/branch/script_my.h"
 #include "core/branch/pg_session.h"
+#include "core/branch/script_my.h"
 #include "core/protocol/work.h"
 
 enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096 };
 
 #define SCRIPT_IS_BUSY "the connection is in a transaction of its own: commit or roll it back first"
 
-/* The core does not request these two scripts.  Any other one is named by the requested work_op_t. */
+/* Each script but these two is named by a work_op_t. */
 enum {
     SCRIPT_BEGIN = WORK_EXEC,  /* enlists a connection */
     SCRIPT_RESTORE = WORK_NONE /* restores the role of a session whose prepared branch is left to the agent */
 };
 
+typedef enum script_turn : uint8_t {
+    TURN_IDLE,    /* No script runs. */
+    TURN_STEP,    /* The driver must run the step.  Its caller then sets TURN_REPLY. */
+    TURN_REPLY,   /* The script must read the reply. */
+    TURN_RESULT,  /* The script is over, and nobody has taken its result yet. */
+    TURN_OFFERED, /* The binding has got steps in advance, and may have run any of them. */
+    TURN_VOTED    /* It has run the first step of the prepare, whose reply waits for the commit. */
+} script_turn_t;
+
+/* An enlisted connection, with the script that runs on it. */
 typedef struct script {
+    script_turn_t turn;
+
     /* The caller sets these before SCRIPT_BEGIN. */
     char rm[RM_NAME_MAX + 1], gtrid[GTRID_MAX + 1], bqual[BQUAL_MAX + 1];
     txc_connection_t connection;
@@ -48,9 +60,10 @@ typedef struct script {
     uint64_t left_ms; /* of the transaction's time, at began_ms */
     pg_session_t pg;
     my_branch_t my;
-    /* The caller keeps these two up to date. */
+    /* The caller keeps these three up to date. */
     uint64_t now_ms;
-    uint64_t lock; /* the agent's lock */
+    uint64_t lock;              /* the agent's lock */
+    txc_sql_reply_t last_error; /* of the program's last statement, as its driver describes it */
 
     /* The connection has no transaction and no branch of the library, so the application can use it again. */
     bool is_reusable;
@@ -68,16 +81,25 @@ typedef struct script {
     txc_step_t step;
     const char *sqls[SCRIPT_SQLS];
     char text[SCRIPT_TEXT_SIZE]; /* holds the statements of sqls */
-    bool over;
-    work_done_t done; /* valid when the script is over */
+
+    /* The result.  The status means:
+     *   SCRIPT_BEGIN      OK: the branch is open.  Otherwise it is not.  The error TXC_ENOTREADY says that
+     *                     the agent's lock was not held, and that the connection can try another one.
+     *   PREPARE           OK: the branch is prepared, and `lock` is the lock that it has tested, or 0.
+     *                     READ_ONLY: the branch has written nothing, and is still open.
+     *                     ROLLED_BACK or HEURISTIC: the branch has ended so.  Otherwise it may be prepared.
+     *   COMMIT_ONE_PHASE  OK, ROLLED_BACK or HEURISTIC: the branch has ended so.
+     *                     ERROR: the commit was never sent.  Otherwise the branch may be committed.
+     *   COMMIT, ROLLBACK  OK: the branch has ended so.  Otherwise the agent must end it, or find out how it
+     *                     has ended.  `heur` says that this may have been against the decision. */
+    work_done_t done;
 } script_t;
 
-/* Begins a script.  Afterwards either self->over is set, or self->step must be run. */
-void script_start (script_t *self, uint8_t op, bool prepared);
+/* Sets up the scripts of a connection.  Its isolation is the one with which the branch begins. */
+void script_init (script_t *self, const char *rm, const txc_connection_t *connection);
 
-/* Takes the driver's last_error, after script_start for an open branch.  If it tells how the application has
- * ended the branch, it counts as the reply to the first step. */
-void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error);
+/* Begins a script.  Afterwards it is in TURN_STEP or TURN_RESULT. */
+void script_start (script_t *self, uint8_t op, bool prepared);
 
 /* Reads the reply in self->step.  Afterwards the same holds as after script_start. */
 void script_next (script_t *self);
@@ -91,6 +113,9 @@ bool script_probably_reads (const script_t *self);
 void script_pg (script_t *self, const txc_sql_reply_t *reply);
 void script_my (script_t *self, const txc_sql_reply_t *reply);
 void script_xa (script_t *self, const txc_sql_reply_t *reply);
+
+/* If last_error tells how the program has ended the branch, it counts as the reply to the first step. */
+void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error);
 
 /* Makes an empty step, and enters the state that reads its reply. */
 void script_step (script_t *self, int state);

@@ -774,6 +774,7 @@ void script_my (script_t *self, const txc_sql_reply_t *reply)
         s_finish_open (self, reply);
 
     /* A rollback that fails does not take back what is known. */
-    if (self->over && self->my.lasting >= LASTING_WARNED && self->state < STEP_ROLLBACK_WARNING)
+    if (self->turn == TURN_RESULT && self->my.lasting >= LASTING_WARNED &&
+        self->state < STEP_ROLLBACK_WARNING)
         s_end_lasting (self);
 }

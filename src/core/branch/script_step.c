@@ -29,6 +29,7 @@ static txc_phase_t s_phase (uint8_t op)
 
 void script_step (script_t *self, int state)
 {
+    self->turn = TURN_STEP;
     self->state = state;
     self->is_reusable = false;
     self->step = (txc_step_t){.reply.lost = 1,
@@ -97,7 +98,7 @@ void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, 
 void script_end (script_t *self, work_status_t status)
 {
     bool commit_was_not_sent = self->op == WORK_COMMIT_ONE_PHASE && !self->may_have_ended && !self->gone;
-    self->over = true;
+    self->turn = TURN_RESULT;
     self->done.status = (uint8_t) (status == WORK_LOST && commit_was_not_sent ? WORK_ERROR : status);
     if ((status == WORK_OK || status == WORK_READ_ONLY) && !self->done.must_roll_back && !self->done.is_cause)
         memset (&self->done.error, 0, sizeof self->done.error);

@@ -13,15 +13,16 @@
 #include "core/client/handlers/join.h"
 #include "core/client/handlers/operations.h"
 #include "core/client/protocols/commit.h"
-#include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/kv.h"
+#include "core/client/protocols/offers.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/report.h"
 #include "core/client/protocols/sharing.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
+#include "core/client/tables/session_cache.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -74,12 +75,13 @@ client_t *client_new (const client_config_t *config)
     parts->links = client_links_new (parts->context, parts->directory, parts->table);
     parts->sessions = client_sessions_new (parts->context, parts->directory);
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
+    parts->session_cache = session_cache_new();
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
     self->batches = batches_new (parts);
 
     bool has_tables = parts->table && parts->directory && parts->links && parts->sessions;
-    if (!has_tables || !parts->queries || !parts->kv || !self->batches)
+    if (!has_tables || !parts->session_cache || !parts->queries || !parts->kv || !self->batches)
         client_destroy (&self);
     return self;
 }
@@ -99,6 +101,7 @@ void client_destroy (client_t **self_p)
     batches_destroy (&self->batches);
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
+    session_cache_destroy (&self->parts.session_cache);
     client_sessions_destroy (&self->parts.sessions);
     client_links_destroy (&self->parts.links);
     client_directory_destroy (&self->parts.directory);
@@ -404,15 +407,17 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
     case OP_ENLIST:
         s_advance (self, exec_enlist (self, event));
         break;
+    case OP_REPLIES:
+        operations_replies (self, event);
+        break;
     case OP_OFFER:
-        s_advance (self, enlisted_offer (self, event));
+        s_advance (self, offers_begin (self, event));
         break;
-    case OP_OFFER_BEGUN:
-    case OP_OFFER_UNUSED:
-        s_advance (self, enlisted_end_offer (self, event));
+    case OP_OFFER_END:
+        s_advance (self, offers_end (self, event));
         break;
-    case OP_WORK_DONE:
-        operations_work_done (self, event);
+    case OP_KIND:
+        offers_tell_kind (self, event);
         break;
     case OP_COMMIT:
     case OP_DETACH:
@@ -558,12 +563,6 @@ gtrid_t client_gtrid (const client_t *self, uint64_t handle)
     return tx ? tx->gtrid : (gtrid_t){0};
 }
 
-bool client_is_overdue (const client_t *self, uint64_t handle, uint64_t now_ms)
-{
-    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
-    return tx && now_ms >= tx->overdue_ms;
-}
-
 client_report_t client_report (const client_t *self, uint64_t handle)
 {
     const client_report_t *of_caller = batches_report (self->batches, handle);
@@ -590,30 +589,6 @@ branch_ref_t client_deciding_branch (const client_t *self, uint64_t handle)
     return branch ? branch->ref : (branch_ref_t){};
 }
 
-client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, const char *rm)
-{
-    client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
-    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
-    if (!branch)
-        return (client_enlistment_t){0};
-
-    client_enlistment_t facts = {.token = branch->ref.token,
-                                 .lock = branch->enlisted.lock,
-                                 .database = branch->enlisted.database,
-                                 .proof = branch->enlisted.proof,
-                                 .markers = branch->enlisted.markers,
-                                 .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
-
-    const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
-    if (entry) {
-        memcpy (facts.schema, entry->schema, sizeof facts.schema);
-        facts.commits_alone = entry->commits_alone;
-        facts.is_mariadb = entry->is_mariadb;
-        facts.schema_version = entry->schema_version;
-    }
-    return facts;
-}
-
 const char *client_tx_snapshot_rm (const client_t *self, uint64_t handle, uint32_t i)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
@@ -633,11 +608,6 @@ uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t handle, const c
 blob_t *client_tx_snapshot_position (const client_t *self, uint64_t handle, const char *rm)
 {
     return client_snapshot_position (tx_table_by_handle (self->parts.table, handle), rm);
-}
-
-uint32_t client_work (const client_t *self, uint64_t handle, client_work_t *work)
-{
-    return enlisted_work (&self->parts, handle, work);
 }
 
 const char *client_endpoint (const client_t *self, uint64_t route)

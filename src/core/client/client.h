@@ -45,13 +45,6 @@ const char *client_endpoint (const client_t *self, uint64_t route);
 /* Returns the gtrid of an open transaction.  The gtrid is not valid if tx is unknown. */
 gtrid_t client_gtrid (const client_t *self, uint64_t tx);
 
-/* Lists the caller's work on its enlisted branches, at most BRANCHES_MAX items.  An item stays in the list
- * until WORK_DONE reports its result. */
-uint32_t client_work (const client_t *self, uint64_t tx, client_work_t *work);
-
-/* Returns the facts about a branch whose ENLIST has completed, or all 0 if there is no such branch. */
-client_enlistment_t client_enlistment (const client_t *self, uint64_t tx, const char *rm);
-
 /* Returns the most bytes of a statement that the agent of rm takes, or 0 if that is not known. */
 uint64_t client_statement_size (const client_t *self, const char *rm);
 
@@ -74,10 +67,6 @@ blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const ch
 
 /* Returns the state of the link to the agent at this route. */
 client_link_t client_link (const client_t *self, uint64_t route);
-
-/* True if the rollback has been due for so long that the agents may be ending the database sessions of the
- * enlisted branches. */
-bool client_is_overdue (const client_t *self, uint64_t tx, uint64_t now_ms);
 
 client_report_t client_report (const client_t *self, uint64_t tx);
 

@@ -79,14 +79,14 @@ typedef enum op {
      * one set at a time. */
     OP_EXEC,
 
-    /* Commits tx, with FLAG_SETTLES.  FLAG_DECISION_LOGGED can be set here if BEGIN has not set it.  rm is
-     * probably the only branch that has written, or NULL.  Completes with TXC_OK, TXC_ROLLED_BACK, TXC_MIXED,
-     * TXC_HAZARD or TXC_UNKNOWN; or with TXC_EPROTO if nothing was done.  The completion's number is the
-     * client_stage_t, as it is for STOP_WAITING, ROLLBACK and DETACH. */
+    /* Commits tx, with FLAG_SETTLES.  FLAG_DECISION_LOGGED can be set here if BEGIN has not set it.
+     * Completes with TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD or TXC_UNKNOWN; or with TXC_EPROTO if
+     * nothing was done.  The completion's number is the client_stage_t, as it is for STOP_WAITING, ROLLBACK
+     * and DETACH. */
     OP_COMMIT,
 
-    /* Ends a COMMIT whose time is up while the caller waits for its own connection to rm.  Takes the flags of
-     * COMMIT, and completes at once as that does. */
+    /* Ends a COMMIT whose time is up while the caller runs a step on its connection to rm.  Takes the flags
+     * of COMMIT, and completes at once as that does.  The next COMMIT returns the same steps. */
     OP_STOP_WAITING,
 
     /* Rolls tx back, with FLAG_LAST_WORD.  Completes with TXC_ROLLED_BACK, TXC_MIXED or TXC_HAZARD; with
@@ -146,24 +146,24 @@ typedef enum op {
     /* Makes the DETACH of tx fail with `error` if there is work to commit.  Completes at once. */
     OP_FORBID_WRITES,
 
-    /* Adds a branch at rm to tx, for the caller's own connection, with needs_validation and read_only.
-     * Completes when the directory says that the resource manager is up.  The caller then reads
-     * client_enlistment, and begins the branch.  If the agent's lock is not held in the database, the caller
-     * repeats ENLIST with this `lock`, which then completes when the directory has another one.  Any other
-     * failure to begin is reported by WORK_DONE. */
+    /* Begins a branch of tx on the caller's own connection in `enlist`, as soon as the directory says that
+     * its resource manager is up.  Completes with TXC_OK when the branch is open. */
     OP_ENLIST,
 
-    /* Does the same if the branch can begin now, and otherwise fails without any effect.  The caller may then
-     * also prepare the branch before its COMMIT, and report that as the work which COMMIT or ROLLBACK
-     * requests. It sends OFFER_BEGUN if it has not done so, and OFFER_UNUSED if the branch has not even
-     * begun.  All three complete at once. */
-    OP_OFFER,
-    OP_OFFER_BEGUN,
-    OP_OFFER_UNUSED,
+    /* Continues the operation of tx that has completed with CLIENT_STEPS, after the caller has answered some
+     * of the steps.  Reads timeout_ms, and completes as that operation does. */
+    OP_REPLIES,
 
-    /* Reports in `done` the result of the work that client_work has listed for tx at rm.  If done.op is
-     * WORK_EXEC, the branch could not begin.  Completes at once. */
-    OP_WORK_DONE,
+    /* Offers a branch on that connection (protocols/offers.h).  Completes at once.  With TXC_OK, the
+     * script has the step that begins the branch, and its `next` is the first step of the prepare. */
+    OP_OFFER,
+
+    /* Reports the replies to the offered steps in `enlist`.  Completes at once, unless the beginning has
+     * failed: then it completes as ENLIST does. */
+    OP_OFFER_END,
+
+    /* Completes at once, with the kind of that connection as its number. */
+    OP_KIND,
 
     /* Puts or deletes the entry in `item`, and completes with the version as its number.  Or takes the lock
      * in `item`, waiting for timeout_ms (UINT32_MAX: for ever), and completes with the lock's handle. */
@@ -236,10 +236,17 @@ typedef struct savepoint_statement {
     uint64_t scope, name; /* digests of the resource manager, and of the savepoint's name */
 } savepoint_statement_t;
 
+/* The caller sets a connection's script up with script_init, and lends it to the core until FORGET.  The core
+ * uses it only while one of these events, or a COMMIT, DETACH, ROLLBACK or REPLIES, has not completed. */
+typedef struct enlist_event {
+    struct script *script;
+    struct script *foreseen; /* OFFER: room for the script of the prepare; NULL: no prepare is offered */
+    const struct txc_sql_reply *begin, *prepare; /* OFFER_END; NULL: the step has not run, and never will */
+} enlist_event_t;
+
 typedef struct client_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
-    bool needs_validation;
     bool read_only;
     bool has_independent_calls;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */
@@ -259,22 +266,27 @@ typedef struct client_event {
     struct statement_set *set;
     gtrid_t gtrid;
     const msg_t *message;
-    const char *label;             /* BEGIN: for logs and operators; NULL: none */
-    const char *text;              /* JOIN, REATTACH; NULL: the other service has sent none */
-    const call_request_t *request; /* EXPORT; NULL: the program applies its own rules */
-    const call_response_t *response;
-    const savepoint_statement_t *savepoint;
-    const work_done_t *done; /* WORK_DONE: the result (client_work_t) */
-    const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
-    const errinfo_t *error;  /* SET_ROLLBACK_ONLY, REFUSED: the reason */
-    uint64_t lock;           /* the handle from KV_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
-    uint8_t seen;            /* lock_state_t */
-    uint64_t caller;         /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
+    const char *label; /* BEGIN: for logs and operators; NULL: none */
+    const char *text;  /* JOIN, REATTACH; NULL: the other service has sent none */
+    union {
+        const call_request_t *request;          /* EXPORT; NULL: the program applies its own rules */
+        const call_response_t *response;        /* RESPONSE */
+        const savepoint_statement_t *savepoint; /* SAVEPOINT */
+        const kv_item_t *item;                  /* the caller has checked its name and the size of its data */
+        enlist_event_t enlist;                  /* ENLIST, OFFER, OFFER_END, KIND */
+    };
+    const errinfo_t *error; /* SET_ROLLBACK_ONLY, REFUSED: the reason */
+    uint64_t lock;          /* the handle from KV_CHANGE */
+    uint8_t seen;           /* lock_state_t */
+    uint64_t caller;        /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
 } client_event_t;
 
-/* COMMIT, DETACH and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It
- * does what client_work lists, reports each result with WORK_DONE, and then repeats the operation. */
-enum { CLIENT_WORK_IS_DUE = 100 };
+/* ENLIST, COMMIT, DETACH and ROLLBACK complete with this code if scripts of the transaction are in
+ * TURN_STEP.  The caller runs their steps, and goes on with REPLIES. */
+constexpr int CLIENT_STEPS = 100;
+
+/* The result of KIND for MariaDB and MySQL, whose steps are the same for all sessions. */
+constexpr uint64_t KIND_OF_MARIADB = 1;
 
 /* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */
 enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
@@ -314,40 +326,5 @@ typedef struct client_report {
 /* SNAPSHOT with FLAG_DURING completes with this code in each attempt, while commits pause.  The caller takes
  * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */
 enum { CLIENT_COMMITS_PAUSE = 101 };
-
-/* Work on an enlisted branch, which the caller must do on the branch's connection.  The caller reports one of
- * these statuses:
- *
- *   PREPARE           OK: the branch is prepared.  `marked` is set, and `lock` is the agent's lock that was
- *                     tested in this transaction; with 0, the leader asks the agent.
- *                     READ_ONLY: the branch has written nothing, and is still open.
- *                     ROLLED_BACK or HEURISTIC: the branch has ended so.
- *                     Any other status: the branch may be prepared.
- *   COMMIT_ONE_PHASE  OK, ROLLED_BACK or HEURISTIC: the branch has ended so.
- *                     ERROR: the connection was lost before the commit was sent.
- *                     Any other status: the branch may be committed.
- *   COMMIT, ROLLBACK  OK: the branch has ended so.
- *                     Any other status, also ABSENT: the agent must end the branch, or find out how it ended.
- *                     `heur` says that the resource manager may have ended it against the decision.
- */
-typedef struct client_work {
-    char rm[RM_NAME_MAX + 1];
-    uint8_t op;    /* WORK_PREPARE, COMMIT, COMMIT_ONE_PHASE, ROLLBACK */
-    bool prepared; /* COMMIT, ROLLBACK: the branch is prepared; otherwise it is open */
-    uint64_t lock; /* the agent's lock, as the directory has it now */
-} client_work_t;
-
-/* The facts that the caller needs to begin an enlisted branch. */
-typedef struct client_enlistment {
-    uint64_t token;
-    uint64_t lock, database; /* these four are from the directory when ENLIST completed */
-    branch_proof_t proof;
-    bool markers;
-    char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
-    bool is_mariadb;             /* see rm_entry_t */
-    bool commits_alone;          /* see rm_entry_t */
-    uint32_t schema_version;     /* see rm_entry_t */
-    uint64_t left_ms;            /* of the transaction's time; at least 1 */
-} client_enlistment_t;
 
 #endif

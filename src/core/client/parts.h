@@ -17,6 +17,7 @@ typedef struct client_parts {
     struct client_links *links;
     struct client_sessions *sessions;
     struct session *first_session;
+    struct session_cache *session_cache; /* of enlisted connections */
     struct queries *queries;
     struct client_kv *kv;
 } client_parts_t;

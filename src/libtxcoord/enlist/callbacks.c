@@ -71,7 +71,7 @@ bool callbacks_advance (enlisted_t *self)
         return true;
     }
 
-    if (self->state == CONNECTION_DUE) {
+    if (self->state == CONNECTION_HELD) {
         self->answered = 0;
         self->state = CONNECTION_SENDING;
     }
@@ -84,8 +84,10 @@ bool callbacks_advance (enlisted_t *self)
         /* The session may still be alive, and must not take the application's next statements. */
         if (self->reply.lost && self->driver.socket)
             shutdown (self->driver.socket (self->arg), SHUT_RDWR);
-        if (s_take_reply (self))
+        if (s_take_reply (self)) {
+            self->state = CONNECTION_HELD;
             return true;
+        }
         self->state = CONNECTION_SENDING;
     }
     self->awaited = (struct pollfd){.fd = self->driver.socket (self->arg), .events = (short) events};

@@ -9,10 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/mem.h"
-#include "base/quote.h"
-#include "base/version.h"
 #include "libtxcoord/transaction.h"
 
 enlisted_t *enlist_find (const txc_tx_t *tx, const char *rm)
@@ -26,14 +23,6 @@ enlisted_t *enlist_find (const txc_tx_t *tx, const char *rm)
 static bool s_is_held (const enlisted_t *one)
 {
     return one && one->state != CONNECTION_RELEASED;
-}
-
-static void s_report (txc_tx_t *tx, const script_t *script)
-{
-    client_event_t event = {.op = OP_WORK_DONE, .rm = script->rm, .done = &script->done};
-    errinfo_t kept = tx->error;
-    tx_run (tx, &event, NULL);
-    tx->error = kept;
 }
 
 static bool s_is_awaited (const enlisted_t *one)
@@ -85,308 +74,95 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     if (!self)
         return error_no_memory (&tx->error);
     self->spare_socket = -1;
+    self->is_reusable = true;
+
+    txc_connection_t wanted = *connection;
+    wanted.isolation = isolation;
+    wanted.read_only = connection->read_only || tx->options.read_only;
     script_t *script = &self->script;
-    copy_text (script->rm, sizeof script->rm, rm);
-    copy_text (script->gtrid, sizeof script->gtrid, tx->gtrid);
-    script->connection = *connection;
-    script->connection.isolation = isolation;
+    script_init (script, rm, &wanted);
     script->least_isolation = is_xa ? TXC_ISOLATION_DEFAULT : tx->least_isolation;
-    script->keeps_order = isolation == TXC_ISOLATION_SERIALIZABLE;
     script->is_read_only_root = tx->options.read_only && tx->role != TX_CALLEE;
-    if (tx->options.read_only != 0)
-        script->connection.read_only = true;
-    script->is_reusable = true;
-    script->is_callee = tx->role == TX_CALLEE;
-    session_cache_recall (tx->engine->session_cache, script);
+
     self->next = tx->enlisted;
-    tx->enlisted = self;
+    tx->enlisted = tx->enlisting = self;
     return TXC_OK;
 }
 
-static void s_unlink (txc_tx_t *tx, const enlisted_t *one)
+void enlist_remove (txc_tx_t *tx, enlisted_t *one)
 {
     enlisted_t **at = &tx->enlisted;
     while (*at != one)
         at = &(*at)->next;
     *at = one->next;
-}
-
-void enlist_remove (txc_tx_t *tx, enlisted_t *one)
-{
-    s_unlink (tx, one);
     free (one->foreseen);
     free (one);
 }
 
-void enlist_resume (txc_tx_t *tx, enlisted_t *one)
+void enlist_finish (txc_tx_t *tx, int code)
 {
-    s_unlink (tx, one);
-    one->next = tx->enlisted;
-    one->state = CONNECTION_HOSTED;
-    tx->enlisted = one;
-}
-
-void enlist_abandon_offers (txc_tx_t *tx)
-{
-    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (one->state != CONNECTION_OFFERED)
-            continue;
-        script_next (&one->script); /* A step without a reply counts as lost. */
-        s_report (tx, &one->script);
+    enlisted_t *one = tx->enlisting;
+    if (code != TXC_OK)
         s_release (one);
-    }
+    else if (one->driver.begun)
+        one->driver.begun (one->arg);
 }
 
-client_event_t enlist_event (const script_t *script, op_t op)
+bool enlist_is_open (const txc_tx_t *tx, const enlisted_t *one)
 {
-    bool is_postgresql = script->connection.dialect == TXC_DIALECT_POSTGRESQL;
-    return (client_event_t){.op = (uint8_t) op,
-                            .rm = script->rm,
-                            .lock = script->lock,
-                            .read_only = script->is_read_only_root ||
-                                         (script->connection.read_only && !script->keeps_order),
-                            .needs_validation = is_postgresql && script->keeps_order};
+    bool is_with_core = tx->call.waiter != nullptr;
+    return !is_with_core && s_is_held (one) && one->script.turn == TURN_IDLE &&
+           one->script.op == SCRIPT_BEGIN;
 }
 
-void enlist_start_begin (txc_tx_t *tx)
+void enlist_note_reusable (txc_tx_t *tx)
 {
-    script_t *script = &tx->enlisted->script;
-    const client_t *core = loop_lock (&tx->engine->loop);
-    client_enlistment_t facts = client_enlistment (core, tx->handle, script->rm);
-    gtrid_t gtrid = client_gtrid (core, tx->handle);
-    loop_unlock (&tx->engine->loop);
-
-    script->key = (txc_rm_key_t){.rm = rm_key (gtrid.cluster, script->rm),
-                                 .session = gtrid.session,
-                                 .n = gtrid.n,
-                                 .token = facts.token,
-                                 .mode = gtrid_letter (&gtrid)};
-    script->proof = facts.proof;
-    script->lock = facts.lock;
-    script->database = facts.database;
-    script->markers = facts.markers;
-    script->began_ms = shell_now_ms();
-    script->left_ms = facts.left_ms;
-    bqual_format (script->rm, facts.token, script->bqual);
-    quote_write (QUOTE_MY_NAME, facts.schema, script->my.schema, sizeof script->my.schema);
-    my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
-    script->my.is_mariadb = facts.is_mariadb;
-    script->my.commits_alone = facts.commits_alone;
-    script->my.has_checks = facts.schema_version >= SCHEMA_0_7;
-
-    script_start (script, SCRIPT_BEGIN, false);
-    tx->enlisted->state = CONNECTION_DUE;
+    for (enlisted_t *one = tx->enlisted; one; one = one->next)
+        one->is_reusable = one->script.is_reusable;
 }
 
-int enlist_succeed (txc_tx_t *tx)
+/* --- steps --------------------------------------------------------------------------- */
+
+static bool s_has_callbacks (const enlisted_t *one)
 {
-    if (tx->enlisted->driver.begun)
-        tx->enlisted->driver.begun (tx->enlisted->arg);
-    return TXC_OK;
+    return one->driver.dialect != 0;
 }
 
-int enlist_give_up (txc_tx_t *tx)
-{
-    script_t *script = &tx->enlisted->script;
-    /* The agent has not come to this connection's server, which may be a former primary.  A pool would give
-     * the connection to each further try. */
-    bool has_waited_in_vain = tx->error.code == TXC_ERMFAIL || tx->error.code == TXC_ETIMEDOUT;
-    if (script->done.error.code == TXC_ENOTREADY && has_waited_in_vain)
-        script->is_reusable = false;
-
-    /* A part of the work is missing, so the report leaves only a rollback.  If the core itself has refused
-     * the branch, it ignores the report. */
-    script->done.error = tx->error;
-    s_report (tx, script);
-    s_release (tx->enlisted);
-    return tx->error.code;
-}
-
-/* --- the core's requests ---------------------------------------------------------- */
-
-static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
-{
-    /* Only the driver knows how the application has ended a branch, and the next statement would overwrite
-     * that. */
-    bool may_have_ended =
-        one->script.connection.dialect == TXC_DIALECT_POSTGRESQL && one->script.op == SCRIPT_BEGIN;
-    script_start (&one->script, op, prepared);
-    one->state = CONNECTION_DUE;
-    if (!may_have_ended || !one->driver.last_error)
-        return;
-    txc_sql_reply_t error = {0};
-    one->driver.last_error (one->arg, &error);
-    script_pg_take_last_error (&one->script, &error);
-}
-
-void enlist_start_work (txc_tx_t *tx)
-{
-    client_work_t work[BRANCHES_MAX];
-    uint32_t n = client_work (loop_lock (&tx->engine->loop), tx->handle, work);
-    loop_unlock (&tx->engine->loop);
-    for (uint32_t i = 0; i < n; i++) {
-        enlisted_t *one = enlist_find (tx, work[i].rm);
-        ASSERT (one != NULL);
-        if (one->state == CONNECTION_VOTED) { /* Also a rollback must first learn whether it is prepared. */
-            script_start (&one->script, WORK_PREPARE, false);
-            one->script.step.reply = one->reply;
-            one->state = CONNECTION_HOSTED;
-            continue;
-        }
-
-        ASSERT (one->state == CONNECTION_IDLE);
-        one->script.lock = work[i].lock;
-        s_start_script (one, work[i].op, work[i].prepared);
-    }
-}
-
-bool enlist_start_cleanup (txc_tx_t *tx)
-{
-    bool has_started = false;
-    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        /* script.op is the last script that has run.  A branch stays open after its beginning, and after it
-         * has voted read-only. */
-        bool is_open = one->script.op == SCRIPT_BEGIN || one->script.done.status == WORK_READ_ONLY;
-        bool needs_cleanup = is_open || one->script.must_restore_role;
-        if (!s_is_held (one) || !needs_cleanup)
-            continue;
-        script_start (&one->script, is_open ? WORK_ROLLBACK : SCRIPT_RESTORE, false);
-        one->state = CONNECTION_DUE;
-        has_started = true;
-    }
-    return has_started;
-}
-
-static void s_read_reply (enlisted_t *one)
-{
-    one->script.now_ms = shell_now_ms();
-    script_next (&one->script);
-    one->state = CONNECTION_DUE;
-}
-
-static bool s_has_step (const enlisted_t *one)
-{
-    return s_is_awaited (one) || (one->state == CONNECTION_DUE && !one->script.over);
-}
-
-/* Lists the connections of one kind that have a step.  Returns their number. */
-static int s_list_due (txc_tx_t *tx, bool has_callbacks, enlisted_t *due[BRANCHES_MAX])
+/* Lists the connections whose step has no reply yet, the newest first.  Returns their number. */
+static int s_list_due (txc_tx_t *tx, enlisted_t *due[BRANCHES_MAX])
 {
     int n = 0;
-    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        bool uses_callbacks = one->driver.dialect != 0; /* otherwise the binding fetches its steps */
-        if (!s_has_step (one) || uses_callbacks != has_callbacks)
-            continue;
-        memmove (due + 1, due, (size_t) n++ * sizeof *due); /* the oldest connection comes first */
-        due[0] = one;
-    }
+    for (enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (one->script.turn == TURN_STEP)
+            due[n++] = one;
     return n;
 }
 
-/* Runs the steps of connections with callbacks, until each script is over or waits for its socket. */
-static void s_run_callbacks (txc_tx_t *tx)
+bool enlist_run_steps (txc_tx_t *tx)
 {
     enlisted_t *due[BRANCHES_MAX];
-    int n = s_list_due (tx, true, due);
-    while (n > 0) {
-        int n_next = 0;
-        for (int i = 0; i < n; i++) {
-            if (!callbacks_advance (due[i]))
-                continue;
-            s_read_reply (due[i]);
-            if (s_has_step (due[i]))
-                due[n_next++] = due[i];
-        }
-        n = n_next;
+    for (int i = s_list_due (tx, due); i-- > 0;) {
+        /* A released connection runs nothing, so its step counts as lost. */
+        if (!s_is_held (due[i]) || (s_has_callbacks (due[i]) && callbacks_advance (due[i])))
+            due[i]->script.turn = TURN_REPLY;
     }
+
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (one->script.turn == TURN_REPLY)
+            return true;
+    return false;
 }
 
-/* True if the transaction is committed when the present steps have succeeded. */
-static bool s_is_last_of_commit (const txc_tx_t *tx)
+txc_step_t *enlist_hand_out_steps (txc_tx_t *tx)
 {
-    if (tx->has_statements || tx->role != TX_ALONE)
-        return false;
-    for (const enlisted_t *one = tx->enlisted; one; one = one->next) {
-        const script_t *script = &one->script;
-        if (script->op != WORK_COMMIT && script->op != WORK_COMMIT_ONE_PHASE)
-            return false;
-        bool is_at_end = script->over ? script->done.status == WORK_OK : script->step.is_last;
-        if (!is_at_end)
-            return false;
-    }
-    return true;
-}
-
-static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int n)
-{
-    /* is_last promises the binding that the operation succeeds if these steps do.  A script knows that for a
-     * beginning, but in a commit only the core knows whether more work follows. */
-    bool may_be_last = due[0]->script.op == SCRIPT_BEGIN || s_is_last_of_commit (tx);
-    for (int i = 0; i < n; i++) {
-        due[i]->state = CONNECTION_HOSTED;
-        if (!may_be_last)
-            due[i]->script.step.is_last = false;
-        due[i]->script.step.next = i + 1 < n ? &due[i + 1]->script.step : NULL;
-    }
-    return &due[0]->script.step;
-}
-
-/* An agent first finds the session of a branch, and then kills it.  If the application rolls back between the
- * two, the kill hits the next user of the connection.  So a connection is not reused after a late rollback,
- * or after a callee's late prepare. */
-static bool s_may_be_killed (txc_tx_t *tx, const script_t *script)
-{
-    txc_dialect_t dialect = script->connection.dialect;
-    bool has_session = dialect == TXC_DIALECT_POSTGRESQL || dialect == TXC_DIALECT_MARIADB;
-    bool leaves_branch = script->op == WORK_ROLLBACK || (script->is_callee && script->op == WORK_PREPARE);
-    if (!has_session || !leaves_branch)
-        return false;
-    bool is_overdue = client_is_overdue (loop_lock (&tx->engine->loop), tx->handle, script->now_ms);
-    loop_unlock (&tx->engine->loop);
-    return is_overdue;
-}
-
-txc_step_t *enlist_advance (txc_tx_t *tx)
-{
+    txc_step_t *steps = nullptr;
     enlisted_t *due[BRANCHES_MAX];
-    for (enlisted_t *one = tx->enlisted; one; one = one->next)
-        if (one->state == CONNECTION_HOSTED)
-            s_read_reply (one);
-    s_run_callbacks (tx);
-    if (enlist_awaited_rm (tx))
-        return NULL;
-    int n = s_list_due (tx, false, due);
-    if (n > 0)
-        return s_link_steps (tx, due, n);
-
-    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (one->state != CONNECTION_DUE)
-            continue;
-        one->state = CONNECTION_IDLE;
-        if (s_may_be_killed (tx, &one->script))
-            one->script.is_reusable = false;
-        session_cache_save (tx->engine->session_cache, &one->script);
-        if (one->script.op != SCRIPT_BEGIN && one->script.op != SCRIPT_RESTORE)
-            s_report (tx, &one->script);
+    for (int i = 0, n = s_list_due (tx, due); i < n; i++) {
+        due[i]->script.turn = TURN_REPLY;
+        due[i]->script.step.next = steps;
+        steps = &due[i]->script.step;
     }
-    return NULL;
-}
-
-const char *enlist_probable_writer (const txc_tx_t *tx)
-{
-    const enlisted_t *writer = NULL;
-    for (const enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (script_probably_reads (&one->script))
-            continue;
-        if (writer)
-            return NULL;
-        writer = one;
-    }
-
-    /* If all are readers, one of them commits in one phase, which saves the request to the leader. */
-    if (!writer)
-        writer = tx->enlisted;
-    return writer ? writer->script.rm : NULL;
+    return steps;
 }
 
 /* --- sockets ------------------------------------------------------------------------- */
@@ -416,7 +192,8 @@ void enlist_give_up_awaited (txc_tx_t *tx)
         shutdown (one->awaited.fd, SHUT_RDWR);
         callbacks_advance (one); /* the driver notices the loss, and can tell the application of it */
         one->script.step.reply = (txc_sql_reply_t){.lost = 1, .text = "it did not answer in time"};
-        s_read_reply (one);
+        one->script.turn = TURN_REPLY;
+        one->state = CONNECTION_HELD;
     }
 }
 
@@ -424,7 +201,7 @@ void enlist_suspend (txc_tx_t *tx)
 {
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
         s_close_spare (one);
-        if (!s_is_held (one) || one->script.is_reusable || !one->driver.socket)
+        if (!s_is_held (one) || one->is_reusable || !one->driver.socket)
             continue;
         int socket = one->driver.socket (one->arg);
         one->spare_socket = fcntl (socket, F_DUPFD_CLOEXEC, 0);
@@ -445,7 +222,7 @@ void enlist_abandon (txc_tx_t *tx)
 static bool s_holds_any (const txc_tx_t *tx, bool has_callbacks)
 {
     for (const enlisted_t *one = tx->enlisted; one; one = one->next)
-        if (s_is_held (one) && (one->driver.dialect != 0) == has_callbacks)
+        if (s_is_held (one) && s_has_callbacks (one) == has_callbacks)
             return true;
     return false;
 }
@@ -527,7 +304,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
 int txc_tx_must_discard (const txc_tx_t *tx, const char *rm)
 {
     for (const enlisted_t *one = tx && rm ? tx->enlisted : NULL; one; one = one->next)
-        if (strcmp (one->script.rm, rm) == 0 && !one->script.is_reusable)
+        if (strcmp (one->script.rm, rm) == 0 && !one->is_reusable)
             return 1;
     return 0;
 }

@@ -33,7 +33,7 @@ static work_status_t s_script (s_app_t *app, int op, bool prepared)
 {
     script_start (&app->script, (uint8_t) op, prepared);
     txc_step_t *step = &app->script.step;
-    for (app->requests = 0; !app->script.over; script_next (&app->script))
+    for (app->requests = 0; app->script.turn == TURN_STEP; script_next (&app->script))
         for (int i = 0; i < step->n_sqls && script_ok (&step->reply); i++, app->requests++)
             s_ask (app->my, step->sqls[i], &step->reply);
     return (work_status_t) app->script.done.status;

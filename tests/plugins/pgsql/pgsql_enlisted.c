@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "libtxcoord/enlist/session_cache.h"
+#include "core/client/tables/session_cache.h"
 #include "dialect/pg_sql.h"
 
 /* An application's connection, with its current branch. */
@@ -134,7 +134,7 @@ static work_status_t s_script (app_t *app, int op, bool is_prepared)
     script_t *self = &app->script;
     app->round_trips = 0;
     self->now_ms = self->began_ms + 60000;
-    for (script_start (self, (uint8_t) op, is_prepared); !self->over; script_next (self))
+    for (script_start (self, (uint8_t) op, is_prepared); self->turn == TURN_STEP; script_next (self))
         s_run_step (app, &self->step);
     session_cache_save (s_cache, self);
     if (self->is_reusable && !self->connection.in_transaction)

@@ -108,6 +108,7 @@ static scan_t s_scan (const db_t *self, const work_t *work)
     marker_t *open = all[work->id.rm].open, *markers = all[work->id.rm].markers;
     scan_t scan = {.database = self->identity,
                    .ends_sessions = true,
+                   .schema = "txcoord",
                    .prepared = prepared,
                    .open = open,
                    .markers = markers};

@@ -10,6 +10,7 @@
 #include "base/heap.h"
 #include "../../lib/one_statement.h"
 #include "base/mem.h"
+#include "core/branch/script.h"
 #include "wire/codec.h"
 
 /* The durable log: everything that was ever handed to it, as far as it is ever read again. */
@@ -326,6 +327,20 @@ int world_commit (world_t *self, uint64_t tx)
 int world_code (world_t *self, client_event_t event)
 {
     return self->codes[world_do (self, event)];
+}
+
+int world_enlist (world_t *self, uint64_t tx, const char *rm)
+{
+    static script_t script;
+    script_init (&script, rm, &(txc_connection_t){.dialect = TXC_DIALECT_MARIADB});
+
+    int code = world_code (self, (client_event_t){.op = OP_ENLIST, .tx = tx, .enlist.script = &script});
+    while (code == CLIENT_STEPS) {
+        script.step.reply.lost = 0;
+        script.turn = TURN_REPLY;
+        code = world_code (self, (client_event_t){.op = OP_REPLIES, .tx = tx});
+    }
+    return code;
 }
 
 gtrid_t world_gtrid (const world_t *self, uint64_t tx)

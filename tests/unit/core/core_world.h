@@ -88,6 +88,9 @@ unsigned world_count (const world_t *self, const char *word);
 /* The code with which an operation completed, TXC_PENDING if it has not. */
 int world_code (world_t *self, client_event_t event);
 
+/* Begins a branch on the application's only connection, on which each step succeeds.  Returns the code. */
+int world_enlist (world_t *self, uint64_t tx, const char *rm);
+
 /* Returns the result of txc_client_outcome in a second application process. */
 int world_ask (world_t *self, const gtrid_t *gtrid);
 

@@ -20,6 +20,7 @@ tests_unit_core_test_core_traces_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_test_core_traces_LDADD = $(core_ldadd)
 
 include tests/unit/core/agent/local.mk
+include tests/unit/core/branch/local.mk
 include tests/unit/core/client/local.mk
 include tests/unit/core/protocol/local.mk
 include tests/unit/core/coordinator/local.mk

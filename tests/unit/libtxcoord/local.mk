@@ -2,9 +2,8 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/libtxcoord/test_client_api tests/unit/libtxcoord/test_client_loop \
 	tests/unit/libtxcoord/test_client_leader tests/unit/libtxcoord/test_client_pieces \
-	tests/unit/libtxcoord/test_client_script_my tests/unit/libtxcoord/test_client_script_pg \
 	tests/unit/libtxcoord/test_client_fork tests/unit/libtxcoord/test_xa_calls
-check_PROGRAMS += tests/unit/libtxcoord/test_client_batch tests/unit/libtxcoord/test_client_script_xa
+check_PROGRAMS += tests/unit/libtxcoord/test_client_batch
 check_PROGRAMS += tests/unit/libtxcoord/test_client_async
 endif
 dist_check_SCRIPTS += tests/unit/libtxcoord/test_client_symbols
@@ -28,21 +27,6 @@ tests_unit_libtxcoord_test_client_async_SOURCES = tests/unit/libtxcoord/test_cli
 tests_unit_libtxcoord_test_client_async_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
 tests_unit_libtxcoord_test_client_async_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_async_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)
-
-tests_unit_libtxcoord_test_client_script_my_SOURCES = tests/unit/libtxcoord/test_client_script_my.c tests/unit/test.h
-tests_unit_libtxcoord_test_client_script_my_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_libtxcoord_test_client_script_my_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
-	$(CMOCKA_LIBS)
-
-tests_unit_libtxcoord_test_client_script_pg_SOURCES = tests/unit/libtxcoord/test_client_script_pg.c tests/unit/test.h
-tests_unit_libtxcoord_test_client_script_pg_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_libtxcoord_test_client_script_pg_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
-	$(CMOCKA_LIBS)
-
-tests_unit_libtxcoord_test_client_script_xa_SOURCES = tests/unit/libtxcoord/test_client_script_xa.c tests/unit/test.h
-tests_unit_libtxcoord_test_client_script_xa_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_libtxcoord_test_client_script_xa_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
-	$(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_client_loop_SOURCES = tests/unit/libtxcoord/test_client_loop.c
 tests_unit_libtxcoord_test_client_loop_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

@@ -8,8 +8,9 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/lists.h"
-#include "core/client/protocols/mixed.h"
+#include "core/client/protocols/offers.h"
 #include "core/client/protocols/report.h"
+#include "core/client/protocols/scripts.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -159,22 +160,29 @@ static void s_await_end (client_tx_t *tx, const client_event_t *event)
     tx->request = (uint8_t) s_request (event);
 }
 
+/* By default, the caller of a commit waits until some time after the transaction's time-out. */
+static void s_set_wait (const client_parts_t *self, client_tx_t *tx, uint32_t timeout_ms)
+{
+    uint64_t now_ms = self->context->now_ms;
+    tx->wait_ms = timeout_ms ? now_ms + timeout_ms : later_ms (tx->deadline_ms, now_ms) + DEFAULT_GRACE_MS;
+    client_commit_limit_wait (self, tx);
+}
+
 /* Repeats the outcome of a transaction that has ended.  False: it has not. */
 static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
 {
     if (!tx || !client_tx_is_over (tx))
         return false;
 
-    /* The process may exit right after this call, so the caller first waits until a leader has recorded a
-     * mixed outcome.  Only one call can wait. */
-    if (tx->operation || !mixed_is_unreported (tx)) {
+    if (tx->operation) { /* Only one call can wait. */
         report_end (self, tx, event->operation, s_request (event));
         return true;
     }
 
-    bool has_less_time = event->timeout_ms && event->timeout_ms < ROLLBACK_WAIT_MS;
+    /* The process may exit right after this call, so the caller first waits until its connections are clean,
+     * and until a leader has recorded a mixed outcome. */
     s_await_end (tx, event);
-    tx->wait_ms = self->context->now_ms + (has_less_time ? event->timeout_ms : ROLLBACK_WAIT_MS);
+    s_set_wait (self, tx, event->timeout_ms);
     client_commit_advance (self, tx);
     return true;
 }
@@ -221,14 +229,10 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
     }
 
     s_await_end (tx, event);
+    offers_abandon (self, tx);
     lists_adopt_unfinished (tx, true);
     if (event->flags & FLAG_DECISION_LOGGED)
         tx->decision_logged = true;
-
-    /* By default, the caller waits until some time after the transaction's time-out. */
-    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : DEFAULT_GRACE_MS);
-    if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
-        tx->wait_ms += tx->deadline_ms - self->context->now_ms;
 
     /* The time-out may have passed without a tick. */
     client_commit_follow_enlisted (self, tx);
@@ -238,10 +242,25 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
             client_commit_end (self, tx, TXC_OK);
             return;
         }
-        client_commit_enter (self, tx, event->rm);
+        client_commit_enter (self, tx);
     }
 
-    client_commit_limit_wait (self, tx);
+    s_set_wait (self, tx, event->timeout_ms);
+    client_commit_advance (self, tx);
+}
+
+void operations_replies (client_parts_t *self, const client_event_t *event)
+{
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    ASSERT (event->op == OP_REPLIES && tx && !tx->operation);
+
+    client_branch_t *beginning = scripts_beginning (tx);
+    if (beginning)
+        beginning->enlisted.operation = event->operation;
+    else {
+        tx->operation = event->operation;
+        s_set_wait (self, tx, event->timeout_ms);
+    }
     client_commit_advance (self, tx);
 }
 
@@ -280,6 +299,7 @@ void operations_rollback (client_parts_t *self, const client_event_t *event)
     }
 
     s_await_end (tx, event);
+    offers_abandon (self, tx);
     lists_adopt_unfinished (tx, event->op == OP_COMMIT);
     tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : ROLLBACK_WAIT_MS);
 
@@ -337,26 +357,7 @@ void operations_forget (client_parts_t *self, const client_event_t *event)
     if (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_PREPARING)
         client_commit_enter_rollback (self, tx);
     enlisted_leave_all (self, tx);
-    client_commit_advance (self, tx);
-}
-
-void operations_work_done (client_parts_t *self, const client_event_t *event)
-{
-    ASSERT (event->op == OP_WORK_DONE);
-    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    bool is_taken = branch && enlisted_take_result (self, tx, branch, event->done);
-    context_complete (self->context, event->operation, is_taken ? TXC_OK : TXC_EPROTO, NULL);
-
-    if (!is_taken)
-        return;
-
-    if (event->done->must_roll_back && tx->state == CLIENT_TX_PREPARING) {
-        errinfo_t error = event->done->error;
-        copy_text (error.rm, sizeof error.rm, event->rm);
-        client_tx_set_reason (tx, TXC_EBRANCH, &error, NULL);
-        client_commit_enter_rollback (self, tx);
-    }
-
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        tx->branches[i].enlisted.script = nullptr;
     client_commit_advance (self, tx);
 }

@@ -18,6 +18,8 @@ void operations_add_item (client_parts_t *self, const client_event_t *event);
 
 void operations_commit (client_parts_t *self, const client_event_t *event);
 
+void operations_replies (client_parts_t *self, const client_event_t *event);
+
 void operations_stop_waiting (client_parts_t *self, const client_event_t *event);
 
 void operations_rollback (client_parts_t *self, const client_event_t *event);
@@ -27,8 +29,5 @@ void operations_cancel (client_parts_t *self, const client_event_t *event);
 void operations_set_rollback_only (client_parts_t *self, const client_event_t *event);
 
 void operations_forget (client_parts_t *self, const client_event_t *event);
-
-/* Handles OP_WORK_DONE. */
-void operations_work_done (client_parts_t *self, const client_event_t *event);
 
 #endif

@@ -12,6 +12,7 @@
 #include "core/client/protocols/lists.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/report.h"
+#include "core/client/protocols/scripts.h"
 #include "core/client/protocols/sharing.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/mixed.h"
@@ -63,10 +64,13 @@ static client_tx_state_t s_state_of (const client_tx_t *tx)
     }
 }
 
-/* Advances a transaction that is over: reports a mixed outcome, answers the caller, and frees the
- * transaction if its handle is released. */
+/* Advances a transaction that is over: cleans its connections up, reports a mixed outcome, answers the
+ * caller, and frees the transaction if its handle is released. */
 static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
 {
+    while (scripts_advance (self, tx))
+        continue;
+
     bool is_reporting = mixed_is_unreported (tx);
     uint64_t next = is_reporting ? mixed_send_due (self, tx) : NEVER_MS;
 
@@ -433,7 +437,7 @@ static bool s_fits_one_phase (const client_tx_t *tx)
     return !tx->branches[0].last && !tx->branches[0].needs_prepare;
 }
 
-void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *writer)
+void client_commit_enter (client_parts_t *self, client_tx_t *tx)
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
     tx->waits.code = TXC_OK;
@@ -459,8 +463,8 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
         for (uint32_t i = 0; i < tx->n_branches; i++)
             if (tx->branches[i].enlisted.state == ENLISTED_OPEN && !tx->branches[i].enlisted.may_vote_early)
                 tx->branches[i].ref.vote_epoch = client_directory_epoch (self->directory);
-        if (writer && !s_needs_record (tx))
-            enlisted_defer_vote (tx, writer);
+        if (!s_needs_record (tx))
+            enlisted_defer_vote (tx);
         client_tx_move (tx, CLIENT_TX_PREPARING);
     }
 }
@@ -563,7 +567,7 @@ static void s_follow_links (client_parts_t *self, client_tx_t *tx)
 
 void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
 {
-    if (tx->state == CLIENT_TX_ROLLING_BACK || tx->decision == TXC_ROLLED_BACK)
+    if (tx->state == CLIENT_TX_ROLLING_BACK || tx->decision == TXC_ROLLED_BACK || client_tx_is_over (tx))
         tx->wait_ms = earlier_ms (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
 }
 
@@ -627,9 +631,12 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
 
     s_follow_links (self, tx);
     client_commit_follow_enlisted (self, tx);
+    while (scripts_advance (self, tx)) {
+        client_commit_follow_enlisted (self, tx);
+        client_commit_limit_wait (self, tx);
+    }
     lists_advance (self, tx);
     callee_review_loss (self, tx);
-    enlisted_wake (self, tx);
     sharing_advance (self, tx);
 
     int code = s_conclusion (tx);

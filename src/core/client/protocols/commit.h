@@ -28,9 +28,8 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms);
 /* Fails the statements, and enters ROLLING_BACK.  The caller advances the transaction. */
 void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx);
 
-/* Chooses how an active transaction is committed, and enters that state.  The caller advances it.
- * writer: the resource manager that is probably the only one with changes, or NULL. */
-void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *writer);
+/* Chooses how an active transaction is committed, and enters that state.  The caller advances it. */
+void client_commit_enter (client_parts_t *self, client_tx_t *tx);
 
 /*
  * Changes the transaction's state as its deadline and the states of its enlisted branches demand.
@@ -41,7 +40,7 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
  */
 void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx);
 
-/* After a rollback is decided, the caller waits only a short time for the branches. */
+/* After a rollback is decided or the transaction is over, the caller waits only a short time. */
 void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx);
 
 /* Draws the conclusions from a change of the transaction, sends the messages that are due, and sets the

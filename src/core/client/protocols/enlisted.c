@@ -5,10 +5,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/branch/script.h"
 #include "core/client/context.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/transaction.h"
-#include "core/client/tables/tx_table.h"
 
 /* An agent that has lost its lock tells the leader within this time, unless its connection hangs. */
 enum { LOCK_LOSS_REPORTED_MS = 3000 };
@@ -234,7 +234,7 @@ static bool s_find_proof (client_parts_t *self, const client_tx_t *tx, client_br
     proof_key_t key;
     if (!client_directory_key (self->directory, entry, tx->gtrid.session, &key))
         return false;
-    branch->enlisted.proof = proof_of_branch (key, tx->gtrid.n, branch->ref.token);
+    branch->enlisted.script->proof = proof_of_branch (key, tx->gtrid.n, branch->ref.token);
     return true;
 }
 
@@ -248,15 +248,16 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
         return false;
 
     /* The last try has not found this lock held in the database, so the branch waits for a new one. */
-    if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
+    script_t *script = branch->enlisted.script;
+    if (script->lock && entry->lock == script->lock)
         return false;
     if (!s_find_proof (self, tx, branch, entry))
         return false;
 
-    branch->enlisted.lock = entry->lock;
-    branch->enlisted.database = entry->database;
+    script->lock = entry->lock;
     branch->enlisted.markers = entry->markers;
-    bool could_be_undone = entry->needs_prepare && !entry->commits_alone && !branch->enlisted.is_reader;
+    bool is_reader = script->is_read_only_root || (script->connection.read_only && !script->keeps_order);
+    bool could_be_undone = entry->needs_prepare && !entry->commits_alone && !is_reader;
     branch->needs_prepare = could_be_undone || branch->enlisted.needs_validation;
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
@@ -264,25 +265,28 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
     tx->stopwatch.waiting_ms += self->context->now_ms - branch->enlisted.since_ms;
     client_tx_hold (tx, self->context->now_ms, self->context->now_ms);
     s_move (branch, ENLISTED_OPEN);
-    context_complete (self->context, branch->enlisted.operation, TXC_OK, NULL);
     return true;
 }
 
-void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
-                     const client_event_t *event)
+void enlisted_await_lock (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
-    ASSERT ((event->op == OP_ENLIST || event->op == OP_OFFER) && tx->state == CLIENT_TX_ACTIVE);
-    if (branch->enlisted.state == ENLISTED_NONE && !tx->joined) {
+    s_move (branch, ENLISTED_WAITING);
+    branch->enlisted.since_ms = self->context->now_ms;
+    s_try_open (self, tx, branch);
+}
+
+void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, script_t *script)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE && branch->enlisted.state == ENLISTED_NONE);
+    if (!tx->joined) {
         uint64_t random = proof_pad (self->context->config.secret, random_next (&self->context->random));
         branch->ref.token = token_make (&tx->gtrid, random);
     }
 
-    s_move (branch, ENLISTED_WAITING);
-    branch->enlisted.needs_validation = event->needs_validation;
-    branch->enlisted.is_reader = event->read_only;
-    branch->enlisted.operation = event->operation;
-    branch->enlisted.since_ms = self->context->now_ms;
-    s_try_open (self, tx, branch);
+    branch->enlisted.script = script;
+    branch->enlisted.needs_validation =
+        script->keeps_order && script->connection.dialect == TXC_DIALECT_POSTGRESQL;
+    enlisted_await_lock (self, tx, branch);
 }
 
 void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply)
@@ -290,7 +294,7 @@ void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *b
     ASSERT (reply->type == MSG_JOIN_REPLY && branch->enlisted.state == ENLISTED_WAITING);
     branch->ref.token = reply->token;
     branch->ref.voucher = reply->join_reply.voucher;
-    branch->enlisted.proof = (branch_proof_t){reply->join_reply.proof, reply->join_reply.pad};
+    branch->enlisted.script->proof = (branch_proof_t){reply->join_reply.proof, reply->join_reply.pad};
     s_try_open (self, tx, branch);
 }
 
@@ -335,7 +339,7 @@ uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_
 static bool s_is_lock_elsewhere (const client_parts_t *self, const client_branch_t *branch,
                                  const rm_entry_t *entry)
 {
-    if (!entry->up || entry->lock != branch->enlisted.lock)
+    if (!entry->up || entry->lock != branch->enlisted.script->lock)
         return false;
 
     uint64_t waited_ms = self->context->now_ms - branch->enlisted.since_ms;
@@ -390,11 +394,26 @@ int enlisted_directory (client_parts_t *self, client_tx_t *tx, client_branch_t *
     return code;
 }
 
-void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error)
+void enlisted_answer (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error)
 {
-    ASSERT (branch->enlisted.state == ENLISTED_WAITING);
-    s_move (branch, ENLISTED_ROLLED_BACK);
     context_complete (self->context, branch->enlisted.operation, code, error);
+    branch->enlisted.operation = 0;
+}
+
+void enlisted_fail (client_parts_t *self, client_branch_t *branch, const errinfo_t *error)
+{
+    if (branch->enlisted.state == ENLISTED_WAITING)
+        s_move (branch, ENLISTED_ROLLED_BACK);
+
+    /* The agent has not come to this connection's server, which may be a former primary.  A pool would give
+     * the connection to each further try. */
+    script_t *script = branch->enlisted.script;
+    bool has_waited_in_vain = error->code == TXC_ERMFAIL || error->code == TXC_ETIMEDOUT;
+    if (script->done.error.code == TXC_ENOTREADY && has_waited_in_vain)
+        script->is_reusable = false;
+
+    branch->enlisted.script = nullptr;
+    enlisted_answer (self, branch, error->code, error);
 }
 
 /* --- reports to the leader -------------------------------------------------------------- */
@@ -489,70 +508,40 @@ void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
     }
 }
 
-/* --- offers ------------------------------------------------------------------------------ */
-
-static bool s_can_offer (client_tx_t *tx, const char *rm)
+void enlisted_drop_unused (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
-    bool is_plain = !tx->joined && !tx->snapshot && tx->gtrid.mode == MODE_2PC;
-    bool is_open = tx->state == CLIENT_TX_ACTIVE && !tx->rollback_only && !tx->operation;
-    return is_plain && is_open && !client_tx_branch (tx, rm) &&
-           client_tx_check_new_branch (tx, rm, NULL) == TXC_OK;
-}
-
-static void s_remove (client_tx_t *tx, client_branch_t *branch)
-{
+    branch->enlisted.script = nullptr;
+    if (tx->state != CLIENT_TX_ACTIVE) { /* A request for the rollback may have listed the branch. */
+        s_release (self, tx, branch, ENLISTED_ROLLED_BACK);
+        return;
+    }
     size_t n_later = (size_t) (&tx->branches[--tx->n_branches] - branch);
     memmove (branch, branch + 1, n_later * sizeof *branch);
 }
 
-client_tx_t *enlisted_offer (client_parts_t *self, const client_event_t *event)
-{
-    ASSERT (event->op == OP_OFFER);
-    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    client_branch_t *branch = tx && s_can_offer (tx, event->rm) ? client_tx_branch_add (tx, event->rm) : NULL;
-    if (branch)
-        enlisted_begin (self, tx, branch, event);
+/* --- the work on the connections --------------------------------------------------------- */
 
-    if (branch && branch->enlisted.state == ENLISTED_OPEN) {
-        /* The vote can be cast at any time from now on, so it gets the epoch that is known now. */
-        branch->enlisted.may_vote_early = true;
-        branch->ref.vote_epoch = client_directory_epoch (self->directory);
-        return tx;
+/* Returns the only branch that has probably written, or NULL.  If all are readers, one of them commits in one
+ * phase, which saves the request to the leader. */
+static client_branch_t *s_probable_writer (client_tx_t *tx)
+{
+    client_branch_t *writer = nullptr;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const script_t *script = tx->branches[i].enlisted.script;
+        if (script && script_probably_reads (script))
+            continue;
+        if (writer)
+            return nullptr;
+        writer = &tx->branches[i];
     }
-
-    if (branch)
-        s_remove (tx, branch);
-    context_complete (self->context, event->operation, TXC_ENOTREADY, NULL);
-    return tx;
+    return writer ? writer : &tx->branches[tx->n_branches - 1];
 }
-
-client_tx_t *enlisted_end_offer (client_parts_t *self, const client_event_t *event)
-{
-    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    bool is_offered = branch && branch->enlisted.may_vote_early && branch->enlisted.state == ENLISTED_OPEN;
-    context_complete (self->context, event->operation, is_offered ? TXC_OK : TXC_EPROTO, NULL);
-    if (!is_offered)
-        return tx;
-
-    branch->enlisted.may_vote_early = false;
-    if (event->op == OP_OFFER_BEGUN)
-        return tx;
-
-    if (tx->state == CLIENT_TX_ACTIVE)
-        s_remove (tx, branch);
-    else /* A request for the rollback may have listed the branch. */
-        s_release (self, tx, branch, ENLISTED_ROLLED_BACK);
-    return tx;
-}
-
-/* --- the caller's work ------------------------------------------------------------------- */
 
 /* An agent's branch votes only when the leader asks.  And without a marker, nobody could tell how a commit in
  * one phase has ended if its answer is lost. */
-void enlisted_defer_vote (client_tx_t *tx, const char *rm)
+void enlisted_defer_vote (client_tx_t *tx)
 {
-    client_branch_t *branch = client_tx_branch (tx, rm);
+    client_branch_t *branch = s_probable_writer (tx);
 
     if (!branch || branch->needs_prepare || enlisted_may_vote_early (tx))
         return;
@@ -575,8 +564,7 @@ static work_op_t s_one_phase_work (const client_tx_t *tx, const client_branch_t 
     return writer->enlisted.state == ENLISTED_COMMITTED ? WORK_COMMIT : WORK_ROLLBACK;
 }
 
-/* Returns the operation that is due on the branch's connection, or WORK_NONE. */
-static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
+work_op_t enlisted_work (const client_tx_t *tx, const client_branch_t *branch)
 {
     if (!s_is_held (branch))
         return WORK_NONE;
@@ -612,7 +600,7 @@ bool enlisted_awaits_agent (const client_parts_t *self, const client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
 
-        work_op_t op = s_work (tx, branch);
+        work_op_t op = enlisted_work (tx, branch);
         if (op != WORK_PREPARE && op != WORK_COMMIT_ONE_PHASE)
             continue;
         const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
@@ -624,37 +612,6 @@ bool enlisted_awaits_agent (const client_parts_t *self, const client_tx_t *tx)
     return false;
 }
 
-void enlisted_wake (client_parts_t *self, client_tx_t *tx)
-{
-    if (enlisted_awaits_agent (self, tx))
-        return;
-    for (uint32_t i = 0; tx->operation && i < tx->n_branches; i++) {
-        if (s_work (tx, &tx->branches[i]) == WORK_NONE)
-            continue;
-        context_complete (self->context, tx->operation, CLIENT_WORK_IS_DUE, NULL);
-        tx->operation = 0;
-    }
-}
-
-uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, client_work_t *work)
-{
-    const client_tx_t *tx = tx_table_by_handle (self->table, handle);
-    uint32_t n = 0;
-    for (uint32_t i = 0; tx && i < tx->n_branches; i++) {
-        const client_branch_t *branch = &tx->branches[i];
-        work_op_t op = s_work (tx, branch);
-        if (op == WORK_NONE)
-            continue;
-
-        const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
-        work[n] = (client_work_t){.op = (uint8_t) op,
-                                  .prepared = branch->enlisted.state == ENLISTED_PREPARED,
-                                  .lock = entry ? entry->lock : 0};
-        memcpy (work[n++].rm, branch->ref.rm, sizeof work->rm);
-    }
-    return n;
-}
-
 /* Returns the state of an open branch after this result. */
 static enlisted_state_t s_after_open (const work_done_t *done)
 {
@@ -664,8 +621,7 @@ static enlisted_state_t s_after_open (const work_done_t *done)
         return ENLISTED_HEURISTIC;
 
     switch (done->op) {
-    /* For an enlisted branch, this is its beginning, which is reported only if it has failed. */
-    case WORK_EXEC:
+    case SCRIPT_BEGIN: /* The beginning has failed. */
         return done->status == WORK_LOST ? ENLISTED_DISCONNECTED : ENLISTED_ROLLED_BACK;
     case WORK_PREPARE:
         if (done->status == WORK_READ_ONLY)
@@ -697,26 +653,15 @@ static enlisted_state_t s_after_vote (const client_branch_t *branch, const work_
     return ENLISTED_IN_DOUBT;
 }
 
-/* The transaction can be canceled, or can pass its time-out, while the caller begins or prepares a branch. */
-static bool s_is_requested (const client_tx_t *tx, const client_branch_t *branch, work_op_t op)
-{
-    bool is_open = branch->enlisted.state == ENLISTED_OPEN;
-    if (op == WORK_EXEC)
-        return is_open && (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_ROLLING_BACK);
-    if (op == WORK_PREPARE && tx->state == CLIENT_TX_ROLLING_BACK)
-        return is_open;
-    return op != WORK_NONE && op == s_work (tx, branch);
-}
-
 /* Keeps the first reason why the transaction fails.  A heuristic end matters more than any earlier reason. */
 static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_state_t to)
 {
-    if (done->op == WORK_EXEC)
+    if (done->op == SCRIPT_BEGIN)
         client_tx_set_reason (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
                               "an enlisted branch could not begin");
 
     /* The program has sent its own COMMIT or ROLLBACK.  Another try would do that again. */
-    if (done->status == WORK_ROLLED_BACK && done->error.code == TXC_EREFUSED && done->op != WORK_EXEC)
+    if (done->status == WORK_ROLLED_BACK && done->error.code == TXC_EREFUSED && done->op != SCRIPT_BEGIN)
         client_tx_set_final_reason (tx, &done->error);
 
     if (done->error.code == TXC_OK)
@@ -730,7 +675,7 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
 }
 
 /* The library has left a stalled commit to the agent.  The agent cannot see that the application's own SQL
- * has committed, so this result still counts.  The caller asks for the outcome only after its work. */
+ * has committed, so this result still counts.  The caller gets the outcome only after its steps. */
 static void s_take_late_heuristic (client_tx_t *tx, client_branch_t *branch, const work_done_t *done)
 {
     branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
@@ -739,14 +684,14 @@ static void s_take_late_heuristic (client_tx_t *tx, client_branch_t *branch, con
         tx->code = enlisted_outcome (tx, tx->code, &tx->error);
 }
 
-bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+void enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                            const work_done_t *done)
 {
     if (done->status == WORK_HEURISTIC && branch->enlisted.state == ENLISTED_IN_DOUBT)
         s_take_late_heuristic (tx, branch, done);
 
-    if (!s_is_requested (tx, branch, (work_op_t) done->op))
-        return false;
+    if (!s_is_held (branch)) /* The library has left the branch to its agent meanwhile. */
+        return;
 
     if (done->op == WORK_PREPARE)
         tx->stopwatch.own_voter = branch->ref.token;
@@ -755,10 +700,11 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
 
     enlisted_state_t to =
         branch->enlisted.state == ENLISTED_OPEN ? s_after_open (done) : s_after_vote (branch, done);
-    if (done->op == WORK_EXEC &&
-        branch->enlisted.may_vote_early) /* The caller has told nothing of the offer. */
+    if (done->op == SCRIPT_BEGIN && branch->enlisted.may_vote_early) /* The offer was never reported. */
         to = ENLISTED_IN_DOUBT;
     s_keep_reason (tx, done, to);
+    if (done->must_roll_back)
+        client_tx_set_reason (tx, TXC_EBRANCH, &done->error, nullptr);
 
     if (to == ENLISTED_HEURISTIC)
         branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
@@ -771,7 +717,7 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
 
     if (to != ENLISTED_PREPARED && to != ENLISTED_READ_ONLY) {
         s_release (self, tx, branch, to);
-        return true;
+        return;
     }
 
     /* The vote names the lock that the database has tested, which may be older than the directory's. */
@@ -780,5 +726,4 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
     branch->ref.marked = to == ENLISTED_PREPARED && done->marked;
     branch->enlisted.has_only_read = done->has_only_read;
     s_move (branch, to);
-    return true;
 }

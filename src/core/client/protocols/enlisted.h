@@ -6,16 +6,15 @@
  * branch, prepares it, votes for it, and ends it.  The agent knows nothing of
  * the branch until the leader asks it to end one that the library could not end.
  *
- * The state machine never touches a connection.  It derives the next operation from
- * the states of the branch and of its transaction (client_work).  The caller
- * runs this operation, and its result (OP_WORK_DONE) changes the branch's state.
+ * The states of the branch and of its transaction decide which script is due (enlisted_work).
+ * scripts.c runs it, and its result changes the branch's state.
  *
  *   WAITING       The directory does not offer the resource manager yet, or
  *                 only with a lock that was not held.  Nothing has begun.
  *
  * The library holds the branch, and the transaction cannot end:
  *
- *   OPEN          The caller begins the branch, and runs its statements.
+ *   OPEN          A script begins the branch, and the caller runs its statements.
  *   READ_ONLY     The branch has voted read-only, and is still open.
  *   PREPARED      The branch has voted yes.
  *
@@ -53,10 +52,6 @@ bool enlisted_holds (const client_tx_t *tx);
 /* True if the caller may have prepared an offered branch. */
 bool enlisted_may_vote_early (const client_tx_t *tx);
 
-/* These two serve the events of offers.  They return the transaction, or NULL if there is none. */
-client_tx_t *enlisted_offer (client_parts_t *self, const client_event_t *event);
-client_tx_t *enlisted_end_offer (client_parts_t *self, const client_event_t *event);
-
 /* True if this branch is left to its agent. */
 bool enlisted_is_left (const client_branch_t *branch);
 
@@ -80,9 +75,15 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error);
 /* Returns the branch because of which enlisted_outcome has answered TXC_MIXED or TXC_HAZARD. */
 const client_branch_t *enlisted_mixed_branch (const client_tx_t *tx);
 
-/* OP_ENLIST of a new branch, or of an open one whose lock was not held. */
-void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
-                     const client_event_t *event);
+/* Makes a new branch an enlisted one with this connection's script.  The branch is OPEN as soon as it can
+ * begin. */
+void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, struct script *script);
+
+/* Lets a branch wait until the directory has a lock that the branch has not tried yet. */
+void enlisted_await_lock (client_parts_t *self, client_tx_t *tx, client_branch_t *branch);
+
+/* Drops an offered branch that has never begun.  This can move the other branches in memory. */
+void enlisted_drop_unused (client_parts_t *self, client_tx_t *tx, client_branch_t *branch);
 
 /* Takes the leader's JOIN_REPLY for a callee's waiting branch, which may begin now. */
 void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
@@ -101,11 +102,14 @@ uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_
  * it never can, with *error. */
 int enlisted_directory (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, errinfo_t *error);
 
-/* Completes the ENLIST of a waiting branch with this error. */
-void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
+/* Completes the call that waits for the branch's beginning. */
+void enlisted_answer (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
 
-/* Lets the branch at rm vote after the others, if it could commit in one phase. */
-void enlisted_defer_vote (client_tx_t *tx, const char *rm);
+/* Completes that call with this error, and gives the connection back. */
+void enlisted_fail (client_parts_t *self, client_branch_t *branch, const errinfo_t *error);
+
+/* Lets the only probable writer vote after the others, if it could commit in one phase. */
+void enlisted_defer_vote (client_tx_t *tx);
 
 /* Tells the leader of each branch that the library no longer holds. */
 void enlisted_report_all (client_parts_t *self, const client_tx_t *tx);
@@ -116,14 +120,11 @@ void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx);
 /* Leaves all branches to their agents, because the application has released the transaction, or stalls. */
 void enlisted_leave_all (client_parts_t *self, client_tx_t *tx);
 
-/* Completes the caller's COMMIT or ROLLBACK with CLIENT_WORK_IS_DUE, if there is work on its connections. */
-void enlisted_wake (client_parts_t *self, client_tx_t *tx);
+/* Returns the script that is due on the branch's connection, or WORK_NONE. */
+work_op_t enlisted_work (const client_tx_t *tx, const client_branch_t *branch);
 
-/* See client_work. */
-uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, client_work_t *work);
-
-/* OP_WORK_DONE: takes the result of the caller's work.  False: this work was not requested. */
-bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+/* Takes the result of a script, unless that has begun the branch successfully. */
+void enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                            const work_done_t *done);
 
 /* True if the commit must wait, because a branch's agent has handed its database over, and the next one has

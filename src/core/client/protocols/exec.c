@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/branch/script.h"
 #include "core/client/context.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/queues.h"
@@ -79,8 +80,7 @@ static int s_check_statement (const client_tx_t *tx, const client_branch_t *bran
     return TXC_OK;
 }
 
-static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, const client_event_t *event,
-                           errinfo_t *error)
+static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, errinfo_t *error)
 {
     if (tx->snapshot)
         return error_set (error, TXC_EPROTO,
@@ -89,26 +89,21 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
         return error_set (error, TXC_EMODE,
                           "connections can be enlisted only in two-phase commit: begin the transaction as "
                           "2pc, or run the statement with txc_tx_exec");
-
-    /* An enlist that names a lock is a second try: the first one has not found this lock of the agent in the
-     * database. */
-    bool is_retry = branch && event->lock && branch->enlisted.state == ENLISTED_OPEN;
-    if (branch && !is_retry)
+    if (branch)
         return error_set (error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
     return TXC_OK;
 }
 
-/* Returns the branch for a statement, or for the event `enlist`, and adds it if necessary.  NULL: the work is
- * refused with *error. */
-static client_branch_t *s_admit (client_tx_t *tx, const char *rm, const client_event_t *enlist,
-                                 errinfo_t *error)
+/* Returns the branch for a statement or for an enlist, and adds it if necessary.  NULL: the work is refused
+ * with *error. */
+static client_branch_t *s_admit (client_tx_t *tx, const char *rm, bool enlists, errinfo_t *error)
 {
     client_branch_t *branch = client_tx_branch (tx, rm);
 
     int code =
         name_is_valid (rm) ? TXC_OK : error_set (error, TXC_ENORM, "not the name of a resource manager");
     if (code == TXC_OK)
-        code = enlist ? s_check_enlist (tx, branch, enlist, error) : s_check_statement (tx, branch, error);
+        code = enlists ? s_check_enlist (tx, branch, error) : s_check_statement (tx, branch, error);
     if (code == TXC_OK && !branch)
         code = client_tx_check_new_branch (tx, rm, error);
     if (code != TXC_OK)
@@ -127,7 +122,7 @@ int exec_queue (client_parts_t *self, client_tx_t *tx, const statement_part_t *p
     int code = exec_check_open (self, tx, error);
     if (code != TXC_OK)
         return code;
-    client_branch_t *branch = s_admit (tx, tx->run.set->rms[part->rm], NULL, error);
+    client_branch_t *branch = s_admit (tx, tx->run.set->rms[part->rm], false, error);
     if (!branch)
         return error->code;
 
@@ -147,16 +142,18 @@ client_tx_t *exec_enlist (client_parts_t *self, const client_event_t *event)
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     errinfo_t error;
     int code = exec_check_open (self, tx, &error);
-    client_branch_t *branch = code == TXC_OK ? s_admit (tx, event->rm, event, &error) : NULL;
+    script_t *script = event->enlist.script;
+    client_branch_t *branch = code == TXC_OK ? s_admit (tx, script->rm, true, &error) : NULL;
     if (branch) {
-        enlisted_begin (self, tx, branch, event);
+        branch->enlisted.operation = event->operation;
+        enlisted_begin (self, tx, branch, script);
         return tx;
     }
 
     /* A part of the work is missing now, so the transaction can only be rolled back. */
     if (tx && tx->state == CLIENT_TX_ACTIVE)
         client_tx_set_reason (tx, error.code, &error, NULL);
-    context_complete (self->context, event->operation, code == TXC_OK ? error.code : code, &error);
+    context_complete (self->context, event->operation, error.code, &error);
     return NULL;
 }
 

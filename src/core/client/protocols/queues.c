@@ -46,7 +46,7 @@ void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         if (branch->enlisted.state == ENLISTED_WAITING)
-            enlisted_fail (self, branch, code, error);
+            enlisted_fail (self, branch, error);
         if (branch->statement.seq)
             queues_answer (tx, branch, code, error, NULL);
     }

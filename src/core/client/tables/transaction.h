@@ -36,21 +36,15 @@ typedef enum enlisted_state { ENLISTED_MAP (ENLISTED_ENUM) ENLISTED_STATES } enl
 typedef struct enlistment {
     uint8_t state;      /* enlisted_state_t */
     uint8_t heur;       /* heur_t: how the branch has ended without the library's order, if that is known */
-    uint64_t operation; /* WAITING: the caller's ENLIST */
+    uint64_t operation; /* the caller's call that waits for the beginning; 0: none */
     uint64_t since_ms;  /* WAITING: since when */
-
-    /* These are from the directory that has opened the branch, because a later one may list no agent.  In
-     * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first
-     * try. */
-    uint64_t lock, database;
-    branch_proof_t proof;
-    bool markers;
+    struct script *script; /* of its connection; NULL: the core has given that back, or never had one */
+    bool markers;          /* as the directory had it when the branch began */
 
     /* The other branches vote first.  If all of them have only read, this one commits in one phase. */
     bool votes_last;
     bool may_vote_early; /* The branch is offered, so the caller may have prepared it without being asked. */
     bool needs_validation; /* the library checks the branch after its prepare, so it needs one */
-    bool is_reader;        /* the branch begins as read-only, and is never prepared */
     bool has_only_read;    /* PREPARED, DETACHED: see work_done_t */
 } enlistment_t;
 

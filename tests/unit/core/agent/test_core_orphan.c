@@ -80,7 +80,7 @@ static uint64_t s_enlist (world_t *w)
 {
     uint64_t tx = s_begin (w);
     gtrid_t gtrid = world_gtrid (w, tx);
-    assert_int_equal (world_code (w, (client_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    assert_int_equal (world_enlist (w, tx, "bank_my"), TXC_OK);
     db_set (&w->db[1], &gtrid, client_token (w->session, tx, "bank_my"), DB_OPEN);
     return tx;
 }

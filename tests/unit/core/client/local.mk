@@ -18,6 +18,7 @@ app_rig = tests/unit/core/client/app_rig.c tests/unit/core/client/app_rig.h
 
 tests_unit_core_client_test_core_enlisted_SOURCES = tests/unit/core/client/test_core_enlisted.c $(app_rig)
 tests_unit_core_client_test_core_enlisted_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_enlisted_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=script_pg,--wrap=script_probably_reads
 tests_unit_core_client_test_core_enlisted_LDADD = src/core/client/libclient.la src/wire/libwire.la $(CMOCKA_LIBS)
 
 tests_unit_core_client_test_core_snapshot_SOURCES = tests/unit/core/client/test_core_snapshot.c $(app_rig)

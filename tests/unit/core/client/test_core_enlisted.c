@@ -7,54 +7,105 @@
 
 #include "app_rig.h"
 #include "base/mem.h"
+#include "core/branch/script.h"
+
+/* --- the scripts: each has one step, and the test chooses its result */
+
+static work_done_t s_results[RMS];
+static bool s_probably_reads[RMS];
+
+static int s_rm_of (const script_t *script)
+{
+    return strcmp (script->rm, app_rms[PG]) == 0 ? PG : MY;
+}
+
+void __wrap_script_pg (script_t *self, const txc_sql_reply_t *reply);
+void __wrap_script_pg (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (!reply) {
+        script_step (self, 1);
+        return;
+    }
+    self->done = s_results[s_rm_of (self)];
+    self->turn = TURN_RESULT;
+    self->is_reusable = true;
+}
+
+bool __wrap_script_probably_reads (const script_t *self);
+bool __wrap_script_probably_reads (const script_t *self)
+{
+    return s_probably_reads[s_rm_of (self)];
+}
 
 /* --- the caller */
 
-static unsigned s_start_enlist (app_t *self, int rm, uint64_t stale_lock)
+static script_t s_connections[RMS]; /* of the latest transaction */
+
+static const script_t *s_script (int rm)
 {
-    return app_start (self, (client_event_t){.op = OP_ENLIST, .rm = app_rms[rm], .lock = stale_lock});
+    return &s_connections[rm];
+}
+
+/* Returns the script whose step the core has returned, or WORK_NONE. */
+static int s_work (int rm)
+{
+    return s_connections[rm].turn == TURN_STEP ? s_script (rm)->op : WORK_NONE;
+}
+
+/* Answers a step, and so ends its script.  Returns the call, which continues the enlist or the end. */
+static unsigned s_report (app_t *self, int rm, work_done_t done)
+{
+    assert_int_equal (s_work (rm), done.op);
+    s_results[rm] = done;
+    s_connections[rm].turn = TURN_REPLY;
+    app_end (self, OP_REPLIES);
+    return self->end;
+}
+
+/* The core must have returned a step of this script.  The caller runs it, with this result. */
+static void s_run (app_t *self, int rm, work_op_t op, work_status_t status)
+{
+    s_report (
+        self, rm,
+        (work_done_t){
+            .op = (uint8_t) op, .status = (uint8_t) status, .marked = true, .lock = s_script (rm)->lock});
+}
+
+static unsigned s_start_enlist_on (app_t *self, script_t *script, const char *rm)
+{
+    script_init (script, rm, &(txc_connection_t){.dialect = TXC_DIALECT_POSTGRESQL});
+    return app_start (self, (client_event_t){.op = OP_ENLIST, .enlist.script = script});
+}
+
+static unsigned s_start_enlist (app_t *self, int rm)
+{
+    s_probably_reads[rm] = false;
+    return s_start_enlist_on (self, &s_connections[rm], app_rms[rm]);
 }
 
 static void s_enlist (app_t *self, int rm)
 {
-    assert_int_equal (self->codes[s_start_enlist (self, rm, 0)], TXC_OK);
+    assert_int_equal (self->codes[s_start_enlist (self, rm)], CLIENT_STEPS);
+    s_run (self, rm, WORK_EXEC, WORK_OK);
+    assert_int_equal (app_told (self), TXC_OK);
 }
 
-static client_work_t s_work (const app_t *self, int rm)
+/* The beginning finds that the agent's lock is not held.  Returns the call that waits for another lock. */
+static unsigned s_find_no_lock (app_t *self, int rm)
 {
-    client_work_t work[BRANCHES_MAX];
-    uint32_t n = client_work (self->session, self->tx, work);
-    for (uint32_t i = 0; i < n; i++)
-        if (strcmp (work[i].rm, app_rms[rm]) == 0)
-            return work[i];
-    return (client_work_t){.op = WORK_NONE};
+    return s_report (self, rm,
+                     (work_done_t){.op = SCRIPT_BEGIN, .status = WORK_ERROR, .error.code = TXC_ENOTREADY});
 }
 
-static int s_report (app_t *self, int rm, work_done_t done)
-{
-    return app_do (self, (client_event_t){.op = OP_WORK_DONE, .rm = app_rms[rm], .done = &done});
-}
-
-/* The session must request this operation.  The caller runs it, with this result. */
-static void s_run (app_t *self, int rm, work_op_t op, work_status_t status)
-{
-    client_work_t work = s_work (self, rm);
-    assert_int_equal (work.op, op);
-    work_done_t done = {.op = (uint8_t) op, .status = (uint8_t) status, .marked = true, .lock = work.lock};
-    assert_int_equal (s_report (self, rm, done), TXC_OK);
-}
-
-/* Enlists both branches, and prepares them with these results.  The caller then waits in commit again, unless
- * there is more work. */
+/* Enlists both branches, and prepares them with these results.  Returns what the commit has answered then. */
 static int s_prepare (app_t *self, work_status_t pg, work_status_t my)
 {
     s_enlist (self, PG);
     s_enlist (self, MY);
-    assert_int_equal (app_end (self, OP_COMMIT), CLIENT_WORK_IS_DUE);
-    work_done_t second = {.op = WORK_PREPARE, .status = (uint8_t) my, .marked = true, .lock = 12};
+    assert_int_equal (app_end (self, OP_COMMIT), CLIENT_STEPS);
     s_run (self, PG, WORK_PREPARE, pg);
-    assert_int_equal (s_report (self, MY, second), TXC_OK);
-    return app_end (self, OP_COMMIT);
+    s_run (self, MY, WORK_PREPARE, my);
+    return app_told (self);
 }
 
 /* --- the leader and the agents */
@@ -88,6 +139,16 @@ static void s_branch_ended (app_t *self, int rm, uint64_t token, int code, bool 
 static uint64_t s_token (const app_t *self, int rm)
 {
     return client_token (self->session, self->tx, app_rms[rm]);
+}
+
+/* Returns the library's latest report of this branch's end. */
+static const msg_t *s_last_report (const app_t *self, int rm)
+{
+    for (unsigned i = self->n_sent; i-- > 0;)
+        if (self->sent[i]->type == MSG_ENLISTED_DONE && strcmp (self->sent[i]->rm, app_rms[rm]) == 0)
+            return self->sent[i];
+    fail_msg ("%s was not reported", app_rms[rm]);
+    abort();
 }
 
 static msg_t s_alive (const app_t *self, uint64_t probe)
@@ -130,12 +191,11 @@ static void enlisting_needs_no_message (void **state)
 {
     app_t *app = *state;
     s_enlist (app, MY);
-    client_enlistment_t facts = client_enlistment (app->session, app->tx, "bank_my");
-    assert_int_not_equal (facts.token, 0);
-    assert_int_equal (facts.lock, 12);
-    assert_int_equal (facts.database, 22);
-    assert_true (facts.markers);
-    assert_int_equal (facts.left_ms, TIMEOUT_MS);
+    assert_int_not_equal (s_script (MY)->key.token, 0);
+    assert_int_equal (s_script (MY)->lock, 12);
+    assert_int_equal (s_script (MY)->database, 22);
+    assert_true (s_script (MY)->markers);
+    assert_int_equal (s_script (MY)->left_ms, TIMEOUT_MS);
     assert_int_equal (app->n_sent, 0);
 }
 
@@ -151,20 +211,18 @@ static void a_branch_has_one_way_to_run_statements (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    s_assert_refused (app, s_start_enlist (app, PG, 0));
+    s_assert_refused (app, s_start_enlist_on (app, &(script_t){}, app_rms[PG]));
     s_enlist (app, PG);
     s_assert_refused (app, s_start_statement (app, PG, 0));
     s_start_statement (app, MY, 0);
-    s_assert_refused (app, s_start_enlist (app, MY, 0));
-    s_start_statement (app, MY, 0);
-    s_assert_refused (app, s_start_enlist (app, MY, 12));
+    s_assert_refused (app, s_start_enlist (app, MY));
 }
 
 static void only_two_phase_commit_allows_enlisting (void **state)
 {
     app_t *app = *state;
     app_begin (app, (client_event_t){.mode = MODE_3PC});
-    assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
+    assert_int_equal (app->codes[s_start_enlist (app, PG)], TXC_EMODE);
 }
 
 static void enlisting_waits_until_the_database_is_served (void **state)
@@ -173,7 +231,7 @@ static void enlisting_waits_until_the_database_is_served (void **state)
     app->entries[PG].up = false;
     app->entries[PG].code = TXC_ENOTREADY;
     app_send_directory (app);
-    unsigned enlist = s_start_enlist (app, PG, 0);
+    unsigned enlist = s_start_enlist (app, PG);
     app_send_directory (app);
     app_forget_sent (app);
     app_pass (app, 5000);
@@ -183,7 +241,7 @@ static void enlisting_waits_until_the_database_is_served (void **state)
     assert_int_equal (app_end (app, OP_COMMIT), TXC_EPROTO);
     app->entries[PG].up = true;
     app_send_directory (app);
-    assert_int_equal (app->codes[enlist], TXC_OK);
+    assert_int_equal (app->codes[enlist], CLIENT_STEPS);
 }
 
 static void a_commit_waits_for_the_successor_of_its_agent (void **state)
@@ -205,7 +263,7 @@ static void a_commit_waits_for_the_successor_of_its_agent (void **state)
     entry->code = TXC_OK;
     entry->incarnation = 8;
     app_send_directory (app);
-    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
 }
 
 static void a_connection_counts_as_held_since_its_first_statement_was_sent (void **state)
@@ -224,7 +282,7 @@ static void enlisting_waits_at_most_until_the_time_out (void **state)
     app_t *app = *state;
     app->entries[PG].up = false;
     app_send_directory (app);
-    unsigned enlist = s_start_enlist (app, PG, 0);
+    unsigned enlist = s_start_enlist (app, PG);
     app_pass (app, TIMEOUT_MS);
     assert_int_equal (app->codes[enlist], TXC_ETIMEDOUT);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
@@ -242,13 +300,13 @@ static void enlisting_does_not_wait_for_an_operator (void **state)
         entry->code = entry->up ? TXC_OK : codes[i];
         app_send_directory (app);
         app_begin (app, (client_event_t){0});
-        unsigned enlist = s_start_enlist (app, PG, 0);
+        unsigned enlist = s_start_enlist (app, PG);
         app_send_directory (app);
         assert_int_equal (app->codes[enlist], codes[i]);
         assert_string_equal (app->errors[enlist].rm, "bank_pg");
     }
     app_begin (app, (client_event_t){0});
-    unsigned enlist = app_start (app, (client_event_t){.op = OP_ENLIST, .rm = "nowhere"});
+    unsigned enlist = s_start_enlist_on (app, &s_connections[PG], "nowhere");
     app_send_directory (app);
     assert_int_equal (app->codes[enlist], TXC_ENORM);
 }
@@ -258,7 +316,7 @@ static void a_cancel_ends_an_enlist_that_waits (void **state)
     app_t *app = *state;
     app->entries[PG].up = false;
     app_send_directory (app);
-    unsigned enlist = s_start_enlist (app, PG, 0);
+    unsigned enlist = s_start_enlist (app, PG);
     assert_int_equal (app_do (app, (client_event_t){.op = OP_CANCEL}), TXC_OK);
     assert_int_equal (app->codes[enlist], TXC_ECANCELED);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
@@ -267,39 +325,38 @@ static void a_cancel_ends_an_enlist_that_waits (void **state)
 static void a_lock_that_was_not_held_is_not_tried_again (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
+    s_start_enlist (app, PG);
     uint64_t token = s_token (app, PG);
-    unsigned again = s_start_enlist (app, PG, 11);
+    unsigned again = s_find_no_lock (app, PG);
     assert_int_equal (app_count (app, MSG_DIRECTORY), 1);
     app_send_directory (app);
     assert_int_equal (app->codes[again], TXC_PENDING);
     app->entries[PG].lock = 13;
     app_send_directory (app);
-    assert_int_equal (app->codes[again], TXC_OK);
-    assert_int_equal (client_enlistment (app->session, app->tx, "bank_pg").lock, 13);
+    assert_int_equal (app->codes[again], CLIENT_STEPS);
+    assert_int_equal (s_script (PG)->lock, 13);
     assert_int_equal (s_token (app, PG), token);
 }
 
-/* The session runs in another thread, so a directory can arrive before the caller reads the facts. */
+/* The session runs in another thread, so a directory can arrive before the caller runs the step. */
 static void a_branch_begins_with_the_facts_that_opened_it (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
+    s_start_enlist (app, PG);
     app->entries[PG] = (rm_entry_t){.rm = "bank_pg"};
     app_send_directory (app);
-    client_enlistment_t facts = client_enlistment (app->session, app->tx, "bank_pg");
-    assert_int_equal (facts.lock, 11);
-    assert_int_equal (facts.database, 21);
-    assert_true (facts.markers);
-    unsigned again = s_start_enlist (app, PG, facts.lock);
+    assert_int_equal (s_script (PG)->lock, 11);
+    assert_int_equal (s_script (PG)->database, 21);
+    assert_true (s_script (PG)->markers);
+    unsigned again = s_find_no_lock (app, PG);
     assert_int_equal (app->codes[again], TXC_PENDING);
 }
 
 static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
-    unsigned again = s_start_enlist (app, PG, 11);
+    s_start_enlist (app, PG);
+    unsigned again = s_find_no_lock (app, PG);
     app_pass (app, 3000);
     assert_int_equal (app->codes[again], TXC_PENDING); /* only a new directory proves that the lock is held */
     app_send_directory (app);
@@ -310,38 +367,52 @@ static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state
 static void the_lock_of_a_dead_agent_does_not_prove_a_clone (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
-    unsigned again = s_start_enlist (app, PG, 11);
+    s_start_enlist (app, PG);
+    unsigned again = s_find_no_lock (app, PG);
     app_pass (app, 4000);
     app->entries[PG].age_ms = 4000;
     app_send_directory (app);
     assert_int_equal (app->codes[again], TXC_PENDING);
     app->entries[PG].lock = 13;
     app_send_directory (app);
-    assert_int_equal (app->codes[again], TXC_OK);
+    assert_int_equal (app->codes[again], CLIENT_STEPS);
 }
 
 static void a_branch_that_could_not_begin_dooms_the_transaction (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
+    s_start_enlist (app, PG);
     work_done_t done = {.op = WORK_EXEC, .status = WORK_ERROR, .error.code = TXC_EPERM};
-    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    s_report (app, PG, done);
+    assert_int_equal (app_told (app), TXC_EPERM);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
     assert_int_equal (app->errors[app->end].code, TXC_EPERM);
     assert_int_equal (app->n_sent, 0);
 }
 
-static void work_that_was_not_requested_is_refused (void **state)
+/* The first script must not lead to further work while the other one runs. */
+static void a_round_ends_when_all_its_scripts_are_over (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    static const work_op_t ops[] = {WORK_NONE, WORK_PREPARE, WORK_COMMIT, WORK_COMMIT_ONE_PHASE,
-                                    WORK_ROLLBACK};
-    for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
-        assert_int_equal (s_report (app, PG, (work_done_t){.op = (uint8_t) ops[i]}), TXC_EPROTO);
-    assert_int_equal (s_report (app, MY, (work_done_t){.op = WORK_EXEC}), TXC_EPROTO);
-    assert_false (client_report (app->session, app->tx).is_rollback_only);
+    s_enlist (app, MY);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    s_run (app, PG, WORK_PREPARE, WORK_ROLLED_BACK);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
+    assert_int_equal (s_work (PG), WORK_NONE);
+    s_run (app, MY, WORK_PREPARE, WORK_OK);
+    assert_int_equal (s_work (MY), WORK_ROLLBACK);
+}
+
+static void a_commit_that_has_stopped_waiting_continues_with_the_same_steps (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_STOP_WAITING, .rm = app_rms[PG]}), TXC_UNKNOWN);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, WORK_OK);
+    assert_int_equal (app_told (app), TXC_OK);
 }
 
 /* --- two-phase commit ------------------------------------------------------------------- */
@@ -356,16 +427,15 @@ static void the_library_prepares_votes_and_commits (void **state)
         s_assert_ref (&refs[rm], VOTE_YES, true);
         assert_true (refs[rm].marked);
         assert_int_equal (refs[rm].token, s_token (app, rm));
-        assert_int_equal (s_work (app, rm).op, WORK_NONE);
+        assert_int_equal (s_work (rm), WORK_NONE);
     }
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
-    assert_true (s_work (app, PG).prepared);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
+    assert_true (s_script (PG)->prepared);
+    assert_int_equal (client_report (app->session, app->tx).unapplied.n, 2);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
-    assert_int_equal (client_report (app->session, app->tx).unapplied.n, 1);
-    assert_string_equal (client_report (app->session, app->tx).unapplied.all[0], "bank_my");
     s_run (app, MY, WORK_COMMIT, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app->n_sent, 3);
     const msg_t *done = app_last (app, MSG_ENLISTED_DONE);
     assert_int_equal (done->route, ROUTE_LEADER);
@@ -383,11 +453,12 @@ static void a_decision_with_hurry_makes_the_reports_prompt (void **state)
                            .gtrid = client_gtrid (app->session, app->tx),
                            .outcome = {.code = TXC_OK, .hurry = true}});
     s_answer (app, MSG_DECISION, TXC_OK);
-    for (int rm = 0; rm < RMS; rm++) {
+    app_forget_sent (app);
+    for (int rm = 0; rm < RMS; rm++)
         s_run (app, rm, WORK_COMMIT, WORK_OK);
-        assert_int_equal (app_count (app, MSG_ENLISTED_DONE), rm + 1);
-        assert_false (app_last (app, MSG_ENLISTED_DONE)->may_wait);
-    }
+    assert_int_equal (app_count (app, MSG_ENLISTED_DONE), RMS);
+    for (unsigned i = 0; i < app->n_sent; i++)
+        assert_false (app->sent[i]->may_wait);
 }
 
 /* The agent may have moved to another server in between.  A vote under its new lock would count there. */
@@ -396,11 +467,11 @@ static void a_vote_does_not_name_a_lock_that_was_not_tested (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     s_enlist (app, MY);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     app->entries[PG].lock = app->entries[MY].lock = 13;
     app->epoch.round++;
     app_send_directory (app);
-    s_run (app, PG, WORK_PREPARE, WORK_OK);
+    s_report (app, PG, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK, .lock = 13});
     s_report (app, MY, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK, .lock = 12});
     const branch_ref_t *refs = app_last (app, MSG_COMMIT)->commit.branches;
     assert_int_equal (refs[PG].lock, 13);
@@ -416,7 +487,7 @@ static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
     s_start_statement (app, MY, 0);
     s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     app_pass (app, TIMEOUT_MS / 2);
     assert_int_equal (app_count (app, MSG_COMMIT), 0);
     s_run (app, PG, WORK_PREPARE, WORK_OK);
@@ -426,14 +497,14 @@ static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
 static void a_no_rolls_the_other_branch_back_without_a_commit_request (void **state)
 {
     app_t *app = *state;
-    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), CLIENT_WORK_IS_DUE);
-    assert_true (s_work (app, MY).prepared);
+    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), CLIENT_STEPS);
+    assert_true (s_script (MY)->prepared);
     assert_int_equal (app->n_sent, 0);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
     const branch_ref_t *refs = app_last (app, MSG_ROLLBACK)->rollback.branches;
     s_assert_ref (&refs[PG], VOTE_NO, false);
     s_assert_ref (&refs[MY], VOTE_NO, false);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     app_pass (app, 5000); /* the rollback is certain without the leader */
     assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app_count (app, MSG_COMMIT), 0);
@@ -445,10 +516,10 @@ static void a_lost_prepare_is_left_to_the_agent (void **state)
     assert_int_equal (s_prepare (app, WORK_LOST, WORK_OK), TXC_PENDING);
     s_assert_ref (&app_last (app, MSG_COMMIT)->commit.branches[PG], VOTE_NONE, false);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    assert_int_equal (s_work (PG), WORK_NONE);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_false (app_last (app, MSG_ENLISTED_DONE)->may_wait);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
 }
@@ -468,10 +539,9 @@ static void a_caller_can_see_the_progress_of_each_branch (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     s_enlist (app, MY);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     s_run (app, PG, WORK_PREPARE, WORK_LOST);
     s_run (app, MY, WORK_PREPARE, WORK_LOST);
-    app_end (app, OP_COMMIT);
     s_hear_committed (app, PG);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_OK);
@@ -490,10 +560,10 @@ static void a_read_only_branch_stays_open_until_the_outcome (void **state)
     s_assert_ref (ref, VOTE_READ_ONLY, true);
     assert_false (ref->marked);
     s_answer (app, MSG_OUTCOME, TXC_OK);
-    assert_false (s_work (app, PG).prepared);
+    assert_false (s_script (PG)->prepared);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
 }
 
 static void a_branch_that_was_rolled_back_votes_no_more (void **state)
@@ -513,10 +583,10 @@ static void a_prepared_branch_is_not_rolled_back_by_the_time_out (void **state)
     s_prepare (app, WORK_OK, WORK_OK);
     app_pass (app, 2 * TIMEOUT_MS);
     assert_int_equal (app_told (app), TXC_UNKNOWN);
-    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    assert_int_equal (s_work (PG), WORK_NONE);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
 }
 
 static void a_prepared_branch_without_a_decision_is_left_to_the_agent (void **state)
@@ -524,9 +594,9 @@ static void a_prepared_branch_without_a_decision_is_left_to_the_agent (void **st
     app_t *app = *state;
     s_prepare (app, WORK_OK, WORK_READ_ONLY);
     s_answer (app, MSG_OUTCOME, TXC_UNKNOWN);
-    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    assert_int_equal (s_work (PG), WORK_NONE);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_UNKNOWN);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
 }
 
 static void a_released_transaction_leaves_its_branches_to_the_agents (void **state)
@@ -550,10 +620,10 @@ static void s_commit_finds_nothing (app_t *app)
     s_answer (app, MSG_DECISION, TXC_OK);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_ABSENT);
-    const msg_t *done = app_last (app, MSG_ENLISTED_DONE);
+    const msg_t *done = s_last_report (app, MY);
     assert_int_equal (done->phase2_done.outcome, VOTE_NONE);
     assert_false (done->may_wait);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
 }
 
 static void a_branch_that_was_rolled_back_by_hand_is_not_told_ok (void **state)
@@ -583,7 +653,7 @@ static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so
     s_answer (app, MSG_DECISION, TXC_OK);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
     assert_string_equal (client_report (app->session, app->tx).unapplied.all[0], "bank_my");
 }
 
@@ -594,7 +664,7 @@ static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
     s_answer (app, MSG_OUTCOME, TXC_OK);
     s_run (app, PG, WORK_COMMIT, WORK_ABSENT);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
 }
 
 /* The caller must wait for the report of a tear.  Confirms this report, and returns the caller's answer. */
@@ -624,7 +694,7 @@ static int s_commit_with_presumed (app_t *app, int presumed, bool is_late)
     s_run (app, MY, WORK_COMMIT, WORK_ABSENT);
     if (!is_late)
         app_hear (app, outcome);
-    return app_end (app, OP_COMMIT);
+    return app_told (app);
 }
 
 static void a_branch_that_neither_library_nor_agent_finds_is_a_hazard (void **state)
@@ -645,7 +715,7 @@ static void a_branch_that_was_committed_by_hand_is_not_told_rolled_back (void **
     s_prepare (app, WORK_OK, WORK_ROLLED_BACK);
     s_run (app, PG, WORK_ROLLBACK, WORK_ABSENT);
     s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_YES, false);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     app_pass (app, 5000);
     assert_int_equal (app_told (app), TXC_UNKNOWN);
@@ -657,12 +727,12 @@ static void a_commit_by_the_applications_own_sql_is_reported (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_STEPS);
     work_done_t done = {
         .op = WORK_ROLLBACK, .status = WORK_HEURISTIC, .heur = HEUR_MIXED, .error.code = TXC_EREFUSED};
-    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    s_report (app, PG, done);
     s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, true);
-    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.heur, HEUR_MIXED);
     assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
@@ -701,7 +771,7 @@ static void a_restored_log_does_not_hide_the_decision_that_was_carried_out (void
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     s_run (app, PG, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (s_confirm_tear (app, app_end (app, OP_COMMIT)), TXC_MIXED);
+    assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
 }
 
 static void branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome (void **state)
@@ -712,7 +782,7 @@ static void branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome (vo
     for (int rm = 0; rm < RMS; rm++)
         s_report (app, rm, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
     s_answer (app, MSG_OUTCOME, TXC_MIXED);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
 }
 
 /* A switch that answers XAER_RMERR keeps no trace of the branch, so the agent would call it committed. */
@@ -724,7 +794,7 @@ static void a_rollback_in_place_of_the_commit_is_not_told_committed (void **stat
     s_run (app, 0, WORK_COMMIT, WORK_OK);
     s_report (app, 1, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
     s_answer (app, MSG_OUTCOME, TXC_OK);
-    assert_int_equal (s_confirm_tear (app, app_end (app, OP_COMMIT)), TXC_MIXED);
+    assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
 }
 
 /* --- rollback ------------------------------------------------------------------------------ */
@@ -733,9 +803,9 @@ static void a_rollback_of_open_branches_needs_no_message (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_STEPS);
     s_run (app, PG, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app->n_sent, 0);
 }
 
@@ -748,7 +818,7 @@ static void a_lost_connection_does_not_keep_its_locks (void **state)
     const branch_ref_t *ref = &app_last (app, MSG_ROLLBACK)->rollback.branches[PG];
     s_assert_ref (ref, VOTE_NONE, false);
     assert_int_equal (ref->token, s_token (app, PG));
-    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     assert_int_equal (app_told (app), TXC_ROLLED_BACK);
 }
@@ -760,11 +830,10 @@ static void the_only_branch_can_end_mixed (void **state)
     for (int mixed = 0; mixed <= 1; mixed++) {
         app_begin (app, (client_event_t){0});
         s_enlist (app, PG);
-        assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+        assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
         work_done_t done = {
             .op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = mixed ? HEUR_MIXED : HEUR_HAZARD};
-        assert_int_equal (s_report (app, PG, done), TXC_OK);
-        app_end (app, OP_COMMIT);
+        s_report (app, PG, done);
         app_pass (app, 2 * TIMEOUT_MS); /* the leader is silent */
         assert_int_equal (app_told (app), mixed ? TXC_MIXED : TXC_HAZARD);
     }
@@ -781,9 +850,9 @@ static void a_canceled_branch_does_not_stay_open_on_its_connection (void **state
     app_pass (app, 1000);
     assert_int_not_equal (app_count (app, MSG_ROLLBACK), 0);
     s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     s_run (app, PG, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
 }
 
 static void s_assert_abort_at_the_time_out (app_t *app)
@@ -804,9 +873,9 @@ static void a_thread_that_hangs_does_not_keep_its_locks (void **state)
     s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
     unsigned statement = s_start_statement (app, MY, 0);
     assert_int_equal (app->errors[statement].code, TXC_ETIMEDOUT);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app->errors[app->end].code, TXC_ETIMEDOUT);
 }
 
@@ -818,9 +887,9 @@ static void a_prepare_that_hangs_does_not_keep_its_locks (void **state)
     app_end (app, OP_COMMIT);
     s_run (app, MY, WORK_PREPARE, WORK_OK);
     s_assert_abort_at_the_time_out (app);
-    assert_int_equal (s_report (app, PG, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK}), TXC_OK);
-    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
-    assert_true (s_work (app, PG).prepared);
+    s_report (app, PG, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK});
+    assert_int_equal (s_work (PG), WORK_ROLLBACK);
+    assert_true (s_script (PG)->prepared);
     assert_int_equal (app_count (app, MSG_COMMIT), 0);
 }
 
@@ -837,8 +906,8 @@ static void a_commit_after_the_time_out_does_not_wait_for_a_tick (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     app->now_ms += TIMEOUT_MS;
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
-    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    assert_int_equal (s_work (PG), WORK_ROLLBACK);
 }
 
 /* Two last statements run together.  The second one fails, while the first one has no answer yet. */
@@ -886,9 +955,8 @@ static void a_silent_agent_delays_the_rollback_of_the_others_only_briefly (void 
 static void s_commit_alone (app_t *app, work_status_t status)
 {
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
     s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
-    app_end (app, OP_COMMIT);
 }
 
 static void the_only_branch_commits_without_a_message (void **state)
@@ -921,7 +989,7 @@ static void a_one_phase_commit_that_is_running_is_not_aborted (void **state)
     app_end (app, OP_COMMIT);
     app_pass (app, 2 * TIMEOUT_MS);
     s_run (app, PG, WORK_COMMIT_ONE_PHASE, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
 }
 
@@ -1002,23 +1070,23 @@ static void the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost (void
 
 /* --- one writer among readers ------------------------------------------------------------------ */
 
-/* Names PG as the writer, and lets MY vote. */
+/* Lets MY, which has probably only read, vote before PG. */
 static void s_vote_first (app_t *app, work_status_t status)
 {
     s_enlist (app, MY);
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (client_event_t){.op = OP_COMMIT, .rm = app_rms[PG]}), CLIENT_WORK_IS_DUE);
-    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_probably_reads[MY] = true;
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    assert_int_equal (s_work (PG), WORK_NONE);
     s_run (app, MY, WORK_PREPARE, status);
 }
 
 static void s_commit_writer (app_t *app, work_status_t status)
 {
     s_vote_first (app, WORK_READ_ONLY);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
-    assert_int_equal (s_work (app, MY).op, WORK_NONE);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
+    assert_int_equal (s_work (MY), WORK_NONE);
     s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
-    app_end (app, OP_COMMIT);
 }
 
 /* True if a query lets the leader take a missing record for a rollback. */
@@ -1034,11 +1102,11 @@ static void the_only_writer_ends_before_its_readers_and_without_a_message (void 
     app_t *app = *state;
     s_commit_writer (app, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
     app_begin (app, (client_event_t){0});
     s_commit_writer (app, WORK_ROLLED_BACK);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app->n_sent, 0);
 }
 
@@ -1047,7 +1115,7 @@ static void a_lost_reader_does_not_undo_the_writers_commit (void **state)
     app_t *app = *state;
     s_commit_writer (app, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
 }
 
@@ -1060,9 +1128,9 @@ static void only_the_writers_agent_tells_how_a_lost_commit_has_ended (void **sta
     assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
     assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
     s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
-    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
 }
 
 static void a_missing_record_says_nothing_about_the_only_writer (void **state)
@@ -1071,7 +1139,7 @@ static void a_missing_record_says_nothing_about_the_only_writer (void **state)
     s_commit_writer (app, WORK_LOST);
     s_branch_ended (app, PG, s_token (app, PG), TXC_UNKNOWN, false);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_UNKNOWN);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
     assert_false (s_query_presumes (app, client_gtrid (app->session, app->tx), 0));
 }
 
@@ -1103,14 +1171,15 @@ static void a_readers_no_rolls_the_writer_back (void **state)
 {
     app_t *app = *state;
     s_vote_first (app, WORK_ROLLED_BACK);
-    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+    assert_int_equal (s_work (PG), WORK_ROLLBACK);
 }
 
-static void s_assert_guess_is_ignored (app_t *app, const char *writer)
+static void s_assert_guess_is_ignored (app_t *app)
 {
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (client_event_t){.op = OP_COMMIT, .rm = writer}), CLIENT_WORK_IS_DUE);
-    assert_int_equal (s_work (app, PG).op, WORK_PREPARE);
+    s_probably_reads[MY] = true;
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_STEPS);
+    assert_int_equal (s_work (PG), WORK_PREPARE);
 }
 
 static void a_writer_that_cannot_commit_alone_votes_at_once (void **state)
@@ -1118,21 +1187,17 @@ static void a_writer_that_cannot_commit_alone_votes_at_once (void **state)
     app_t *app = *state;
     s_start_statement (app, MY, 0);
     s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
-    s_assert_guess_is_ignored (app, app_rms[PG]);
+    s_assert_guess_is_ignored (app);
 
     app_begin (app, (client_event_t){.flags = FLAG_RECORDED});
     s_enlist (app, MY);
-    s_assert_guess_is_ignored (app, app_rms[PG]);
-
-    app_begin (app, (client_event_t){0});
-    s_enlist (app, MY);
-    s_assert_guess_is_ignored (app, "nowhere");
+    s_assert_guess_is_ignored (app);
 
     app->entries[PG].markers = false;
     app_send_directory (app);
     app_begin (app, (client_event_t){0});
     s_enlist (app, MY);
-    s_assert_guess_is_ignored (app, app_rms[PG]);
+    s_assert_guess_is_ignored (app);
 }
 
 static void a_stalled_one_phase_commit_is_left_to_the_agent (void **state)
@@ -1143,8 +1208,10 @@ static void a_stalled_one_phase_commit_is_left_to_the_agent (void **state)
     assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 0);
     app_pass (app, ONE_PHASE_LATE_MS);
     assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, WORK_LOST);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK); /* The reader was left to its agent, and is still open. */
     assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
 }
@@ -1161,7 +1228,8 @@ static void a_late_report_of_the_programs_own_commit_still_counts (void **state)
             s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, false);
         s_report (app, PG, done);
         s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, false);
-        assert_int_equal (s_confirm_tear (app, app_end (app, OP_COMMIT)), TXC_MIXED);
+        s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+        assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
     }
 }
 
@@ -1169,7 +1237,7 @@ static void a_writer_whose_caller_vanishes_may_have_committed (void **state)
 {
     app_t *app = *state;
     s_vote_first (app, WORK_READ_ONLY);
-    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_told (app), CLIENT_STEPS);
     assert_int_equal (app_do (app, (client_event_t){.op = OP_FORGET}), TXC_OK);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
     assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
@@ -1188,7 +1256,7 @@ static void s_end_with_sign (app_t *app, int decision, work_status_t status, heu
     s_prepare (app, WORK_OK, WORK_OK);
     s_answer (app, MSG_DECISION, decision);
     s_run (app, PG, op, WORK_OK);
-    assert_int_equal (s_report (app, MY, done), TXC_OK);
+    s_report (app, MY, done);
 }
 
 static void a_sign_counts_although_the_leader_has_seen_nothing (void **state)
@@ -1209,7 +1277,7 @@ static void a_sign_counts_although_the_leader_has_seen_nothing (void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         s_end_with_sign (app, cases[i].decision, cases[i].status, cases[i].heur);
         s_answer (app, MSG_OUTCOME, cases[i].decision);
-        assert_int_equal (s_confirm_tear (app, app_end (app, OP_COMMIT)), cases[i].outcome);
+        assert_int_equal (s_confirm_tear (app, app_told (app)), cases[i].outcome);
         assert_int_equal (app->errors[app->end].code, cases[i].outcome);
     }
 }
@@ -1228,9 +1296,9 @@ static void the_leader_hears_the_sign_of_a_missing_branch (void **state)
 {
     app_t *app = *state;
     s_end_with_sign (app, TXC_OK, WORK_ABSENT, HEUR_HAZARD);
-    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.heur, HEUR_HAZARD);
+    assert_int_equal (s_last_report (app, MY)->phase2_done.heur, HEUR_HAZARD);
     s_end_with_sign (app, TXC_OK, WORK_LOST, HEUR_HAZARD); /* the agent must still end this branch */
-    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.outcome, VOTE_NONE);
+    assert_int_equal (s_last_report (app, MY)->phase2_done.outcome, VOTE_NONE);
 }
 
 /* --- the window -------------------------------------------------------------------------------- */
@@ -1366,14 +1434,18 @@ static void a_statement_is_not_sent_to_an_agent_that_is_not_up (void **state)
     }
 }
 
-static void a_rollback_is_overdue_only_long_after_the_time_out (void **state)
+static void a_connection_is_not_reused_after_a_rollback_long_after_the_time_out (void **state)
 {
     app_t *app = *state;
-    s_enlist (app, PG);
-    assert_false (client_is_overdue (app->session, app->tx, app->now_ms));
-
-    app_pass (app, TIMEOUT_MS + 1);
-    assert_true (client_is_overdue (app->session, app->tx, app->now_ms + ENLISTED_GRACE_MS));
+    for (int is_late = 0; is_late <= 1; is_late++) {
+        app_begin (app, (client_event_t){0});
+        s_enlist (app, PG);
+        app_pass (app, TIMEOUT_MS + (is_late ? ENLISTED_GRACE_MS : 1));
+        assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_STEPS);
+        s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+        assert_int_equal (s_script (PG)->is_reusable, !is_late);
+        app_do (app, (client_event_t){.op = OP_FORGET});
+    }
 }
 
 static void an_overtaken_directory_is_ignored (void **state)
@@ -1385,7 +1457,7 @@ static void an_overtaken_directory_is_ignored (void **state)
     app->epoch.round--;
     app_send_directory (app);
     s_enlist (app, PG);
-    assert_int_equal (client_enlistment (app->session, app->tx, "bank_pg").lock, 11);
+    assert_int_equal (s_script (PG)->lock, 11);
 }
 
 static void the_answer_of_a_new_leader_refreshes_the_directory (void **state)
@@ -1415,10 +1487,10 @@ static void a_refused_commit_is_the_reason_also_of_a_rollback (void **state)
     const errinfo_t conflict = {.code = TXC_ERM, .sqlstate = "40001"};
     s_enlist (app, PG);
     app_do (app, (client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &conflict});
-    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_STEPS);
     s_report (app, PG,
               (work_done_t){.op = WORK_ROLLBACK, .status = WORK_ROLLED_BACK, .error.code = TXC_EREFUSED});
-    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app->errors[app->end].code, TXC_EREFUSED);
 }
 
@@ -1435,7 +1507,13 @@ static void a_keepalive_lists_the_transactions_that_have_time (void **state)
     assert_int_equal (blob_data (keepalive->body)[0], 1 << 0 | 1 << 2);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown (name, app_setup, app_teardown)
+static int s_setup (void **state)
+{
+    memset (s_connections, 0, sizeof s_connections);
+    return app_setup (state);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, app_teardown)
 
 int main (void)
 {
@@ -1454,7 +1532,8 @@ int main (void)
         TEST (a_connection_to_a_clone_does_not_wait_for_the_time_out),
         TEST (the_lock_of_a_dead_agent_does_not_prove_a_clone),
         TEST (a_branch_that_could_not_begin_dooms_the_transaction),
-        TEST (work_that_was_not_requested_is_refused),
+        TEST (a_round_ends_when_all_its_scripts_are_over),
+        TEST (a_commit_that_has_stopped_waiting_continues_with_the_same_steps),
         TEST (the_library_prepares_votes_and_commits),
         TEST (a_decision_with_hurry_makes_the_reports_prompt),
         TEST (a_vote_does_not_name_a_lock_that_was_not_tested),
@@ -1520,7 +1599,7 @@ int main (void)
         TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
         TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),
         TEST (a_statement_is_not_sent_to_an_agent_that_is_not_up),
-        TEST (a_rollback_is_overdue_only_long_after_the_time_out),
+        TEST (a_connection_is_not_reused_after_a_rollback_long_after_the_time_out),
         TEST (an_overtaken_directory_is_ignored),
         TEST (the_answer_of_a_new_leader_refreshes_the_directory),
         TEST (an_agents_vote_travels_with_its_lock_and_marker),

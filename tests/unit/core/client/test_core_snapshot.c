@@ -3,6 +3,7 @@
 #include "../../test.h"
 
 #include "app_rig.h"
+#include "core/branch/script.h"
 
 enum { ERA = 4, NUMBER = 70, WAIT_MS = 5000, REPEAT_MS = 250 };
 
@@ -430,7 +431,8 @@ static void a_snapshot_only_reads_and_never_reaches_the_commit (void **state)
     s_reach (app, READING, 0);
     assert_int_equal (s_exec (app, "other", 0), TXC_ENORM);
     s_reach (app, READING, 0);
-    assert_int_equal (app_do (app, (client_event_t){.op = OP_ENLIST, .rm = "other"}), TXC_EPROTO);
+    script_t script = {.rm = "other"};
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_ENLIST, .enlist.script = &script}), TXC_EPROTO);
     s_reach (app, READING, 0);
     kv_item_t item = {.name = "/node"};
     assert_int_equal (app_do (app, (client_event_t){.op = OP_TX_ITEM, .item = &item}), TXC_EPROTO);

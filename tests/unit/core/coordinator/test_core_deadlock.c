@@ -208,7 +208,7 @@ static void the_session_of_an_owner_that_waits_is_ended (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_begin (w);
-    assert_int_equal (world_code (w, (client_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    assert_int_equal (world_enlist (w, tx, "bank_my"), TXC_OK);
     msg_t deadlock = s_deadlock (w, tx, "bank_my");
     deadlock.token = client_token (w->session, tx, "bank_my");
     deadlock.deadlock.waits = true;

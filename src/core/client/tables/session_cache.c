@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "config.h"
+#include "core/client/tables/session_cache.h"
 
-#include "libtxcoord/enlist/session_cache.h"
-
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,17 +27,15 @@ typedef struct s_entry {
 } s_entry_t;
 
 struct session_cache {
-    pthread_mutex_t mutex;
     hash_t sessions;
     list_t by_age; /* the least recently used one comes first */
 };
 
 session_cache_t *session_cache_new (void)
 {
-    session_cache_t *self = malloc (sizeof *self);
+    session_cache_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
-    *self = (session_cache_t){.mutex = PTHREAD_MUTEX_INITIALIZER};
     hash_init (&self->sessions);
     list_init (&self->by_age);
     return self;
@@ -63,7 +58,6 @@ void session_cache_destroy (session_cache_t **self_p)
     LIST_EACH (&self->by_age, node)
         s_drop (self, CONTAINER (node, s_entry_t, list));
     hash_fini (&self->sessions);
-    pthread_mutex_destroy (&self->mutex);
     free (self);
 }
 
@@ -96,11 +90,9 @@ void session_cache_recall (session_cache_t *self, script_t *script)
     s_key_t key;
     if (!s_make_key (script, &key))
         return;
-    pthread_mutex_lock (&self->mutex);
     const s_entry_t *one = s_find (self, &key);
     if (one)
         script->pg = one->session;
-    pthread_mutex_unlock (&self->mutex);
 }
 
 static s_entry_t *s_add (session_cache_t *self, const s_key_t *key)
@@ -117,7 +109,7 @@ static s_entry_t *s_add (session_cache_t *self, const s_key_t *key)
     return one;
 }
 
-/* Returns the entry as the most recently used one, or NULL without memory.  The caller holds the mutex. */
+/* Returns the entry as the most recently used one, or NULL without memory. */
 static s_entry_t *s_use (session_cache_t *self, const s_key_t *key)
 {
     s_entry_t *one = s_find (self, key);
@@ -133,7 +125,6 @@ static s_entry_t *s_use (session_cache_t *self, const s_key_t *key)
 void session_cache_save_kind (session_cache_t *self, const char *rm, uint64_t kind, const pg_session_t *facts)
 {
     s_key_t key = s_key (rm, kind);
-    pthread_mutex_lock (&self->mutex);
     s_entry_t *one = s_use (self, &key);
     if (one && one->session.checked_lock == 0)
         one->session = *facts;
@@ -142,7 +133,6 @@ void session_cache_save_kind (session_cache_t *self, const char *rm, uint64_t ki
         one->session.checked_ms = facts->checked_ms;
         one->session.habit = facts->habit;
     }
-    pthread_mutex_unlock (&self->mutex);
 }
 
 void session_cache_save (session_cache_t *self, const script_t *script)
@@ -151,9 +141,7 @@ void session_cache_save (session_cache_t *self, const script_t *script)
     if (!s_make_key (script, &key))
         return;
 
-    pthread_mutex_lock (&self->mutex);
     s_entry_t *one = s_use (self, &key);
     if (one)
         one->session = script->pg;
-    pthread_mutex_unlock (&self->mutex);
 }

@@ -3,7 +3,7 @@
  * only rarely.  tests/plugins/mysql/my_enlisted.c runs the same scripts on a server. */
 #include "config.h"
 
-#include "../test.h"
+#include "../../test.h"
 
 #include "core/branch/script.h"
 
@@ -39,7 +39,7 @@ static void s_run (script_t *self, int op, bool prepared)
 /* The step that is due begins with sql, and gets this reply. */
 static void s_reply (script_t *self, const char *sql, txc_sql_reply_t reply)
 {
-    assert_false (self->over);
+    assert_int_equal (self->turn, TURN_STEP);
     char text[2 * SCRIPT_TEXT_SIZE] = "", *end = text;
     for (int i = 0; i < self->step.n_sqls; i++)
         end = stpcpy (stpcpy (end, i ? "; " : ""), self->step.sqls[i]);
@@ -71,7 +71,7 @@ static void s_served (script_t *self, bool is_served)
 
 static void s_over (const script_t *self, work_status_t status)
 {
-    assert_true (self->over);
+    assert_int_equal (self->turn, TURN_RESULT);
     assert_int_equal (self->done.status, status);
 }
 

@@ -5,7 +5,7 @@
  */
 #include "config.h"
 
-#include "../test.h"
+#include "../../test.h"
 
 #include "core/branch/script.h"
 #include "dialect/pg_sql.h"
@@ -29,7 +29,7 @@ static script_t s_new (void)
 /* The text that is due contains `part`, and gets this reply. */
 static void s_reply (script_t *self, const char *part, txc_sql_reply_t reply)
 {
-    assert_false (self->over);
+    assert_int_equal (self->turn, TURN_STEP);
     char text[2 * SCRIPT_TEXT_SIZE] = "", *end = text;
     for (int i = 0; i < self->step.n_sqls; i++)
         end = stpcpy (stpcpy (end, i ? "; " : ""), self->step.sqls[i]);
@@ -41,7 +41,7 @@ static void s_reply (script_t *self, const char *part, txc_sql_reply_t reply)
 
 static void s_over (const script_t *self, work_status_t status)
 {
-    assert_true (self->over);
+    assert_int_equal (self->turn, TURN_RESULT);
     assert_int_equal (self->done.status, status);
 }
 

@@ -2,11 +2,10 @@
 /*
  * session_cache.h - keeps facts about the sessions of PostgreSQL.
  *
- * All threads of a client share the cache, because pools and event loops give a connection to another thread
- * for each transaction.
+ * The facts outlast a transaction, so that the next branch on the same session need not ask for them again.
  */
-#ifndef LIBTXCOORD_ENLIST_SESSION_CACHE_H
-#define LIBTXCOORD_ENLIST_SESSION_CACHE_H
+#ifndef CORE_CLIENT_TABLES_SESSION_CACHE_H
+#define CORE_CLIENT_TABLES_SESSION_CACHE_H
 
 #include "core/branch/script.h"
 

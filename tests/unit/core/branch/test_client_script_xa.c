@@ -4,7 +4,7 @@
  *
  * The table is taken from chapter 5 of the XA specification (C193), and uses nothing of xa_code.c.
  */
-#include "../test.h"
+#include "../../test.h"
 
 #include <xa.h>
 
@@ -102,7 +102,7 @@ static void s_run_cases (void **state)
 
 static void s_answer (txc_xa_call_t call, long flags, int code)
 {
-    EXPECT (!s_script.over && s_script.step.call == call && s_script.step.flags == flags);
+    EXPECT (s_script.turn == TURN_STEP && s_script.step.call == call && s_script.step.flags == flags);
     if (code != NO_REPLY)
         s_script.step.reply = (txc_sql_reply_t){.native = code};
     script_next (&s_script);
@@ -120,7 +120,7 @@ static void s_answer_and_forget (txc_xa_call_t call, long flags, int code)
 static fate_t s_verdict (void)
 {
     const work_done_t *done = &s_script.done;
-    EXPECT (s_script.over);
+    EXPECT (s_script.turn == TURN_RESULT);
     if (done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD) {
         EXPECT (done->error.text[0] != '\0');
         return done->heur == HEUR_MIXED ? MIXED : HAZARD;
@@ -151,7 +151,7 @@ static void only_xa_ok_begins_a_branch (void)
     script_start (&s_script, SCRIPT_BEGIN, false);
     s_answer (TXC_XA_START, TMNOFLAGS, s_first.code);
     bool is_lost = s_first.code == XAER_RMFAIL || s_first.code == NO_REPLY;
-    EXPECT (s_script.over && (s_script.done.status == WORK_OK) == (s_first.code == XA_OK));
+    EXPECT (s_script.turn == TURN_RESULT && (s_script.done.status == WORK_OK) == (s_first.code == XA_OK));
     EXPECT ((s_script.done.error.code == TXC_EPROTO) == (s_first.code == XAER_OUTSIDE));
     EXPECT ((s_script.done.error.code == TXC_ERMFAIL) == is_lost);
     EXPECT (s_script.is_reusable == (s_first.code != XA_OK && !is_lost));
@@ -267,7 +267,7 @@ static void no_branch_begins_where_markers_count (void **state)
     (void) state;
     s_script = (script_t){.connection.dialect = TXC_DIALECT_XA, .markers = true};
     script_start (&s_script, SCRIPT_BEGIN, false);
-    assert_true (s_script.over && s_script.is_reusable);
+    assert_true (s_script.turn == TURN_RESULT && s_script.is_reusable);
     assert_int_equal (s_script.done.error.code, TXC_ECONFIG);
 }
 
