@@ -12,7 +12,7 @@ void savepoints_note_call (txc_tx_t *tx)
 {
     tx->has_called = true;
     for (const enlisted_t *one = tx->enlisted; one; one = one->next)
-        if (enlist_is_open (tx, one) && one->driver.call_begins)
+        if (tx_is_with_program (tx, one) && one->driver.call_begins)
             one->driver.call_begins (one->arg);
 }
 
@@ -91,7 +91,7 @@ int savepoints_check (txc_tx_t *tx, const char *scope, const char *sql)
 void savepoints_check_own (txc_tx_t *tx)
 {
     for (const enlisted_t *one = tx->enlisted; one && tx->has_called; one = one->next)
-        if (enlist_is_open (tx, one) && one->driver.may_have_kept_call &&
+        if (tx_is_with_program (tx, one) && one->driver.may_have_kept_call &&
             one->driver.may_have_kept_call (one->arg))
             savepoints_check (tx, "", "ROLLBACK TO unknown");
 }

@@ -200,6 +200,13 @@ int tx_set_rollback_only (txc_tx_t *self)
     return reason.code;
 }
 
+bool tx_is_with_program (const txc_tx_t *self, const enlisted_t *one)
+{
+    if (self->call.waiter || one->state == CONNECTION_RELEASED)
+        return false;
+    return one->script.turn == TURN_IDLE && one->script.op == SCRIPT_BEGIN;
+}
+
 /* Makes the last error of an enlisted connection the reason of the rollback, if another try can help. */
 static void s_take_temporary_error (txc_tx_t *self, enlisted_t *one, bool is_commit)
 {
@@ -228,7 +235,7 @@ void tx_adopt_errors (txc_tx_t *self, bool is_commit)
 {
     errinfo_t kept = self->error;
     for (enlisted_t *one = self->enlisted; one; one = one->next)
-        if (enlist_is_open (self, one) && one->driver.last_error)
+        if (tx_is_with_program (self, one) && one->driver.last_error)
             s_take_temporary_error (self, one, is_commit);
     self->error = kept;
 }

@@ -116,6 +116,9 @@ int tx_set_rollback_only (txc_tx_t *self);
  * again. */
 void tx_adopt_errors (txc_tx_t *self, bool is_commit);
 
+/* True if only the program's own statements have run on the connection since its branch began. */
+bool tx_is_with_program (const txc_tx_t *self, const enlisted_t *one);
+
 /* Returns the facts about the transaction that the core has.  A forked child gets none. */
 client_report_t tx_facts (const txc_tx_t *self);
 

@@ -5,6 +5,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/quote.h"
+#include "base/version.h"
 
 static void s_dialect (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -51,6 +53,19 @@ void script_init (script_t *self, const char *rm, const txc_connection_t *connec
                        .keeps_order = connection->isolation == TXC_ISOLATION_SERIALIZABLE,
                        .is_reusable = true};
     copy_text (self->rm, sizeof self->rm, rm);
+}
+
+void script_take_entry (script_t *self, const rm_entry_t *entry)
+{
+    self->database = entry->database;
+    self->markers = entry->markers;
+    if (self->connection.dialect == TXC_DIALECT_MARIADB) {
+        quote_write (QUOTE_MY_NAME, entry->schema, self->my.schema, sizeof self->my.schema);
+        my_sql_xid (FORMAT_ID, self->gtrid, self->bqual, self->my.xid);
+        self->my.is_mariadb = entry->is_mariadb;
+        self->my.commits_alone = entry->commits_alone;
+        self->my.has_checks = entry->schema_version >= SCHEMA_0_7;
+    }
 }
 
 void script_start (script_t *self, uint8_t op, bool prepared)

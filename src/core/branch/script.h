@@ -98,6 +98,9 @@ typedef struct script {
 /* Sets up the scripts of a connection.  Its isolation is the one with which the branch begins. */
 void script_init (script_t *self, const char *rm, const txc_connection_t *connection);
 
+/* Takes the directory's facts about the resource manager.  gtrid and bqual must be set. */
+void script_take_entry (script_t *self, const rm_entry_t *entry);
+
 /* Begins a script.  Afterwards it is in TURN_STEP or TURN_RESULT. */
 void script_start (script_t *self, uint8_t op, bool prepared);
 

@@ -108,13 +108,6 @@ void enlist_finish (txc_tx_t *tx, int code)
         one->driver.begun (one->arg);
 }
 
-bool enlist_is_open (const txc_tx_t *tx, const enlisted_t *one)
-{
-    bool is_with_core = tx->call.waiter != nullptr;
-    return !is_with_core && s_is_held (one) && one->script.turn == TURN_IDLE &&
-           one->script.op == SCRIPT_BEGIN;
-}
-
 void enlist_note_reusable (txc_tx_t *tx)
 {
     for (enlisted_t *one = tx->enlisted; one; one = one->next)

@@ -50,9 +50,6 @@ enlisted_t *enlist_find (const txc_tx_t *tx, const char *rm);
 /* Frees a connection whose branch has never begun. */
 void enlist_remove (txc_tx_t *tx, enlisted_t *one);
 
-/* True if only the program's own statements have run on the connection since its branch began. */
-bool enlist_is_open (const txc_tx_t *tx, const enlisted_t *one);
-
 /* Updates is_reusable of all connections, after a call of the core has completed. */
 void enlist_note_reusable (txc_tx_t *tx);
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/protocols/scripts.h"
 
-#include "base/quote.h"
-#include "base/version.h"
 #include "core/branch/script.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
@@ -38,7 +36,6 @@ static void s_end_script (client_parts_t *self, script_t *script)
 
 void scripts_start_begin (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
-    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     script_t *script = branch->enlisted.script;
     gtrid_format (&tx->gtrid, script->gtrid);
     bqual_format (script->rm, branch->ref.token, script->bqual);
@@ -51,16 +48,7 @@ void scripts_start_begin (client_parts_t *self, const client_tx_t *tx, const cli
     script->began_ms = self->context->now_ms;
     script->left_ms = client_tx_left_ms (tx, self->context->now_ms);
 
-    script->database = entry->database;
-    script->markers = entry->markers;
-    if (script->connection.dialect == TXC_DIALECT_MARIADB) {
-        quote_write (QUOTE_MY_NAME, entry->schema, script->my.schema, sizeof script->my.schema);
-        my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
-        script->my.is_mariadb = entry->is_mariadb;
-        script->my.commits_alone = entry->commits_alone;
-        script->my.has_checks = entry->schema_version >= SCHEMA_0_7;
-    }
-
+    script_take_entry (script, client_directory_entry (self->directory, branch->ref.rm));
     session_cache_recall (self->session_cache, script);
     script_start (script, SCRIPT_BEGIN, false);
 }
