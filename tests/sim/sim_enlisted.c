@@ -625,6 +625,7 @@ void sim_enlisted_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *
 
 void sim_enlisted_free (sim_slot_t *slot)
 {
+    slot->was_promised = false;
     for (uint32_t i = 0; i < SIM_RMS_MAX; i++)
         s_disconnect (&slot->own[i]);
 }
