@@ -698,6 +698,8 @@ class MySql(Adapter):
         """A request that has a statement has it first."""
         sql = next(itertools.chain(arguments, more.values()), None)
         try:
+            if isinstance(sql, (str, bytes, bytearray)):
+                self.watcher.refuse_after_abort()
             with self.watcher.running(sql):
                 yield
         except self._module.Error as error:
@@ -820,11 +822,13 @@ class _Connector(MySql):
         plain_prepare, plain_execute = self.connection.cmd_stmt_prepare, self.connection.cmd_stmt_execute
 
         def prepare(statement: Any, *arguments: Any, **more: Any) -> Any:
+            self.watcher.refuse_after_abort()
             prepared = self._in_session(plain_prepare, statement, *arguments, **more)
             texts[prepared["statement_id"] if isinstance(prepared, dict) else prepared] = statement
             return prepared
 
         def execute(statement_id: Any, *arguments: Any, **more: Any) -> Any:
+            self.watcher.refuse_after_abort()
             with self.watcher.running(texts.get(statement_id)):
                 return self._in_session(plain_execute, statement_id, *arguments, **more)
 

@@ -100,6 +100,14 @@ class Watcher:
             raise _for_driver(RolledBack(Code.ROLLED_BACK, error.text, retryable=error.retryable, cause=error.code),
                               driver_error)
 
+    def refuse_after_abort(self) -> None:
+        """Raises the error with which MariaDB or MySQL has rolled the branch back, in place of a further statement.
+
+        That statement would replace the server's warnings, which tell whether a write has outlasted the rollback.
+        """
+        if self.refused is not None:
+            self._raise_abort(None)
+
     def running(self, sql: Any) -> contextlib.AbstractContextManager[None]:
         """Returns the block in which the driver must run this text, because it may concern a savepoint."""
         if self.refused is None or self.branch is None or not self.branch[1].has_called:
