@@ -10,6 +10,9 @@
 --   {may_have_temporary_tables}  a condition on the session, which differs between the servers
 --   {secret}          32 random hexadecimal digits
 -- "txctl setup --dry-run" prints the result, for each procedure that is missing or differs.
+--
+-- MySQL can only drop a procedure and create it again, and calls fail in between.  So a change for MariaDB goes into a
+-- comment with M! and a version, on lines of its own.  In MySQL, such lines do not count as a difference.
 
 -- With this secret, txcoord_mark tells real markers from forged ones.  The secret is in a procedure, because any
 -- caller can put a temporary table in the place of a table.  In MariaDB, RENAME TABLE does that even in a database
@@ -95,6 +98,11 @@ END;
 -- A rollback to a new savepoint undoes nothing, but warns if the branch has changed a table without transactions.  It
 -- also warns after the use of a temporary table, so the warning proves nothing in a session that may have one.  The
 -- library then learns more from a rollback, and only the agent, which gives no marker, gets an error.
+--
+-- Such a session also gets a note for txcoord_check_rollback: the branch's token, or 0, if the branch has used no table
+-- of Aria.  MariaDB refuses SAVEPOINT after such a use, but forgets the use at a rollback to an earlier savepoint.  So
+-- the session must have made no such rollback besides those of this procedure.  The second counter leaves these out by
+-- itself, because they run in a function, but it works only in a branch that has begun with its marker.
 CREATE PROCEDURE txcoord_check_branch (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
 READS SQL DATA SQL SECURITY DEFINER
 BEGIN
@@ -115,6 +123,17 @@ BEGIN
         ROLLBACK TO txcoord_check;
     END IF;
     IF has_warned THEN
+        /*M!100500 IF {may_have_temporary_tables} THEN BEGIN
+            DECLARE EXIT HANDLER FOR 1178 BEGIN END;
+            SET @txcoord_without_aria = NULL, @txcoord_checks = IFNULL(@txcoord_checks, 0) + 1;
+            SAVEPOINT txcoord_check;
+            IF EXISTS (SELECT 1 FROM information_schema.SESSION_STATUS
+                WHERE VARIABLE_NAME = 'COM_ROLLBACK_TO_SAVEPOINT' AND VARIABLE_VALUE = @txcoord_checks
+                   OR VARIABLE_NAME = 'HANDLER_SAVEPOINT_ROLLBACK' AND VARIABLE_VALUE = '0' AND token_id IS NOT NULL)
+            THEN
+                SET @txcoord_without_aria = IFNULL(token_id, 0);
+            END IF;
+        END; END IF; */
         IF NOT {may_have_temporary_tables} THEN
             SIGNAL SQLSTATE 'TXC11' SET MYSQL_ERRNO = 31006,
                 MESSAGE_TEXT = 'txcoord: the branch has written to a table without transactions';
@@ -187,6 +206,8 @@ END;
 -- Fails if a branch that is rolled back has left a write in a table without transactions, or may have.  The branch
 -- began age_ms ago.  has_warned: its rollback has given warning 1196, which can be about a temporary table.  Otherwise
 -- the server has rolled it back, and its warnings are lost.  Only MyISAM tells when a table was last changed.
+-- has_warned is 2 if txcoord_check_branch has found that the branch has used no table of Aria.  That says nothing about
+-- a table with TRANSACTIONAL = 0.
 CREATE PROCEDURE txcoord_check_rollback (has_warned BOOL, age_ms BIGINT)
 READS SQL DATA SQL SECURITY INVOKER
 BEGIN
@@ -203,12 +224,14 @@ BEGIN
     /*!80000 SET SESSION information_schema_stats_expiry = 0; */
     SELECT COUNT(*) INTO suspects FROM information_schema.TABLES
     WHERE TABLE_SCHEMA = _utf8mb4 {database_bytes} AND TABLE_TYPE <> 'SEQUENCE' AND ENGINE <> 'InnoDB'
+      /*M!100500 AND (has_warned = 2 AND ENGINE = 'Aria' AND CREATE_OPTIONS LIKE '%transactional=1%') IS NOT TRUE */
       AND IF(ENGINE = 'MyISAM', DATA_LENGTH > 0 AND UNIX_TIMESTAMP(UPDATE_TIME) >= began, has_warned AND TABLE_ROWS > 0)
     LIMIT 1;
     IF suspects = 0 AND has_warned THEN
         SELECT COUNT(*) INTO suspects FROM information_schema.TABLES
         WHERE TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')
           AND TABLE_TYPE <> 'SEQUENCE' AND ENGINE <> 'InnoDB'
+          /*M!100500 AND (has_warned = 2 AND ENGINE = 'Aria' AND CREATE_OPTIONS LIKE '%transactional=1%') IS NOT TRUE */
           AND IF(ENGINE = 'MyISAM', DATA_LENGTH > 0 AND UNIX_TIMESTAMP(UPDATE_TIME) >= began, TABLE_ROWS > 0)
         LIMIT 1;
     END IF;

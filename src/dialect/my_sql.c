@@ -103,10 +103,14 @@ void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_ke
            (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token);
 }
 
-void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t age_ms)
+void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t token,
+                            uint64_t age_ms)
 {
     enum { TRANSIT_MS = 100 }; /* the branch grows older until the server runs the statement */
-    s_add (steps, "CALL %s.txcoord_check_rollback(%d,%" PRIu64 ")", schema, has_warned, age_ms + TRANSIT_MS);
+    char warning[64] = "0";
+    if (has_warned)
+        snprintf (warning, sizeof warning, "1+(@txcoord_without_aria<=>%" PRId64 ")", (int64_t) token);
+    s_add (steps, "CALL %s.txcoord_check_rollback(%s,%" PRIu64 ")", schema, warning, age_ms + TRANSIT_MS);
 }
 
 bool my_sql_may_roll_back (int error)
@@ -122,9 +126,14 @@ bool my_sql_may_roll_back (int error)
     }
 }
 
-void my_sql_prepare (my_steps_t *steps, const char *xid)
+void my_sql_end (my_steps_t *steps, const char *xid)
 {
     s_add (steps, "XA END %s", xid);
+}
+
+void my_sql_prepare (my_steps_t *steps, const char *xid)
+{
+    my_sql_end (steps, xid);
     s_add (steps, "XA PREPARE %s", xid);
 }
 
@@ -133,7 +142,7 @@ void my_sql_commit_one_phase (my_steps_t *steps, const char *xid, bool prepares)
     if (prepares)
         my_sql_prepare (steps, xid);
     else
-        s_add (steps, "XA END %s", xid);
+        my_sql_end (steps, xid);
     s_add (steps, "XA COMMIT %s%s", xid, prepares ? "" : " ONE PHASE");
 }
 

@@ -47,8 +47,8 @@ enum { MY_INCOMPLETE_ROLLBACK = 1196 }; /* the server's warning about a table wi
     "the branch " verb " written to " MY_SQL_ENGINES_TEXT ". Such a write stays, and all else is rolled "    \
     "back: repair the data, and run ALTER TABLE ... ENGINE=InnoDB"
 #define MY_SQL_UNDONE_TEXT                                                                                   \
-    "the server has undone the whole branch, as it does after a failed INSERT into an empty table with "     \
-    "unique_checks = 0 and foreign_key_checks = 0: turn one of them on, or do not go on after that error"
+    "the server has undone the whole branch, as it does after any error in a bulk insert into an empty "     \
+    "table, with unique_checks = 0 and foreign_key_checks = 0: turn one of them on"
 
 /* The names of the user locks that have the number of the agent's lock, as SQL.  The first one says that the
  * agent serves this server.  User locks belong to the whole server, so the second one adds the database: a
@@ -107,16 +107,21 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
 void my_sql_mark_alone (my_steps_t *steps, const my_marking_t *marking, bool prepares);
 
 /* Adds the statement that fails with MY_UNDONE or MY_LASTING_WRITE if the open branch must not vote yes.
- * key: of its marker; NULL: it has none yet.  This procedure and the next one need the schema of 0.7. */
+ * key: of its marker; NULL: it has none yet. */
 void my_sql_check_branch (my_steps_t *steps, const char *schema, const txc_rm_key_t *key);
 
 /* Adds the statement that fails with MY_LASTING_WRITE or MY_POSSIBLE_LASTING_WRITE if a rollback was
  * incomplete.  has_warned: it has given MY_INCOMPLETE_ROLLBACK; false: its warnings are lost.  age_ms: since
- * the branch began. */
-void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t age_ms);
+ * the branch began.  If my_sql_check_branch had this token, or 0 for no key, its finding about Aria counts,
+ * so no statement of the application may have followed it. */
+void my_sql_check_rollback (my_steps_t *steps, const char *schema, bool has_warned, uint64_t token,
+                            uint64_t age_ms);
 
 /* True for the errors with which InnoDB can roll a whole transaction back. */
 bool my_sql_may_roll_back (int error);
+
+/* Adds XA END. */
+void my_sql_end (my_steps_t *steps, const char *xid);
 
 /* Adds XA END and XA PREPARE. */
 void my_sql_prepare (my_steps_t *steps, const char *xid);

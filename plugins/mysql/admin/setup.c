@@ -192,12 +192,19 @@ static void s_make_tables (administrator_t *self)
     }
 }
 
-/* The server does not keep a procedure's text unchanged, so the procedure's comment has this checksum. */
-static unsigned s_checksum (const char *text)
+/* The server does not keep a procedure's text unchanged, so the procedure's comment has this checksum.  In
+ * MySQL it leaves out the lines for MariaDB, as procedures.sql explains. */
+static unsigned s_checksum (const administrator_t *self, const char *text)
 {
+    static const char for_mariadb[] = "/*M!1";
     uint32_t sum = 0;
-    for (; *text; text++)
-        sum = (uint32_t) (sum * UINT64_C (65599) + (unsigned char) *text);
+    while (*text) {
+        const char *line = *text == '\n' ? text + 1 + strspn (text + 1, " ") : "";
+        if (!self->is_mariadb && strncmp (line, for_mariadb, strlen (for_mariadb)) == 0)
+            text = strstr (line, "*/") + strlen ("*/");
+        else
+            sum = (uint32_t) (sum * UINT64_C (65599) + (unsigned char) *text++);
+    }
     return sum;
 }
 
@@ -212,7 +219,7 @@ static bool s_is_current (administrator_t *self, const char *name, const char *t
     return administrator_ask (
         self,
         S_COUNT_PROCEDURE " AND ROUTINE_COMMENT = 'txcoord %08x' AND SECURITY_TYPE = '%s' AND DEFINER = %s",
-        self->schema, name, s_checksum (text), security, definer);
+        self->schema, name, s_checksum (self, text), security, definer);
 }
 
 static void s_caller_row (void *arg, char **values, const unsigned long *sizes)
@@ -283,7 +290,7 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
     my_append (&sql, "CREATE %sDEFINER = %s PROCEDURE %s%s.",
                replaces && self->is_mariadb ? "OR REPLACE " : "", definer, replaces ? "" : "IF NOT EXISTS ",
                self->schema);
-    my_append (&sql, "%.*s COMMENT 'txcoord %08x'", (int) (begin - text), text, s_checksum (text));
+    my_append (&sql, "%.*s COMMENT 'txcoord %08x'", (int) (begin - text), text, s_checksum (self, text));
     s_fill (self, &sql, begin);
 
     if (replaces && !self->is_mariadb)

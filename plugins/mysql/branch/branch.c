@@ -35,6 +35,8 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->began_ms = waiting_now_ms();
     conn->writes = MY_WROTE_UNKNOWN;
     conn->engines = MY_ENGINES_SAFE;
+    conn->bulk = MY_BULK_NONE;
+    conn->first_unreported = 0;
     conn->failed = conn->can_undo_failure = false;
     conn->awaits_report = false;
     conn->n_cancels_before_branch = conn->n_cancels_ended;
@@ -97,6 +99,7 @@ static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble,
                 conn->has_snapshot_isolation = false;
             my_session_enter (conn, MY_SESSION_IN_USE);
             conn->dirt = MY_CLEAN; /* The plugin itself has made all changes that were reported so far. */
+            conn->bulk = MY_BULK_NONE; /* MariaDB 11.8 reports unique_checks together with autocommit. */
         }
         if (rcs[i] != 0 && failed == 0)
             failed = rcs[i];
@@ -140,6 +143,11 @@ static int s_preamble_run (txc_rm_conn_t *conn, const s_preamble_t *preamble, tx
 static my_outcome_t s_failed (int rc)
 {
     return (my_outcome_t){.rc = rc};
+}
+
+static txc_rm_status_t s_failure (const txc_rm_conn_t *conn)
+{
+    return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
 }
 
 /* Runs a statement without parameters as text, if possible in one round trip with the preamble. */
@@ -290,7 +298,7 @@ static txc_rm_status_t s_after_statement (txc_rm_conn_t *conn, my_kind_t kind, c
     /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
      * this branch's SQL texts as harmless. */
     conn->n_texts = 0;
-    return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+    return s_failure (conn);
 }
 
 /* Returns OK if a statement may run in this branch now. */
@@ -359,13 +367,15 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
 
     s_preamble_t preamble;
     s_preamble_init (&preamble, conn, verdict.kind);
-    bool has_witness = verdict.kind == MY_CALLS && my_needs_witness (conn, statement);
-    if (has_witness) {
+    if (my_needs_witness (conn, statement)) {
         int rc = s_preamble_run (conn, &preamble, error);
-        if (rc != 0 || (rc = my_insert_witness (conn, error)) != 0)
+        if (rc != 0)
             return s_after_statement (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, NULL, error);
         preamble.n = 0;
     }
+    if (!my_bulk_before (conn, statement, &verdict, error))
+        return s_failure (conn);
+
     my_outcome_t outcome = s_runs_as_text (statement)
                                ? s_execute_text (conn, &preamble, &verdict, statement, sink, error)
                                : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
@@ -374,15 +384,14 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
     if (outcome.rc > 0)
         my_explain_denial (conn, statement->sql, error);
     txc_rm_status_t status = s_after_statement (conn, verdict.kind, &outcome, sink->check, error);
+    if (status == TXC_RM_ERROR && conn->can_undo_failure)
+        my_check_report (conn, statement, error);
     if (status != TXC_RM_OK)
         return status;
-    if (verdict.kind == MY_CALLS && !my_check_witness (conn, statement, has_witness, error)) {
-        conn->failed = true;
-        conn->can_undo_failure = false;
-        return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
-    }
     if (outcome.rows && my_note_query (conn, statement, error) == MY_LOST)
         return TXC_RM_LOST;
+    if (!my_bulk_after (conn, statement, &verdict, error))
+        return s_failure (conn);
 
     if (verdict.savepoint == MY_SETS_SAVEPOINT)
         conn->can_undo_failure = true;
@@ -438,7 +447,7 @@ static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int 
 {
     bool is_last_chain = work->n_done + n == work->n;
     if (!work->prepares || !is_last_chain || conn->awaits_report || conn->refuses_writes ||
-        conn->engines != MY_ENGINES_SAFE)
+        conn->engines != MY_ENGINES_SAFE || conn->bulk == MY_BULK_WITNESSED)
         return false;
 
     for (int i = work->n_done; i < work->n; i++)
@@ -512,7 +521,7 @@ static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int 
         my_note_failure (conn, MY_WRITES, &ignored);
     if (ignored.native == MY_INCOMPLETE_ROLLBACK)
         *error = ignored;
-    return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+    return s_failure (conn);
 }
 
 static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, my_chain_t *chain,
@@ -527,6 +536,9 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
         if (outcome.rc > 0)
             my_explain_denial (conn, statement->sql, error);
         txc_rm_status_t status = s_after_statement (conn, MY_WRITES, &outcome, s_sink (work)->check, error);
+        bool may_go_on = status == TXC_RM_OK || (status == TXC_RM_ERROR && conn->can_undo_failure);
+        if (may_go_on && !my_check_report (conn, statement, error))
+            status = TXC_RM_ERROR;
         if (status != TXC_RM_OK)
             return rc == 0 ? s_skip_rest (conn, chain, i, steps, error) : status;
         if (conn->engines == MY_ENGINES_SAFE)
@@ -560,7 +572,7 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
         work->prepares = false;
         work->vote = my_vote (conn, s_read_steps (conn, chain, &steps, error), error);
         if (conn->engines != MY_ENGINES_SAFE)
-            return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+            return s_failure (conn);
     }
     return status;
 }
@@ -607,7 +619,8 @@ static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_e
         my_target_t target;
         if (i > work->n_done && my_needs_vetting (conn, &work->statements[i], &target))
             break;
-        if (!my_chain_add (conn, &chain, &work->statements[i]))
+        if (my_needs_witness (conn, &work->statements[i]) ||
+            !my_chain_add (conn, &chain, &work->statements[i]))
             break;
     }
 
@@ -634,7 +647,7 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
         work.n_safe = work.n_done;
         status = s_run_next (conn, &work, error);
         if (!my_check_engines (conn, error))
-            status = conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+            status = s_failure (conn);
         if (status != TXC_RM_OK && error->native == MY_INCOMPLETE_ROLLBACK)
             work.n_done = work.n_safe;
     }

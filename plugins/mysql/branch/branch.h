@@ -3,7 +3,7 @@
  * branch.h - a branch on its own connection, from its start to its vote.
  *
  *     branch.c    start and execute
- *     bulk.c      notices if a procedure has hidden the loss of its branch
+ *     bulk.c      notices if the server has undone a branch without an error
  *     chain.c     several statements in one request, which stops at the first error
  *     engines.c   finds writes to tables without transactions
  *     result.c    a statement's result into the agent's sink
@@ -73,16 +73,25 @@ int my_chain_read (txc_rm_conn_t *conn, my_chain_t *chain, const char *context, 
 
 /* --- bulk.c --------------------------------------------------------------- */
 
-/* True if my_insert_witness must run before this CALL. */
-bool my_needs_witness (const txc_rm_conn_t *conn, const txc_rm_statement_t *call);
-/* The branch must be active.  Returns 0, an error number, or MY_LOST. */
-int my_insert_witness (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Follows a CALL that has succeeded.  Returns false, with error, unless the branch is known to be whole. */
-bool my_check_witness (txc_rm_conn_t *conn, const txc_rm_statement_t *call, bool was_inserted,
-                       txc_rm_error_t *error);
+/* True if the branch must be active before my_bulk_before, and the statement must not be in a chain. */
+bool my_needs_witness (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
+
+/* The other functions return false, with error, if they have failed the branch. */
+
+/* These two surround a statement that runs alone.  The second one follows only its success. */
+[[nodiscard]] bool my_bulk_before (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                                   const my_verdict_t *verdict, txc_rm_error_t *error);
+[[nodiscard]] bool my_bulk_after (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                                  const my_verdict_t *verdict, txc_rm_error_t *error);
+/* Fails a branch that has set unique_checks without a witness.  statement: the latest one, or nullptr. */
+bool my_check_report (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error);
+/* Precedes the vote, and fails a branch that the server may have undone. */
+[[nodiscard]] bool my_check_whole (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- engines.c ------------------------------------------------------------ */
 
+/* Brings conn->engines and conn->bulk up to date, and leaves the reports on.  Returns 0 or MY_LOST. */
+int my_ask_report (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* True if my_vet must run before this statement.  It then fills target. */
 bool my_needs_vetting (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_target_t *target);
 /* Refuses a target whose change would write to a table without transactions.  The branch must be active. */

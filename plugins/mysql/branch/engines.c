@@ -44,8 +44,7 @@ static bool s_can_write (const txc_rm_conn_t *conn)
     return conn->phase != MY_SNAPSHOT && (!conn->refuses_writes || conn->keeps_order);
 }
 
-/* Brings conn->engines up to date, and leaves the reports on.  Returns 0 or MY_LOST. */
-static int s_ask_report (txc_rm_conn_t *conn, txc_rm_error_t *error)
+int my_ask_report (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     static const char *const sqls[] = {MY_ASK_FIRST, MY_ASK_THEN, MY_REPORTS_ON};
     txc_rm_error_t failure;
@@ -140,7 +139,7 @@ my_outcome_t my_vet (txc_rm_conn_t *conn, const my_target_t *target, txc_rm_erro
     if (!can_tell)
         return (my_outcome_t){0};
 
-    if (s_ask_report (conn, error) == MY_LOST)
+    if (my_ask_report (conn, error) == MY_LOST)
         return (my_outcome_t){.rc = MY_LOST};
     if (conn->engines == MY_ENGINES_SAFE)
         s_set_vetted (conn, s_target_digest (target));
@@ -175,10 +174,10 @@ static int s_call (txc_rm_conn_t *conn, const my_steps_t *steps)
     return rc;
 }
 
-static int s_look_at_tables (txc_rm_conn_t *conn, bool has_warned)
+static int s_look_at_tables (txc_rm_conn_t *conn, bool has_warned, uint64_t token)
 {
     my_steps_t steps = {0};
-    my_sql_check_rollback (&steps, conn->schema, has_warned, waiting_now_ms() - conn->began_ms);
+    my_sql_check_rollback (&steps, conn->schema, has_warned, token, waiting_now_ms() - conn->began_ms);
     return s_call (conn, &steps);
 }
 
@@ -195,8 +194,8 @@ bool my_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     /* The write may have been to a temporary table, so the other tables must tell.  Only after a procedure
      * do those count that have no time of their last change. */
     int rc = s_call (conn, &steps);
-    if (rc == MY_POSSIBLE_LASTING_WRITE && !conn->has_witness)
-        rc = s_look_at_tables (conn, conn->has_called);
+    if (rc == MY_POSSIBLE_LASTING_WRITE && conn->bulk != MY_BULK_WITNESSED)
+        rc = s_look_at_tables (conn, conn->has_called, 0);
     conn->engines = MY_ENGINES_CHECKED;
     if (rc != 0)
         my_fail_lasting (conn, rc == MY_LASTING_WRITE, error);
@@ -211,7 +210,7 @@ int my_note_query (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc
     if (s_is_vetted (conn, digest) || my_contains (statement->sql, statement->size, "FOUND_ROWS"))
         return 0;
 
-    int rc = s_ask_report (conn, error);
+    int rc = my_ask_report (conn, error);
     if (rc == 0 && conn->engines == MY_ENGINES_SAFE)
         s_set_vetted (conn, digest);
     return rc;
@@ -222,7 +221,7 @@ bool my_check_queries (txc_rm_conn_t *conn, txc_rm_error_t *error)
     txc_rm_error_t ignored;
     bool is_open = conn->phase == MY_ACTIVE && !conn->failed;
     if (is_open && conn->awaits_report && s_can_write (conn) && conn->engines == MY_ENGINES_SAFE)
-        s_ask_report (conn, &ignored);
+        my_ask_report (conn, &ignored);
     return conn->lost || my_check_engines (conn, error);
 }
 
@@ -236,7 +235,8 @@ static void s_warning_row (void *arg, char **values, const unsigned long *sizes)
 /* The server has rolled the branch back by itself.  That has also cleared its report. */
 static void s_check_rollback (txc_rm_conn_t *conn, bool has_warned, txc_rm_error_t *error)
 {
-    int rc = s_look_at_tables (conn, has_warned);
+    /* No check had this token, so none from before the last statement counts. */
+    int rc = s_look_at_tables (conn, has_warned, conn->key.token);
     if (rc == MY_POSSIBLE_LASTING_WRITE || (rc != 0 && has_warned))
         my_fail_lasting (conn, rc == MY_LASTING_WRITE, error);
 }
@@ -259,7 +259,7 @@ void my_note_failure (txc_rm_conn_t *conn, my_kind_t kind, txc_rm_error_t *error
     if (may_be_rolled_back)
         my_query (conn, "SHOW WARNINGS", "*TI", s_warning_row, &has_warned, &ignored);
     if (!conn->lost)
-        s_ask_report (conn, &ignored);
+        my_ask_report (conn, &ignored);
     if (!has_warned && (conn->lost || (my_info (conn->my).status & SERVER_STATUS_IN_TRANS)))
         return;
 

@@ -243,6 +243,8 @@ void my_prepare_steps (const txc_rm_conn_t *conn, my_steps_t *steps)
 
 txc_rm_status_t my_vote (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
+    if (rc == 0 && !conn->failed) /* The report about the last query can come together with the prepare. */
+        my_check_report (conn, nullptr, error);
     if (conn->engines == MY_ENGINES_SUSPECT) /* The branch may be prepared, so it is too late for a check. */
         my_fail_lasting (conn, false, error);
     if (rc == MY_LOST)
@@ -336,7 +338,7 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
 
     if (change == S_CHANGED && conn->refuses_writes && conn->keeps_order)
         return s_vote_no_after_forbidden_write (conn, error);
-    if (!my_check_engines (conn, error))
+    if (!my_check_engines (conn, error) || !my_check_whole (conn, error))
         return s_vote_no (conn, error);
     return s_mark_and_prepare (conn, error);
 }
@@ -386,7 +388,7 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     bool was_clean = s_is_known_clean (conn);
     if (wrote && s_fetch_report (conn, error) == MY_LOST)
         return TXC_RM_LOST;
-    if (!my_check_engines (conn, error))
+    if (!my_check_engines (conn, error) || (wrote && !my_check_whole (conn, error)))
         return s_vote_no (conn, error);
 
     ending.steps.n = 0;

@@ -67,7 +67,7 @@ enum {
     MY_TEXTS_MAX = 256,
     MY_NEW_TEXTS_MAX = 16,
     MY_VETTED_MAX = 2048,
-    MY_BULK_CALLS_MAX = 256
+    MY_BULK_FORMS_MAX = 256
 };
 
 /* The server's error numbers that the plugin handles.  They are listed here, because mysqld_error.h differs
@@ -133,9 +133,9 @@ struct txc_rm {
     shared_secret_t secret;     /* for the proofs of markers */
     shared_secret_t row_secret; /* for the proofs of the participants' rows */
 
-    /* The digests of the latest calls whose procedures have set unique_checks (branch/bulk.c). */
-    _Atomic uint64_t bulk_calls[MY_BULK_CALLS_MAX];
-    atomic_uint n_bulk_calls;
+    /* The digests of the latest statements that have set unique_checks (branch/bulk.c). */
+    _Atomic uint64_t bulk_forms[MY_BULK_FORMS_MAX];
+    atomic_uint n_bulk_forms;
 
     pthread_mutex_t lock;
     txc_rm_conn_t *conns; /* the open connections; protected by lock */
@@ -182,6 +182,13 @@ typedef enum my_engines {
     MY_ENGINES_SUSPECT, /* it has, so my_check_engines is due */
     MY_ENGINES_CHECKED  /* that check has run since the application's last statement */
 } my_engines_t;
+
+/* Whether the server can undo a branch without an error (branch/bulk.c). */
+typedef enum my_bulk : uint8_t {
+    MY_BULK_NONE,       /* The server has reported no change of unique_checks. */
+    MY_BULK_WITNESSED,  /* The branch has inserted its witness in time. */
+    MY_BULK_UNWITNESSED /* The report has come first, so the branch may have lost its work. */
+} my_bulk_t;
 
 /* The kind of an application's statement, as sql_filter.c sees it. */
 typedef enum my_kind {
@@ -280,8 +287,6 @@ struct txc_rm_conn {
     uint32_t lock_timeout_s;     /* MY_LOCK_TIMEOUT_UNSET: the server's default */
     bool tracks_changes;         /* session_track_state_change is on */
     bool has_snapshot_isolation; /* innodb_snapshot_isolation is on */
-    bool may_load_in_bulk;       /* a statement has set unique_checks (branch/bulk.c) */
-    bool has_witness;            /* the session has the temporary table of branch/bulk.c */
 
     /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
     uint64_t harmless[MY_TEXTS_MAX];
@@ -308,12 +313,14 @@ struct txc_rm_conn {
     uint64_t began_ms;
     my_writes_t writes;
     my_engines_t engines;
+    my_bulk_t bulk;
     bool has_called;       /* the application's last statement was a CALL */
     bool failed;           /* a statement has failed, so the branch votes no */
     bool can_undo_failure; /* the branch has a savepoint, and the server has undone each failed statement */
     /* The server appends a report of the session's state to each OK packet, but not to an answer with rows.
      * So after rows, `dirt` and `writes` are out of date until a later answer brings the next report. */
     bool awaits_report;
+    uint64_t first_unreported; /* the form of the first query that this report will cover, or 0 */
 };
 
 /* --- deadline.c ------------------------------------------------------- */
@@ -468,6 +475,7 @@ typedef struct my_verdict {
     const char *why; /* refused: static text */
     bool updates;    /* the statement is an UPDATE, or begins with WITH and so can be one */
     bool is_query;   /* the statement is a SELECT, SHOW or similar */
+    bool is_plain_setting; /* the statement is a SET without parentheses, and so runs no routine */
     enum { MY_NO_SAVEPOINT, MY_SETS_SAVEPOINT, MY_ROLLS_BACK_TO_SAVEPOINT } savepoint;
 } my_verdict_t;
 

@@ -285,8 +285,9 @@ static void s_note_session_change (txc_rm_conn_t *conn)
     if (s_find_report (conn, SESSION_TRACK_STATE_CHANGE, &text, &size))
         conn->dirt = MY_DIRTY;
     if (conn->mariadb && s_find_report (conn, SESSION_TRACK_SYSTEM_VARIABLES, &text, &size) &&
-        size == strlen ("unique_checks") && memcmp (text, "unique_checks", size) == 0)
-        conn->may_load_in_bulk = true;
+        size == strlen ("unique_checks") && memcmp (text, "unique_checks", size) == 0 &&
+        conn->bulk == MY_BULK_NONE)
+        conn->bulk = MY_BULK_UNWITNESSED;
 }
 
 /* The server reports the state of a transaction as eight letters; see session_track_transaction_info in its

@@ -54,7 +54,6 @@ int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (my_batch (conn, 2, sqls, rcs, error) != 0)
         return MY_LOST;
 
-    conn->may_load_in_bulk = conn->has_witness = false;
     conn->tracks_changes = true;
     conn->dirt = MY_CLEAN;
 
@@ -80,7 +79,6 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
     if (lock_timeout_s != MY_LOCK_TIMEOUT_UNSET)
         snprintf (timeout, sizeof timeout, "%" PRIu32, lock_timeout_s);
     my_dirt_t dirt = conn->dirt;
-    bool may_load_in_bulk = conn->may_load_in_bulk;
 
     /* By default the server gives up after a minute if nobody reads its rows.  In a branch, the application
      * sets that pace, and the transaction's time-out limits it.  This is the largest value, a year. */
@@ -88,8 +86,7 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
     int rc =
         my_run (conn, error, "SET SESSION autocommit=%d, innodb_lock_wait_timeout=%s, lock_wait_timeout=%s%s",
                 autocommit, timeout, timeout, patience);
-    conn->dirt = dirt;                         /* The plugin's own change does not make the session dirty. */
-    conn->may_load_in_bulk = may_load_in_bulk; /* MariaDB 11.8 reports unique_checks with autocommit. */
+    conn->dirt = dirt; /* The plugin's own change does not make the session dirty. */
 
     if (rc == 0) {
         conn->autocommit = autocommit;

@@ -258,6 +258,7 @@ static my_verdict_t s_assignments (s_scan_t scan)
 {
     int parentheses = 0;
     bool begins = true;
+    bool is_plain = !memchr (scan.at, '(', (size_t) (scan.end - scan.at));
     for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
         if (token.type == S_AMBIGUOUS || (begins && s_is_one_of (&token, s_barred)))
             return s_refuse (&token, s_why_set);
@@ -268,7 +269,7 @@ static my_verdict_t s_assignments (s_scan_t scan)
         bool is_scope = begins && (s_is (&token, "SESSION") || s_is (&token, "LOCAL"));
         begins = is_scope || (token.type == ',' && parentheses == 0);
     }
-    return s_allow (MY_CONTROLS);
+    return (my_verdict_t){.kind = MY_CONTROLS, .is_plain_setting = is_plain};
 }
 
 /* ROLLBACK [WORK] TO [SAVEPOINT] name */

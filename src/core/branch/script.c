@@ -6,7 +6,6 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/quote.h"
-#include "base/version.h"
 
 static void s_dialect (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -64,7 +63,6 @@ void script_take_entry (script_t *self, const rm_entry_t *entry)
         my_sql_xid (FORMAT_ID, self->gtrid, self->bqual, self->my.xid);
         self->my.is_mariadb = entry->is_mariadb;
         self->my.commits_alone = entry->commits_alone;
-        self->my.has_checks = entry->schema_version >= SCHEMA_0_7;
     }
 }
 

@@ -64,7 +64,9 @@ enum {
     STEP_VERB,      /* ends with XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
     STEP_LAST_WARNING, /* one of the application's last statement */
-    STEP_ABANDON,      /* XA END before a rollback; the rollback follows in any case */
+    STEP_CLEAR_WARNINGS,
+    STEP_LAST_CHECK, /* the same as the next step, after txcoord_check_branch */
+    STEP_ABANDON,    /* XA END before a rollback; the rollback follows in any case */
     STEP_ROLLBACK,
     STEP_KILL,
     STEP_COUNT,            /* asks how many rows the session has changed */
@@ -222,13 +224,14 @@ static void s_read_rollback_warning (script_t *self, const txc_sql_reply_t *repl
         self->my.lasting = LASTING_WARNED;
 
     bool has_lost_warnings = self->gone && self->my.lasting == LASTING_UNKNOWN;
-    if (!self->my.has_checks || !(has_lost_warnings || self->my.lasting == LASTING_WARNED)) {
+    if (!has_lost_warnings && self->my.lasting != LASTING_WARNED) {
         s_end_as_known (self);
         return;
     }
 
     my_steps_t steps = {0};
-    my_sql_check_rollback (&steps, self->my.schema, !has_lost_warnings, self->now_ms - self->began_ms);
+    my_sql_check_rollback (&steps, self->my.schema, !has_lost_warnings, self->key.token,
+                           self->now_ms - self->began_ms);
     s_send (self, STEP_CHECK_ROLLBACK, &steps);
 }
 
@@ -270,6 +273,20 @@ static void s_abandon (script_t *self)
     s_send_xa (self, STEP_ABANDON, "END", "");
 }
 
+/* Does the same for a branch that seems active.  Only an active branch can show that it has not used Aria. */
+static void s_check_and_abandon (script_t *self)
+{
+    if (!self->my.is_mariadb || self->my.lasting != LASTING_UNKNOWN) {
+        s_abandon (self);
+        return;
+    }
+
+    my_steps_t steps = {};
+    my_sql_check_branch (&steps, self->my.schema, &self->key);
+    my_sql_end (&steps, self->my.xid);
+    s_send (self, STEP_LAST_CHECK, &steps);
+}
+
 /* If the server has rolled the branch back by itself, only the warnings of the failed statement tell why, and
  * whether a write has stayed.  XA END would replace them. */
 static void s_read_last_warning (script_t *self, const txc_sql_reply_t *reply)
@@ -283,15 +300,14 @@ static void s_read_last_warning (script_t *self, const txc_sql_reply_t *reply)
         s_abandon (self);
     } else if (number == MY_INCOMPLETE_ROLLBACK) {
         /* This warning of ROLLBACK TO proves nothing, and would stay until a statement uses a table. */
-        script_step (self, STEP_ABANDON);
+        script_step (self, STEP_CLEAR_WARNINGS);
         script_add (self, "DO (SELECT 1 FROM (SELECT 1) t)");
-        script_add (self, "XA END %s", self->my.xid);
     } else if (number && self->my.warnings < WARNINGS_MAX)
         s_ask_warning (self, STEP_LAST_WARNING);
     else {
         if (number) /* The unread warnings are as good as lost. */
             self->my.lasting = LASTING_UNKNOWN;
-        s_abandon (self);
+        s_check_and_abandon (self);
     }
 }
 
@@ -548,7 +564,7 @@ static void s_send_end (script_t *self)
     bool changes_marker = self->op == WORK_COMMIT_ONE_PHASE && self->my.marked;
     if (changes_marker)
         my_sql_mark_alone (&steps, &marking, self->my.commits_alone);
-    else if ((self->my.marked || self->my.changes > 0) && self->my.has_checks)
+    else if (self->my.marked || self->my.changes > 0)
         my_sql_check_branch (&steps, self->my.schema, &self->key);
 
     if (self->op == WORK_COMMIT_ONE_PHASE)
@@ -645,7 +661,7 @@ static void s_counted (script_t *self, const txc_sql_reply_t *reply)
     bool has_only_read = s_read_count (reply) == (self->state == STEP_COUNT ? self->my.changes : 1);
 
     /* MySQL also counts the rows of the temporary tables with which it runs GROUP BY, DISTINCT and UNION. */
-    if (!has_only_read && self->state == STEP_COUNT && !self->my.is_mariadb && self->my.has_checks) {
+    if (!has_only_read && self->state == STEP_COUNT && !self->my.is_mariadb) {
         script_step (self, STEP_WRITES);
         script_add (self, "SELECT COUNT(*) FROM %s." MY_OWN_WRITES " LIMIT 1", self->my.schema);
         return;
@@ -760,7 +776,11 @@ void script_my (script_t *self, const txc_sql_reply_t *reply)
         s_end_unread (self, reply);
     else if (reply && (s_is_lost (reply) || self->state == STEP_KILL))
         script_lose (self, reply);
-    else if (self->state == STEP_ABANDON)
+    else if (self->state == STEP_CLEAR_WARNINGS)
+        s_check_and_abandon (self);
+    else if (self->state == STEP_LAST_CHECK && !script_ok (reply))
+        s_abandon (self);
+    else if (self->state == STEP_LAST_CHECK || self->state == STEP_ABANDON)
         s_abandoned (self, reply);
     else if (self->state == STEP_ROLLBACK)
         s_rollback_answered (self, reply);

@@ -18,7 +18,6 @@ typedef struct my_branch {
     char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
     char xid[MY_XID_SIZE];
     bool is_mariadb;    /* false: the server is MySQL */
-    bool has_checks;    /* the schema has txcoord_check_branch and txcoord_check_rollback */
     bool commits_alone; /* see txc_rm_identity_t */
     bool marked;        /* the branch has inserted its marker */
     uint8_t lasting;    /* my_lasting_t */

@@ -183,7 +183,7 @@ static void whatever_a_branch_did_the_next_session_is_as_new (void **state)
                 continue;
             fx_begin (&branch, branch.conn);
             txc_rm_status_t status = fx_exec (&branch, s_hostile[i]);
-            if (strstr (branch.error.text, "the procedure sets unique_checks")) { /* only at its first call */
+            if (strstr (branch.error.text, "sets unique_checks")) { /* only at its first call */
                 s_roll_back (&branch);
                 fx_begin (&branch, branch.conn);
                 status = fx_exec (&branch, s_hostile[i]);

@@ -5,6 +5,8 @@ tests/system/packaging/upgrade/test_stored_data.py has the real schemas of the e
 """
 import contextlib
 import json
+import re
+import subprocess
 
 import psycopg2
 import pymysql
@@ -13,7 +15,7 @@ import pytest
 import txcoord
 import txcoord.psycopg2
 from cluster import Cluster, balances, poll
-from databases import procedures_of
+from databases import procedures_of, setup_command
 from enlisted import accounts
 from shop import Gateway, send
 
@@ -118,6 +120,17 @@ def test_the_schema_of_0_7_is_served_and_the_setup_drops_its_obsolete_procedures
     set_up(cluster)
     assert routines_of_mariadb(cluster, "txcoord_version%") == ["txcoord_version_4"]
     assert routines_of_mariadb(cluster, "txcoord_one_phase") == []
+
+
+@pytest.mark.parametrize("scheme, replaced", [("mysql", []), ("mariadb", ["check_branch", "check_rollback"])])
+def test_the_setup_replaces_no_procedure_of_0_7_in_mysql(scheme, replaced):
+    """MySQL would fail the calls between DROP and CREATE.  The setup keeps a procedure that has the right checksum."""
+    of_0_7 = {"secret": "4c254df6", "tell_secret": "bc536a59", "check": "3b4d8b7d", "begin": "eb677903",
+              "mark": "28581730", "check_branch": "8420b07b", "alone": "b725a85d", "verify": "0497a3a4",
+              "check_rollback": "32f1bcd3"}
+    script = subprocess.check_output(setup_command(f"{scheme}:///bank", "--script=roles", "--work=w"), text=True)
+    now = dict(re.findall(r"PROCEDURE IF NOT EXISTS \w+\.txcoord_(\w+) .*?COMMENT 'txcoord (\w+)'", script, re.DOTALL))
+    assert [name for name in of_0_7 if now[name] != of_0_7[name]] == replaced
 
 
 def test_the_setup_keeps_a_prepared_branch(cluster):

@@ -15,10 +15,11 @@ from pathlib import Path
 import pymysql
 import pytest
 
+import txcoord
 from cluster import Failure, poll
 from databases import procedures_of
 from enlisted import MixedBank
-from outages import BINARY_LOG, INSERT, MY, Site, query
+from outages import BINARY_LOG, INSERT, MY, PG, Site, query
 from paths import TOP
 from programs import mariadb_of_debian
 
@@ -147,6 +148,19 @@ def test_the_settings_of_a_session_do_not_hide_the_end_of_its_branch(site):
     site.restart(["mariadb"])
     check_replica(site)
     assert repairs(site) == (1, 0)
+
+
+def test_the_witness_of_a_bulk_insert_does_not_stop_the_replica(site):
+    """The agent creates a temporary table inside of such a branch (plugins/mysql/branch/bulk.c)."""
+    with txcoord.Client(site.cluster.endpoint) as client:
+        for number, rms, end in (1, (PG, MY), "commit"), (2, (PG, MY), "rollback"), (3, (MY,), "commit"):
+            tx = client.begin()
+            tx.execute(MY, "SET unique_checks = 0")
+            for rm in rms:
+                tx.execute(rm, INSERT(-number))
+            getattr(tx, end)()
+    check_replica(site)
+    assert {number for number in site.kept(MY) if number < 0} == {-1, -3}
 
 
 def test_the_text_of_a_statement_is_not_taken_for_the_end_of_a_branch(site):

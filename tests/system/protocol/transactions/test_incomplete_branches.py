@@ -24,6 +24,7 @@ CHECKS_OFF = "SET unique_checks = 0, foreign_key_checks = 0"
 OBJECTS = "".join(f"CREATE TABLE in_{engine} (n INT NOT NULL) ENGINE = {engine};" for engine in ENGINES) + """
     CREATE TABLE audited (n INT);
     CREATE TABLE unused (n INT PRIMARY KEY);
+    CREATE TABLE loading (n INT);
     CREATE TABLE keyed (n INT PRIMARY KEY) ENGINE = MyISAM;
     CREATE DATABASE rival; CREATE TABLE rival.plain (n INT) ENGINE = MyISAM; CREATE TABLE rival.weight (n INT);
     CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO in_MyISAM VALUES (1);
@@ -40,6 +41,23 @@ OBJECTS = "".join(f"CREATE TABLE in_{engine} (n INT NOT NULL) ENGINE = {engine};
         IF turns_checks_off THEN SET unique_checks = 0, foreign_key_checks = 0; END IF;
         INSERT INTO unused VALUES (1), (second);
         SET unique_checks = 1, foreign_key_checks = 1;
+    END//
+    CREATE FUNCTION load_and_insert (id INT) RETURNS INT BEGIN
+        DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+        IF id > 0 THEN
+            SET unique_checks = 0, foreign_key_checks = 0;
+            INSERT INTO unused VALUES (1);
+            INSERT INTO entry VALUES (id, 0);
+        END IF;
+        RETURN 0;
+    END//
+    CREATE TRIGGER loads AFTER INSERT ON loading FOR EACH ROW DO load_and_insert(NEW.n)//
+    CREATE PROCEDURE use_scratch (writes BOOL, rolls_back BOOL) BEGIN
+        CREATE TEMPORARY TABLE IF NOT EXISTS t (n INT) ENGINE = MEMORY;
+        INSERT INTO t VALUES (1);
+        SAVEPOINT inner_work;
+        IF writes THEN INSERT INTO in_Aria VALUES (1); END IF;
+        IF rolls_back THEN ROLLBACK TO inner_work; END IF;
     END//"""
 PLAIN_TABLES = ["keyed", *(f"in_{engine}" for engine in ENGINES)]
 
@@ -91,6 +109,16 @@ def state(cluster):
     return *amounts, len(cluster.run("bank_my", " UNION ALL ".join(f"SELECT n FROM {name}" for name in PLAIN_TABLES)))
 
 
+@contextlib.contextmanager
+def without_csv(cluster):
+    """A table of CSV never says that it is empty."""
+    cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = InnoDB")
+    try:
+        yield
+    finally:
+        cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = CSV")
+
+
 def swallowed(sql):
     def step(statements):
         with pytest.raises(ERRORS):
@@ -102,9 +130,22 @@ def conflict(statements):
     statements.run("bank_pg", "DO $$ BEGIN RAISE serialization_failure; END $$")
 
 
+def fail_the_prepare(statements):
+    statements.run("bank_pg", "NOTIFY somebody")
+
+
+def unseen(sql):
+    """Returns a step that passes the hooks of the Python package, like the statement of a program in C."""
+    return lambda statements: pymysql.Connection.query(statements.enlisted["bank_my"], sql)
+
+
+def append_to_myisam(cluster):
+    return lambda _statements: cluster.run("bank_my", "INSERT INTO in_MyISAM VALUES (1)")
+
+
 def deadlock(cluster, client, sql=CONTESTED, then=None):
-    """Returns a step whose statement is the victim of a deadlock, in the first try.  then: follows its error, which the
-    program ignores."""
+    """Returns a step whose statement is the victim of a deadlock, in the first try.  then: a step that follows its
+    error, which the program ignores."""
     def step(statements):
         if client.tries > 1:
             statements.run("bank_my", sql)
@@ -126,7 +167,7 @@ def deadlock(cluster, client, sql=CONTESTED, then=None):
             else:
                 pytest.fail("the branch has survived")
         with contextlib.suppress(*ERRORS):
-            statements.run("bank_my", then)
+            _ = then(statements) if callable(then) else statements.run("bank_my", then)
     return step
 
 
@@ -175,7 +216,8 @@ def test_a_write_in_a_list_is_never_called_rolled_back(cluster, client, first, o
     assert state(cluster) == (50, 50, 1)
 
 
-@pytest.mark.parametrize("then, outcome", [(None, txcoord.Mixed), ("ROLLBACK TO s", txcoord.Hazard)])
+@pytest.mark.parametrize("then, outcome", [(None, txcoord.Mixed), ("ROLLBACK TO s", txcoord.Mixed),
+                                           (unseen("ROLLBACK TO s"), txcoord.Hazard)], ids=["alone", "seen", "unseen"])
 def test_a_deadlock_after_such_a_write_is_not_tried_again(cluster, client, then, outcome):
     with pytest.raises(outcome, match="ENGINE=InnoDB"):
         transfer(client, "own", HIDDEN, "SAVEPOINT s", deadlock(cluster, client, then=then))
@@ -185,11 +227,26 @@ def test_a_deadlock_after_such_a_write_is_not_tried_again(cluster, client, then,
 @only_mariadb
 @pytest.mark.parametrize("way", WAYS)
 def test_a_temporary_table_hides_no_write(cluster, client, way):
-    def fail_the_prepare(statements):
-        statements.run("bank_pg", "NOTIFY somebody")
-
     with pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
         transfer(client, way, "CREATE TEMPORARY TABLE t (n INT)", HIDDEN, fail_the_prepare)
+    assert state(cluster) == (50, 50, 1)
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("rolls_back", [False, True], ids=["plain", "in a savepoint"])
+@pytest.mark.parametrize("end", [conflict, fail_the_prepare])
+def test_a_temporary_table_hides_no_write_to_aria(cluster, client, way, rolls_back, end):
+    """A rollback to a savepoint makes the server forget that the transaction has used Aria."""
+    with without_csv(cluster), pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
+        transfer(client, way, "CALL use_scratch(FALSE, FALSE)", f"CALL use_scratch(TRUE, {rolls_back})", end)
+    assert (client.tries, state(cluster)) == (1, (50, 50, 1))
+
+
+@only_mariadb
+def test_a_write_to_aria_is_found_before_innodb_has_joined_the_branch(cluster, client):
+    with without_csv(cluster), pytest.raises(txcoord.Hazard, match="ENGINE=InnoDB"):
+        client.oneshot([("bank_pg", DEBIT), ("bank_my", "CALL use_scratch(TRUE, TRUE)")])
     assert state(cluster) == (50, 50, 1)
 
 
@@ -237,13 +294,42 @@ def test_a_temporary_table_is_no_obstacle(cluster, client, way, engine):
         if client.tries == 1:
             conflict(statements)
 
-    cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = InnoDB")  # A table of CSV never says that it is empty.
-    try:
+    with without_csv(cluster):
         transfer(client, way, "SAVEPOINT s", f"CREATE TEMPORARY TABLE t (n INT) ENGINE = {engine}",
                  "INSERT INTO t VALUES (1)", "ROLLBACK TO s", conflict_once)
-    finally:
-        cluster.run("bank_my", "ALTER TABLE in_CSV ENGINE = CSV")
     assert (client.tries, state(cluster)) == (2, (49, 51, 0))
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("database", ["bank", "rival"])
+@pytest.mark.parametrize("end", [conflict, fail_the_prepare])
+def test_the_rows_of_an_unused_aria_table_are_no_obstacle(cluster, client, way, database, end):
+    cluster.run("bank_my", f"CREATE TABLE {database}.old ENGINE = Aria SELECT 1 AS n;"
+                           f"GRANT ALL ON {database}.old TO app@localhost")
+    try:
+        with without_csv(cluster), pytest.raises(ERRORS, match="serialization_failure|NOTIFY") as failure:
+            transfer(client, way, "CALL use_scratch(FALSE, FALSE)", "CALL use_scratch(FALSE, FALSE)", end, tries=2)
+    finally:
+        cluster.run("bank_my", f"DROP TABLE {database}.old")
+    assert not isinstance(failure.value, txcoord.Hazard)
+    assert (client.tries, state(cluster)) == (2 if end is conflict else 1, (50, 50, 0))
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+def test_a_temporary_table_of_innodb_casts_no_doubt_on_myisam(cluster, client, way):
+    with pytest.raises(ERRORS, match="serialization_failure"):
+        transfer(client, way, "SAVEPOINT s", "CREATE TEMPORARY TABLE t (n INT)", "INSERT INTO t VALUES (1)",
+                 append_to_myisam(cluster), "ROLLBACK TO s", conflict, tries=2)
+    assert (client.tries, state(cluster)) == (2, (50, 50, 2))
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("then", ["ROLLBACK TO s", "SELECT 1", DEBIT])
+def test_a_deadlock_is_tried_again_while_others_write_to_myisam(cluster, client, way, then):
+    transfer(client, way, "SAVEPOINT s", append_to_myisam(cluster), deadlock(cluster, client, then=then))
+    assert (client.tries, state(cluster)) == (2, (49, 51, 2))
 
 
 @only_mariadb
@@ -284,6 +370,51 @@ def test_a_hidden_failure_of_a_bulk_insert_does_not_commit_either(cluster, clien
     with pytest.raises(txcoord.Error) as failure:
         transfer(client, way, *steps)
     assert not failure.value.retryable and state(cluster) == (50, 50, 0)
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("steps", [
+    [CHECKS_OFF, "INSERT INTO unused VALUES (1)", "INSERT IGNORE INTO entry VALUES (1, 0)"],
+    ["INSERT INTO loading VALUES (1)"], ["SELECT load_and_insert(1)"], ["SET @n = load_and_insert(1)"],
+    ["SELECT load_and_insert(0) AS last", "SELECT load_and_insert(1) AS last"],
+    ["SELECT load_and_insert(0) AS early", "SELECT load_and_insert(1) AS early", "SET @n = 1"],
+    ["DO load_and_insert(1)", "SAVEPOINT s", CREDIT, "ROLLBACK TO s"],
+    ["SAVEPOINT s", "DO load_and_insert(1)", *[CREDIT] * 3, "ROLLBACK TO s"]],
+    ids=["ignore", "trigger", "query", "set", "last query", "early query", "later savepoint", "earlier savepoint"])
+def test_a_branch_that_a_successful_statement_has_undone_does_not_commit(cluster, client, way, steps):
+    """Neither an error nor the text of a statement tells of the loss."""
+    with pytest.raises(txcoord.Error, match="has undone the whole branch") as failure:
+        transfer(client, way, *steps)
+    assert not failure.value.retryable and state(cluster) == (50, 50, 0)
+
+
+@only_mariadb
+@pytest.mark.parametrize("first", [[], [("bank_pg", DEBIT)]], ids=["alone", "second"])
+def test_a_list_that_a_trigger_has_undone_does_not_commit(cluster, client, first):
+    insert = f"INSERT INTO loading VALUES (? AND TRUE{' AND TRUE' * len(first)})"  # Each case has its own text.
+    for _ in range(3):  # The agent now trusts these texts, and sends them together with the prepare.
+        client.oneshot([*first, ("bank_my", CREDIT), ("bank_my", insert, [0])])
+    before = state(cluster)
+
+    for text in "run the transaction again", "has undone the whole branch":
+        with pytest.raises(txcoord.RolledBack, match=text):
+            client.oneshot([*first, ("bank_my", CREDIT), ("bank_my", insert, [1])])
+    assert state(cluster) == before
+
+
+@only_mariadb
+@pytest.mark.parametrize("way", WAYS)
+def test_a_trigger_may_load_in_bulk(cluster, client, way):
+    transfer(client, way, "SAVEPOINT s", "INSERT INTO loading SELECT 3", "ROLLBACK TO s",
+             "INSERT INTO loading SELECT 4")
+    assert state(cluster) == (49, 51, 0) and cluster.run("bank_my", "SELECT id FROM entry WHERE id > 2") == [["4"]]
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_turning_the_checks_off_costs_no_second_try(cluster, client, way):
+    transfer(client, way, "SELECT 1", "SAVEPOINT s", CHECKS_OFF, "ROLLBACK TO s", "SELECT 1", "SET sql_notes = 0")
+    assert (client.tries, state(cluster)) == (1, (49, 51, 0))
 
 
 @pytest.mark.parametrize("way", WAYS)

@@ -16,6 +16,8 @@
 #define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL"
 #define MARK     "CALL `bank`.txcoord_mark("
 #define CHANGE   "CALL `bank`.txcoord_alone("
+#define CHECK    "CALL `bank`.txcoord_check_branch(-1,2,3,4); "
+#define EXAMINE  "CALL `bank`.txcoord_check_rollback("
 #define WARNING  "SHOW WARNINGS LIMIT 0, 1"
 #define JOINED   "BEGIN NOT ATOMIC "
 
@@ -203,7 +205,7 @@ static void vote_names_the_lock_that_was_tested (void **state)
     script_t self = s_begun (true);
     self.lock = 78;
     s_run (&self, WORK_PREPARE, false);
-    s_ok (&self, JOINED END "; " PREPARE "; END");
+    s_ok (&self, JOINED CHECK END "; " PREPARE "; END");
     s_over (&self, WORK_OK);
     assert_true (self.done.marked);
     assert_int_equal (self.done.lock, 77);
@@ -214,10 +216,11 @@ static void branch_that_the_server_rolled_back_can_be_tried_again (void **state)
     (void) state;
     script_t self = s_begun (false);
     s_run (&self, WORK_PREPARE, false);
-    s_error (&self, END, 1399); /* after a deadlock, for example */
+    s_error (&self, CHECK END, 1399); /* after a deadlock, for example */
     s_error (&self, END, 1399);
     s_ok (&self, ROLLBACK);
     s_ok (&self, WARNING);
+    s_ok (&self, EXAMINE "0,");
     s_over (&self, WORK_ROLLED_BACK);
     assert_int_equal (self.done.error.code, TXC_EBRANCH);
     assert_int_equal (self.done.error.native, 0);
@@ -232,10 +235,9 @@ static void branch_that_neither_end_nor_rollback_finds_is_a_hazard (void **state
     for (int i = 0; i < 27; i++) {
         script_t self = s_begun (true);
         s_run (&self, ops[i / 9], false);
-        if (self.op != WORK_ROLLBACK)
-            s_error (&self, JOINED, gone[i % 3]);
-        else
+        if (self.op == WORK_ROLLBACK)
             s_ok (&self, WARNING);
+        s_error (&self, JOINED, gone[i % 3]);
         s_error (&self, END, gone[i % 3]);
         s_error (&self, ROLLBACK, gone[i / 3 % 3]);
         s_over (&self, WORK_HEURISTIC);
@@ -250,7 +252,7 @@ static void refused_rollback_is_not_a_no (void **state)
     (void) state;
     script_t self = s_begun (true);
     s_run (&self, WORK_PREPARE, false);
-    s_error (&self, JOINED END, 1317);
+    s_error (&self, JOINED CHECK END, 1317);
     for (int i = 0; i < 3; i++) {
         s_error (&self, END, 1399);
         s_error (&self, ROLLBACK, 1317);
@@ -363,6 +365,7 @@ static void only_the_first_rollback_shows_a_hazard (void **state)
     script_t self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
     s_ok (&self, WARNING);
+    s_error (&self, JOINED CHECK END, 1399);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
     s_over (&self, WORK_HEURISTIC);
@@ -370,11 +373,12 @@ static void only_the_first_rollback_shows_a_hazard (void **state)
     self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
     s_ok (&self, WARNING);
-    s_ok (&self, END);
+    s_ok (&self, JOINED CHECK END);
     s_error (&self, ROLLBACK, 1317);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
     s_ok (&self, WARNING);
+    s_ok (&self, EXAMINE "0,");
     s_over (&self, WORK_OK);
 }
 
@@ -382,24 +386,37 @@ static void lost_connection_does_not_hide_a_lasting_write (void **state)
 {
     (void) state;
     script_t self = s_begun (true);
-    self.my.has_checks = true;
     s_run (&self, WORK_PREPARE, false);
-    s_error (&self, JOINED "CALL `bank`.txcoord_check_branch(-1,2,3,4); " END, MY_LASTING_WRITE);
+    s_error (&self, JOINED CHECK END, MY_LASTING_WRITE);
     s_lost (&self, END);
     s_over (&self, WORK_HEURISTIC);
     assert_int_equal (self.done.heur, HEUR_MIXED);
     assert_false (self.is_reusable);
 }
 
-static void warning_of_the_rollback_counts_on_an_older_schema (void **state)
+static void failed_check_does_not_stop_a_rollback (void **state)
 {
     (void) state;
     script_t self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
     s_ok (&self, WARNING);
+    s_error (&self, JOINED CHECK END, MY_UNDONE);
     s_ok (&self, END);
     s_ok (&self, ROLLBACK);
+    s_ok (&self, WARNING);
+    s_over (&self, WORK_OK);
+}
+
+static void warning_of_the_rollback_counts_if_it_cannot_be_examined (void **state)
+{
+    (void) state;
+    script_t self = s_begun (true);
+    s_run (&self, WORK_ROLLBACK, false);
+    s_ok (&self, WARNING);
+    s_ok (&self, JOINED CHECK END);
+    s_ok (&self, ROLLBACK);
     s_warning (&self, WARNING, "1196");
+    s_error (&self, EXAMINE "1+(@txcoord_without_aria<=>4),", 1317);
     s_over (&self, WORK_HEURISTIC);
     assert_int_equal (self.done.heur, HEUR_HAZARD);
     assert_true (self.is_reusable);
@@ -485,7 +502,8 @@ int main (void)
         cmocka_unit_test (commit_that_is_answered_rolled_back_is_no_commit),
         cmocka_unit_test (only_the_first_rollback_shows_a_hazard),
         cmocka_unit_test (lost_connection_does_not_hide_a_lasting_write),
-        cmocka_unit_test (warning_of_the_rollback_counts_on_an_older_schema),
+        cmocka_unit_test (failed_check_does_not_stop_a_rollback),
+        cmocka_unit_test (warning_of_the_rollback_counts_if_it_cannot_be_examined),
         cmocka_unit_test (killed_commit_is_left_to_the_marker),
         cmocka_unit_test (lost_connection_is_never_an_outcome),
         cmocka_unit_test (raw_code_of_an_ended_session_counts_as_lost),
