@@ -33,7 +33,6 @@ EXCUSED = {
     "arrayIndexOutOfBoundsCond:*/pgsql/connection/pipe.c": "the assertion before the access checks the index",
     "returnDanglingLifetime:*/txgate/api.c": "an answer does not point into its operation",
     "returnDanglingLifetime:*/admin/survey.c": "the parameter is a view of an array that lives on",
-    "returnDanglingLifetime:*/admin/upgrade.c": "the parameter is a view of an array that lives on",
     "nullPointer:*/txgate/metrics.c": "_Generic does not evaluate its first operand",
     "ctunullpointer:*/txgate/metrics.c": "a sample without a value has no key either",
 }

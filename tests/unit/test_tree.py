@@ -99,8 +99,7 @@ def own_words_searched(code):
 
 def test_no_code_searches_a_sentence_of_txcoord():
     """Such a search stops working, silently, when somebody improves the sentence.  A cause needs a code."""
-    of_last_release = Path(TOP, "src/admin/upgrade.c").read_text(encoding="utf-8")  # Those sentences cannot change.
-    code = c_code().replace(of_last_release, "")
+    code = c_code()
     assert own_words_searched(code) == set()
     assert own_words_searched(code + 'strstr (error->text, " refuses the key ");') == {" refuses the key "}
 
