@@ -98,7 +98,7 @@ static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble,
             if (failed == 0)
                 conn->has_snapshot_isolation = false;
             my_session_enter (conn, MY_SESSION_IN_USE);
-            conn->dirt = MY_CLEAN; /* The plugin itself has made all changes that were reported so far. */
+            conn->dirt = MY_CLEAN;     /* The plugin itself has made all changes that were reported so far. */
             conn->bulk = MY_BULK_NONE; /* MariaDB 11.8 reports unique_checks together with autocommit. */
         }
         if (rcs[i] != 0 && failed == 0)

@@ -472,9 +472,9 @@ void my_session_renew (txc_rm_conn_t *conn);
 
 typedef struct my_verdict {
     my_kind_t kind;
-    const char *why; /* refused: static text */
-    bool updates;    /* the statement is an UPDATE, or begins with WITH and so can be one */
-    bool is_query;   /* the statement is a SELECT, SHOW or similar */
+    const char *why;       /* refused: static text */
+    bool updates;          /* the statement is an UPDATE, or begins with WITH and so can be one */
+    bool is_query;         /* the statement is a SELECT, SHOW or similar */
     bool is_plain_setting; /* the statement is a SET without parentheses, and so runs no routine */
     enum { MY_NO_SAVEPOINT, MY_SETS_SAVEPOINT, MY_ROLLS_BACK_TO_SAVEPOINT } savepoint;
 } my_verdict_t;
