@@ -177,12 +177,13 @@ static bool s_is_from_own_group (const coord_t *self, const msg_t *message)
     return true;
 }
 
-/* A replica of 0.6 names no run.  It cannot answer a roll call, so a group with it could lose a decision. */
+/* A replica of 0.6 names no run.  It cannot answer a roll call, so a group with it could lose a decision.
+ * The heartbeat that answers a request to join has no number, and names no run in any version. */
 static bool s_is_outdated (const msg_t *message)
 {
     static report_limit_t limit;
     bool is_beat = message->type == MSG_PAXOS_HEARTBEAT || message->type == MSG_PAXOS_GRANT;
-    if (!is_beat || message->paxos.heartbeat.run != 0)
+    if (!is_beat || message->paxos.heartbeat.number == 0 || message->paxos.heartbeat.run != 0)
         return false;
 
     report_limited (&limit, REPORT_ERROR, NULL,
