@@ -21,6 +21,8 @@ from processes import Failure, Process, is_stopped, poll
 
 __all__ = ["Cluster", "Failure", "Process", "await_nothing_in_doubt", "balances", "mem_value", "poll"]
 
+MAY_LOSE = "accept = asynchronous_failover"  # A store without a file loses its commits when its agent restarts.
+
 
 class Cluster:
     """The whole of it.  Use as a context manager."""
@@ -215,7 +217,7 @@ class Cluster:
             rms[one] = "".join(f"""    {name}
         plugin = mem
         connections = {self.settings.get("connections", 80)}
-        {f'file = "{self.path(name)}.store"' if self.settings.get("durable_mem") else ""}
+        {f'file = "{self.path(name)}.store"' if self.settings.get("durable_mem") else MAY_LOSE}
 """ for name in names)
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")

@@ -40,6 +40,9 @@ def damage(cluster):
 
 
 def acknowledge_damage(cluster):
+    """Also awaits a sweep, because a restarted agent would otherwise hold the database that lacks a commit."""
+    for rm in cluster.rms() if damage(cluster) else ():
+        cluster.txctl("--timeout=5s", "lost", rm)
     if entries := damage(cluster):
         cluster.txctl("acknowledge", "--yes", str(max(entry["number"] for entry in entries)))
 
