@@ -648,6 +648,18 @@ void pool_examine (pool_t *self)
     s_start_examinations (self->group.server);
 }
 
+/* A setup may have completed the schema since, or may have been running during the last examination. */
+static bool s_has_incomplete_schema (const pool_t *self)
+{
+    const buffer_t *findings = &self->examined.findings[TXC_RM_ACCOUNTS];
+    for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *findings); i++) {
+        const finding_t *one = &ARRAY_OF (finding_t, *findings)[i];
+        if (one->result == TXC_RM_FAILURE && strcmp (one->check, "schema") == 0)
+            return true;
+    }
+    return false;
+}
+
 bool pool_probe (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
@@ -655,6 +667,8 @@ bool pool_probe (pool_t *self)
         return self->is_probing;
     self->is_probing = self->probe_waits = true;
     s_start_examinations (self->group.server);
+    if (s_has_incomplete_schema (self))
+        pool_examine (self);
     return true;
 }
 

@@ -73,6 +73,17 @@ def test_a_database_without_a_version_is_refused_until_the_setup_has_run(cluster
 
 
 @each_kind
+def test_status_forgets_a_missing_routine_when_the_setup_has_run(cluster, server, kind):
+    cluster.processes[f"agent_{kind}"].stop()
+    server.rows("DROP FUNCTION txcoord.check_table_locks" if kind == "pg" else
+                f"DROP PROCEDURE {procedures_of('bank')}.txcoord_check_rollback")
+    cluster.start_agent(kind)
+    poll(lambda: "are missing" in " ".join(cluster.txctl("status")[1].split()), 30, "status names the routine")
+    server.install()
+    poll(lambda: cluster.txctl("status")[0] == 0, 15, "the cluster is healthy")
+
+
+@each_kind
 def test_the_setup_refuses_the_schema_of_an_unsupported_release(cluster, server, kind):
     server.rows(MAKE_OLD[kind])
     for options in [], ["--work=root" if kind == "my" else "--work=postgres"], ["--remove", "--force"]:

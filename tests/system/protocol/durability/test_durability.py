@@ -170,7 +170,9 @@ def test_a_write_of_the_agent_survives(site, judge, kind, rm, fault):
                                     for name in SERVERS])
 def test_servers_without_fsync_lose(server, record_property):
     hasty = ["--innodb-flush-log-at-trx-commit=0", "--innodb-flush-log-at-timeout=2700"]
-    with Site(mysqld=SERVERS[server](), mariadb=hasty, postgres=["fsync=off"]) as site:
+    accepted = {"accept_pg": ["fsync", "asynchronous_failover"],  # Each loss would otherwise need consent.
+                "accept_my": ["innodb_flush_log_at_trx_commit", "asynchronous_failover"]}
+    with Site(mysqld=SERVERS[server](), mariadb=hasty, postgres=["fsync=off"], **accepted) as site:
         site.start()
         for path in "plain", "one_branch", "one_own_connection":
             for disk in site.disks.values():
