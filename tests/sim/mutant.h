@@ -14,6 +14,7 @@
 
 /* clang-format off */
 #define MUTANT_MAP(X)                                                                                                \
+    X (COPY_IGNORES_LEARNED, "a copy is not asked for a commit that the log has learned from participants")          \
     X (COPY_SERVES_AT_ONCE, "a database takes new branches before it is compared with the log")                      \
     X (COPY_NEEDS_ONLY_ENDED, "a copy is not asked for the commits that have not ended")                             \
     X (COPY_IGNORES_VOTES, "a yes under a former lock commits, although the served copy lacks its branch")           \

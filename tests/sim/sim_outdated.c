@@ -25,6 +25,15 @@ static bool s_is_lost (const sim_t *sim, const sim_server_t *server, const sim_b
     return branch->vanished && s_lacks (server, branch) && voted_at != 0 && voted_at < server->locked_at;
 }
 
+/* True if the log has learned a three-phase commit after the agent took its lock, and no sweep has listed the
+ * branch since. */
+static bool s_is_learned_late (const sim_server_t *server, const sim_branch_t *branch)
+{
+    bool is_late = branch->tx->logged_at > server->locked_at;
+    return branch->tx->gtrid.mode == MODE_3PC && is_late &&
+           branch->rows[server->index].marker == SIM_MARKER_NONE;
+}
+
 void sim_outdated_check_begin (sim_t *sim, const sim_request_t *request)
 {
     const sim_server_t *server = request->link.server;
@@ -36,10 +45,15 @@ void sim_outdated_check_begin (sim_t *sim, const sim_request_t *request)
     if (server->blocked_lock == request->link.lock && server->held_lock != request->link.lock)
         return;
 
-    SIM_EACH_RM_BRANCH (branch, rm)
-        if (!branch->is_loss_accepted && s_is_lost (sim, server, branch))
+    SIM_EACH_RM_BRANCH (branch, rm) {
+        if (branch->is_loss_accepted || !s_is_lost (sim, server, branch))
+            continue;
+        if (s_is_learned_late (server, branch))
+            sim_waive (sim, branch->tx, SIM_WAIVER_LEARNED_LATE);
+        else
             sim_violation (sim, "outdated-serves", "a branch begins in server %u, which lacks %s",
                            server->index, sim_branch_name (branch));
+    }
 }
 
 void sim_outdated_check_hold (sim_t *sim, const sim_server_t *server)
@@ -50,7 +64,8 @@ void sim_outdated_check_hold (sim_t *sim, const sim_server_t *server)
         return;
 
     SIM_EACH_RM_BRANCH (branch, rm) {
-        bool is_claimed = rm->last && branch->tx->operated && !branch->wrote;
+        bool has_marker = branch->rows[server->index].marker == SIM_MARKER_COMMITTED;
+        bool is_claimed = rm->last && branch->tx->operated && !has_marker;
         if (branch->was_listed && !rm->may_split && (is_claimed || s_lacks (server, branch)))
             return;
     }

@@ -106,6 +106,7 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
         return;
     }
     tx->logged = SIM_OUTCOME_COMMIT;
+    tx->logged_at = sim->now;
     if (record->commit.by_operator) {
         tx->operator_commit = true;
         sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);

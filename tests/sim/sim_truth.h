@@ -274,6 +274,7 @@ struct sim_tx {
     bool told_committed;      /* to any client */
     bool told_rolled_back;    /* to an application */
     bool rollback_sent;       /* the leader has told it to an agent */
+    uint64_t logged_at;       /* us; when the present log got its Commit */
     uint64_t told_at;         /* us; when a replica first told its outcome on record; 0: not yet */
     uint64_t answered_at;     /* us; when an application was first told "committed"; 0: never */
     epoch_t held_by;          /* the last leader that had all its votes while commits paused */

@@ -25,6 +25,7 @@
     X (OPERATOR_WORD, "an answer rests on what an operator said about a branch")                               \
     X (OWN_COMMIT, "an application overcame the refusal of its COMMIT, and no report is logged")                \
     X (MISSED_TWICE, "a commit is called a hazard: library and agent missed a branch without markers")         \
+    X (LEARNED_LATE, "a branch began in a copy, just after the log had learned a commit that it lacks")        \
     X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or row knows it")                  \
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \

@@ -28,6 +28,7 @@ OPTIONS = {
     "--standbys --snapshots": "BARRIER_OPEN_IN_PAUSE",
     "--standbys --forgets": "BARRIER_FORGETS_EARLY COPY_IGNORES_VOTES",
     "--standbys": "MAJORITY_OF_OLD_TIMELINE STANDBY_PAYS_FOR_POLLS BARRIER_*",
+    "--mode 3pc --snapshots": "COPY_IGNORES_LEARNED",
     "--forgets --mode mixed": "COPY_*",
     "--members-alone": "LAST_ATTEMPT_IGNORED ANY_NUMBER_ATTEMPTS LOWER_NUMBER_GRANTED",
     "--goes-back": """PRESUMED_UNACCEPTED LOSS_IS_ROLLED_BACK SESSION_IS_SLOT SLOT_ALONE_PROVES LOG_LOSS_IGNORED

@@ -28,6 +28,18 @@ static void s_list_votes (const state_rm_t *rm, const gtx_t *gtx, buffer_t *mark
     }
 }
 
+/* A commit that the log has learned from its participants does not say which branches have markers.  The
+ * agent's acknowledgement will tell. */
+static void s_list_learned (const state_rm_t *rm, const gtx_t *gtx, buffer_t *markers)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const gtx_branch_t *branch = &gtx->branches[i];
+        bool may_have_marker = !branch->ref.marked && !branch->ref.read_only;
+        if (may_have_marker && !branch->done && strcmp (branch->ref.rm, rm->rm) == 0)
+            s_add (markers, &gtx->gtrid, &branch->ref, MARKER_VOTED);
+    }
+}
+
 void expected_list (const leadership_t *self, const state_rm_t *rm, uint64_t accepted_slot, buffer_t *markers)
 {
     const state_t *log = self->state;
@@ -42,5 +54,7 @@ void expected_list (const leadership_t *self, const state_rm_t *rm, uint64_t acc
         bool may_commit = !gtx_is_decided (gtx) && gtx->state != GTX_ABORT_LOGGING;
         if (may_commit && gtx->gtrid.cluster == log->cluster)
             s_list_votes (rm, gtx, markers);
+        if (gtx_is_committed (gtx) && gtx->gtrid.mode == MODE_3PC && gtx->gtrid.cluster == log->cluster)
+            s_list_learned (rm, gtx, markers);
     }
 }

@@ -103,6 +103,15 @@ static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const 
     return state_may_lack_marker (log, rm, past->session, past->slot) ? MARKER_UNSURE : MARKER_COMMITTED;
 }
 
+/* True if the agent has missed this branch of a three-phase commit, and nobody knows whether it had written.
+ * The sweep calls it perhaps lost, but no new branch may build on the copy without consent. */
+static bool s_is_missed_participant (const state_t *log, const state_rm_t *rm, const past_t *past)
+{
+    marker_t marker = s_marker_of (past);
+    return past->due == DUE_UNSURE && marker_gtrid (&marker, log->cluster).mode == MODE_3PC &&
+           !state_may_lack_marker (log, rm, past->session, past->slot);
+}
+
 /* Lists the due markers after the cursor.  The list ends with a whole slot, because the cursor cannot point
  * into one. */
 static void s_list_due (s_sweep_t *sweep)
@@ -124,8 +133,11 @@ static void s_list_due (s_sweep_t *sweep)
         sweep->to.slot = due[count - 1].slot;
     }
 
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         s_add (sweep, s_marker_of (&due[i]), s_kind_of (log, sweep->rm, &due[i]));
+        if (sweep->request->sweep_request.verifies && s_is_missed_participant (log, sweep->rm, &due[i]))
+            s_add (sweep, s_marker_of (&due[i]), MARKER_EXPECTED);
+    }
     free (found.bytes);
 }
 

@@ -509,7 +509,7 @@ static void s_doubt_copy (state_t *self, uint64_t slot, const outcome_t *outcome
     int index = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
     bool is_learned = index >= 0 && outcome->gtrid.mode == MODE_3PC && !outcome->branches[index].marked;
     state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
-    if (rm && is_learned && record->heuristic.heur == HEUR_ROLLED_BACK)
+    if (rm && is_learned && record->heuristic.heur != HEUR_COMMITTED)
         rm->doubt_slot = slot;
 }
 

@@ -101,7 +101,7 @@ static unsigned s_due_of (const outcome_t *outcome, uint32_t index)
 
 bool outcome_expects_marker (const outcome_t *outcome, uint32_t index)
 {
-    if (s_due_of (outcome, index) != DUE_COMMITTED)
+    if (s_due_of (outcome, index) == DUE_NEVER)
         return false;
 
     /* If an operator has answered "rolled back" for the branch, its agent is told to roll it back. */
