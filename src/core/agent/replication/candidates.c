@@ -134,10 +134,11 @@ static void s_measure (candidate_t *candidate, const listing_t *listing, bool ha
     bool has_goal = standby->flushed >= candidate->goal.position;
     bool is_late = listing->began_ms >= candidate->goal.since_ms + (has_goal ? SCANS_MS : PROMPT_MS) &&
                    (!has_goal || candidate->is_goal_new);
+    bool was_late_for_goal = candidate->late_ms > candidate->goal.since_ms;
     if (is_late || !standby->is_streaming || (has_progressed && standby->lag_ms >= PROMPT_MS)) {
         candidate->late_ms = listing->now_ms;
         candidate->is_slow |= has_progressed && s_is_voter (candidate) && candidate->cost_ms > 0;
-    } else if (has_goal && candidate->is_goal_new && standby->lag_ms < PROMPT_MS)
+    } else if (has_goal && candidate->is_goal_new && !was_late_for_goal && standby->lag_ms < PROMPT_MS)
         candidate->is_slow = false;
 
     if (has_goal) {
