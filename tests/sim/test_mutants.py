@@ -52,6 +52,7 @@ OPTIONS = {
     "--lists --enlisted": "REPORT_TAKES_BACK",
     "--lists": "REPORT_* LIST_* BATCH_*",
     "--lasting": "LEADER_NO_* LEADER_IGNORES_*",
+    "--revocations --crowded": "REVOKED_LEASE_FROM_ANSWER",
     "--revocations": "REVOKED_*",
     "--cut-link": "RELAY_*",
     "--crowded": "POOL_*",
