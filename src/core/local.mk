@@ -142,7 +142,10 @@ client_sources = \
 	src/core/client/batches.c src/core/client/batches.h \
 	src/core/client/protocols/lists.c src/core/client/protocols/lists.h \
 	src/core/client/protocols/report.c src/core/client/protocols/report.h \
-	src/core/client/tables/lanes.c src/core/client/tables/lanes.h \
+	src/core/client/batching/batcher.c src/core/client/batching/limits.h \
+	src/core/client/batching/function_queue.c src/core/client/batching/function_queue.h \
+	src/core/client/batching/list_queues.c src/core/client/batching/list_queues.h \
+	src/core/client/batching/tuner.c src/core/client/batching/tuner.h \
 	src/core/client/tables/statement_set.c src/core/client/tables/statement_set.h \
 	src/core/client/protocols/mixed.c src/core/client/protocols/mixed.h \
 	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \

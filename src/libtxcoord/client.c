@@ -321,3 +321,15 @@ int txc_client_settle (txc_client_t *self, const char *gtrid, const char *branch
 {
     return s_outcome (self, gtrid, branch, wait_ms, FLAG_GIVES_UP | (is_two_phase ? FLAG_TWO_PHASE : 0));
 }
+
+txc_batch_counts_t txc_client_batch_counts (txc_client_t *self)
+{
+    engine_t *engine = self ? client_engine (self) : NULL;
+    if (!engine)
+        return (txc_batch_counts_t){};
+
+    txc_batch_counts_t counts = client_batch_counts (loop_lock (&engine->loop));
+    loop_unlock (&engine->loop);
+    engine_unref (&engine);
+    return counts;
+}

@@ -2,7 +2,8 @@
 pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
 	src/include/txcoord/txc_kv.h src/include/txcoord/txc_steps.h src/include/txcoord/txc_async.h \
 	src/include/txcoord/txc_control.h src/include/txcoord/txc_propagation.h src/include/txcoord/txc_snapshot.h
-pkginclude_HEADERS += src/include/txcoord/txcoord.hpp
+pkginclude_HEADERS += src/include/txcoord/txcoord.hpp src/include/txcoord/txc_batcher.h \
+	src/include/txcoord/txc_pool.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 

@@ -99,7 +99,7 @@
     X (BATCH_SWAPS_RESULTS, "a caller gets the results of the first one")                                            \
     X (BATCH_MIXES_OPTIONS, "callers with different options share a batch")                                          \
     X (BATCH_TAKES_ALL_TIME, "a batch leaves its callers no time to run alone")                                      \
-    X (BATCH_KEEPS_TURN, "a batch that waits for a lock keeps the turn")                                             \
+    X (BATCH_KEEPS_LANE, "a batch that waits for a lock keeps its lane")                                             \
     X (BATCH_REFUSAL_COMMITS, "a caller commits after its other work was refused")                                   \
     X (LEADER_NO_REST, "the group hands over more than once a minute")                                               \
     X (POOL_STALLS_UNREPORTED, "the deadlock detector does not hear of waits for connections")                       \

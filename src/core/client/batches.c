@@ -9,7 +9,7 @@
 #include "core/client/handlers/operations.h"
 #include "core/client/protocols/mixed.h"
 #include "core/client/protocols/report.h"
-#include "core/client/tables/lanes.h"
+#include "core/client/batching/list_queues.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/tx_table.h"
 
@@ -40,7 +40,7 @@ typedef struct batch {
     batch_options_t options;
     uint64_t deadline_ms;
     bool is_alone; /* it repeats one commit of a batch that was rolled back */
-    turn_t turn;
+    lane_t lane;
     statement_set_t *set; /* the statements of all its callers */
     uint64_t tx;          /* 0: the transaction has not begun */
     op_t op;              /* the operation that it waits for */
@@ -52,8 +52,9 @@ struct batches {
     client_parts_t *parts;
     uint64_t handles; /* the latest one, without OF_BATCHES */
     hash_t callers;
-    lanes_t lanes;
+    list_queues_t queues;
     list_t running;
+    txc_batch_counts_t counts;
 };
 
 batches_t *batches_new (client_parts_t *parts)
@@ -64,7 +65,7 @@ batches_t *batches_new (client_parts_t *parts)
 
     self->parts = parts;
     hash_init (&self->callers);
-    lanes_init (&self->lanes);
+    list_queues_init (&self->queues);
     list_init (&self->running);
     return self;
 }
@@ -89,7 +90,7 @@ void batches_destroy (batches_t **self_p)
         free (each);
 
     hash_fini (&self->callers);
-    lanes_fini (&self->lanes);
+    list_queues_fini (&self->queues);
     free (self);
 }
 
@@ -110,7 +111,7 @@ static void s_tell (batches_t *self, const caller_t *caller, uint64_t operation)
 
 static void s_end (batches_t *self, caller_t *caller, int code)
 {
-    lanes_remove (&caller->call);
+    list_queues_remove (&caller->call);
     caller->state = CALLER_ENDED;
     caller->code = code;
     caller->report.is_rollback_only = code == TXC_ROLLED_BACK;
@@ -166,8 +167,8 @@ static void s_execute (batches_t *self, batch_t *batch)
  * time. */
 static void s_commit (batches_t *self, batch_t *batch)
 {
-    if (lanes_may_overlap (&batch->turn, batch->is_alone, s_now_ms (self)))
-        lanes_pass (&batch->turn, s_now_ms (self));
+    if (list_queues_may_overlap (&batch->lane, batch->is_alone, s_now_ms (self)))
+        list_queues_free_lane (&batch->lane, s_now_ms (self));
 
     client_event_t event = s_event (batch, OP_COMMIT);
     event.flags = batch->options.flags;
@@ -176,6 +177,13 @@ static void s_commit (batches_t *self, batch_t *batch)
 }
 
 static void s_wait (batches_t *self, caller_t *caller);
+
+static void s_repeat_alone (batches_t *self, caller_t *caller)
+{
+    self->counts.repeated++;
+    caller->call.is_alone = true;
+    s_wait (self, caller);
+}
 
 /* Gives one caller its share of the batch's answer, or lets it run again alone. */
 static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const completion_t *answer,
@@ -190,8 +198,7 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
     bool has_lasting_write =
         error_is_lasting_write (&answer->error) && (has_failed || report->failed_statement < 0);
     if (batch->n > 1 && answer->code == TXC_ROLLED_BACK && !has_lasting_write) {
-        caller->call.is_alone = true;
-        s_wait (self, caller);
+        s_repeat_alone (self, caller);
         return;
     }
 
@@ -200,8 +207,7 @@ static void s_answer (batches_t *self, batch_t *batch, const seat_t *seat, const
     bool is_torn = (answer->code == TXC_MIXED || answer->code == TXC_HAZARD) &&
                    mixed_of_lasting_write (&answer->error) != TXC_OK;
     if (is_torn && failed >= seat->n) {
-        caller->call.is_alone = true;
-        s_wait (self, caller);
+        s_repeat_alone (self, caller);
         return;
     }
 
@@ -246,9 +252,11 @@ static void s_finish (batches_t *self, batch_t *batch, const completion_t *answe
         if (batch->seats[i].caller)
             s_answer (self, batch, &batch->seats[i], answer, &report);
 
+    if (!batch->is_alone)
+        batch_count (&self->counts, (uint32_t) batch->n);
     if (batch->set->form.may_share && answer->code == TXC_OK)
-        lanes_expect (&self->lanes, (uint32_t) batch->n, s_now_ms (self));
-    lanes_pass (&batch->turn, s_now_ms (self));
+        list_queues_expect (&self->queues, (uint32_t) batch->n, s_now_ms (self));
+    list_queues_free_lane (&batch->lane, s_now_ms (self));
     operations_forget (self->parts, &(client_event_t){.op = OP_FORGET, .tx = batch->tx});
     s_free_batch (batch);
 }
@@ -313,7 +321,8 @@ static void s_launch (batches_t *self, caller_t *first)
         (batch_t){.options = first->call.options, .deadline_ms = NEVER_MS, .is_alone = first->call.is_alone};
     list_append (&self->running, &batch->link);
     batch_call_t *calls[BATCH_CALLS] = {&first->call};
-    batch->n = first->call.lane ? lanes_gather (&first->call, &batch->turn, s_now_ms (self), calls) : 1;
+    batch->n =
+        first->call.queue ? list_queues_gather (&first->call, &batch->lane, s_now_ms (self), calls) : 1;
     if (s_seat (batch, calls)) {
         s_begin (self, batch);
         return;
@@ -321,16 +330,17 @@ static void s_launch (batches_t *self, caller_t *first)
 
     for (int i = 0; i < batch->n; i++)
         s_refuse (self, batch->seats[i].caller, TXC_ENOMEM, txc_strerror (TXC_ENOMEM));
-    lanes_pass (&batch->turn, s_now_ms (self));
+    list_queues_free_lane (&batch->lane, s_now_ms (self));
     s_free_batch (batch);
 }
 
-/* A caller that can share no batch needs no turn. */
+/* A caller that can share no batch needs no lane. */
 static void s_wait (batches_t *self, caller_t *caller)
 {
     const statement_set_t *set = caller->call.set;
     caller->state = CALLER_WAITS;
-    if (!set->form.may_share || !set->is_grouped || !lanes_add (&self->lanes, &caller->call, s_now_ms (self)))
+    if (!set->form.may_share || !set->is_grouped ||
+        !list_queues_add (&self->queues, &caller->call, s_now_ms (self)))
         s_launch (self, caller);
 }
 
@@ -341,7 +351,7 @@ void batches_advance (batches_t *self)
     uint32_t n_seen = 0, n_kept = 0;
     for (;;) {
         if (n_seen == update->n_completions) {
-            batch_call_t *due = lanes_due (&self->lanes, s_now_ms (self));
+            batch_call_t *due = list_queues_due (&self->queues, s_now_ms (self));
             if (!due)
                 break;
             s_launch (self, CONTAINER (due, caller_t, call));
@@ -356,7 +366,12 @@ void batches_advance (batches_t *self)
 
 uint64_t batches_next_ms (const batches_t *self)
 {
-    return lanes_next_ms (&self->lanes);
+    return list_queues_next_ms (&self->queues);
+}
+
+txc_batch_counts_t batches_counts (const batches_t *self)
+{
+    return self->counts;
 }
 
 /* --- the operations of a caller ---------------------------------------------------------- */
@@ -402,7 +417,7 @@ static void s_forget (batches_t *self, caller_t *caller)
     if (caller->state == CALLER_WAITS || caller->state == CALLER_RUNS)
         context_complete (self->parts->context, caller->operation, TXC_UNKNOWN, NULL);
 
-    lanes_remove (&caller->call);
+    list_queues_remove (&caller->call);
     hash_remove (&self->callers, &caller->node);
     free (caller);
 }

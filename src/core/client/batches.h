@@ -3,10 +3,10 @@
  * batches.h - lets the commits of several callers share one transaction.
  *
  * BEGIN with FLAG_BATCH makes a caller, which is no transaction yet.  It takes one set of the kind
- * SET_AT_COMMIT, and its COMMIT then waits in a lane (tables/lanes.h).  The states of a caller:
+ * SET_AT_COMMIT, and its COMMIT then waits in a queue (batching/list_queues.h).  The states of a caller:
  *
  *   OPEN    It can get its statements.  Any other work leaves it only a rollback.
- *   WAITS   It is in a lane.
+ *   WAITS   It is in a queue.
  *   RUNS    It is in a batch.
  *   ENDED   It has its outcome.
  *
@@ -17,6 +17,7 @@
 #ifndef CORE_CLIENT_BATCHES_H
 #define CORE_CLIENT_BATCHES_H
 
+#include "core/client/batching/limits.h"
 #include "core/client/parts.h"
 
 typedef struct batches batches_t;
@@ -33,6 +34,8 @@ bool batches_take_event (batches_t *self, const client_event_t *event, uint64_t 
 void batches_advance (batches_t *self);
 
 uint64_t batches_next_ms (const batches_t *self);
+
+txc_batch_counts_t batches_counts (const batches_t *self);
 
 /* Returns the facts about a caller, or NULL if the handle is none. */
 const client_report_t *batches_report (const batches_t *self, uint64_t handle);

@@ -631,3 +631,8 @@ uint64_t client_sequencer (const client_t *self, uint64_t lock)
 {
     return client_kv_sequencer (self->parts.kv, lock);
 }
+
+txc_batch_counts_t client_batch_counts (const client_t *self)
+{
+    return batches_counts (self->batches);
+}

@@ -15,6 +15,7 @@
 #ifndef CORE_CLIENT_CLIENT_H
 #define CORE_CLIENT_CLIENT_H
 
+#include "base/txc_types.h"
 #include "core/client/events.h"
 #include "core/client/tables/statement_set.h"
 #include "core/client/tables/stopwatch.h"
@@ -69,6 +70,9 @@ blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const ch
 client_link_t client_link (const client_t *self, uint64_t route);
 
 client_report_t client_report (const client_t *self, uint64_t tx);
+
+/* Returns the counts of the batches of one-shot transactions. */
+txc_batch_counts_t client_batch_counts (const client_t *self);
 
 /* Returns where the time of a transaction has gone until now_ms, which is from the clock of the events. */
 timings_t client_timings (const client_t *self, uint64_t tx, uint64_t now_ms);

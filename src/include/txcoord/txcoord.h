@@ -9,6 +9,7 @@
  * This header has all that most programs need.  The others are:
  *
  *   txc_pg.h, txc_mysql.h  the program's own connections
+ *   txc_pool.h             pools of such connections, which batches of functions need
  *   txc_async.h            event loops
  *   txc_control.h          savepoints, the state of a transaction
  *   txc_snapshot.h         read several databases at one moment
@@ -116,7 +117,9 @@ typedef struct txc_tx_options {
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
     int refuse_commit;       /* is ignored: the program's own COMMIT always fails on an enlisted connection */
-    int batch; /* 1: txc_tx_exec_at_commit has all the work, which may share a transaction with others */
+    /* 1: the work may share a transaction with that of other threads, if their options are equal.  That is
+     * the list of txc_tx_exec_at_commit, or a function of txc_run that takes its connections from pools. */
+    int batch;
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
     uint32_t tries;    /* how often txc_run runs the transaction at most [10] */
@@ -214,6 +217,9 @@ static inline txc_client_t *txc_client_new (const char *endpoints, const txc_cli
 /* Rolls back open transactions, closes the session, frees the client, and sets *self_p to NULL.  First
  * destroy the client's transactions.  No other thread may use the client. */
 void txc_client_destroy (txc_client_t **self_p);
+
+/* Returns the counts since the client was made, or since the fork.  Any thread. */
+txc_batch_counts_t txc_client_batch_counts (txc_client_t *client);
 
 /* Returns the result of this thread's last txc_run, or the error of its last failed txc_client_new,
  * txc_tx_begin, txc_tx_join, or function of a client or a lock in txc_kv.h.  The next such event in this

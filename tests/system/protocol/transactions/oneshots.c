@@ -21,7 +21,7 @@
 #include <txcoord/txcoord.h>
 
 #include "base/check.h"
-#include "core/client/tables/lanes.h"
+#include "core/client/batching/list_queues.h"
 #include "../../../lib/last.h"
 
 enum { CALLERS = 64, STATEMENTS = 1000, TIMEOUT_MS = 300000 };

@@ -4,9 +4,9 @@
 
 #include "app_rig.h"
 #include "base/heap.h"
-#include "core/client/tables/lanes.h"
+#include "core/client/batching/list_queues.h"
 
-/* --- lanes ---------------------------------------------------------------------------------- */
+/* --- queues ---------------------------------------------------------------------------------- */
 
 static statement_set_t s_set = {.n = 2, .size = 100, .n_rms = 2, .rms = {"a", "b"}};
 
@@ -16,27 +16,28 @@ static batch_call_t s_call (void)
 }
 
 /* Starts the batch that is due, and returns its size.  0: none is due. */
-static int s_start (lanes_t *lanes, turn_t *turn, uint64_t now_ms)
+static int s_start (list_queues_t *queues, lane_t *lane, uint64_t now_ms)
 {
-    batch_call_t *first = lanes_due (lanes, now_ms), *batch[BATCH_CALLS];
-    return first ? lanes_gather (first, turn, now_ms, batch) : 0;
+    batch_call_t *first = list_queues_due (queues, now_ms), *batch[BATCH_CALLS];
+    return first ? list_queues_gather (first, lane, now_ms, batch) : 0;
 }
 
 /* Lets n commits arrive at the time 0, and runs all batches at now_ms.  Returns their sizes, as "1 3 2". */
 static const char *s_sizes (int n, batch_call_t *calls, uint64_t now_ms)
 {
     static char text[256];
-    lanes_t lanes;
-    turn_t turn;
-    lanes_init (&lanes);
-    lanes_add (&lanes, calls, 0);
-    int size = sprintf (text, "%d", s_start (&lanes, &turn, 0));
+    list_queues_t queues;
+    lane_t lane;
+    list_queues_init (&queues);
+    list_queues_add (&queues, calls, 0);
+    int size = sprintf (text, "%d", s_start (&queues, &lane, 0));
     for (int i = 1; i < n; i++)
-        lanes_add (&lanes, &calls[i], 0);
+        list_queues_add (&queues, &calls[i], 0);
 
-    for (lanes_pass (&turn, now_ms); lanes_due (&lanes, now_ms); lanes_pass (&turn, now_ms))
-        size += sprintf (text + size, " %d", s_start (&lanes, &turn, now_ms));
-    assert_true (list_is_empty (&lanes.all));
+    for (list_queues_free_lane (&lane, now_ms); list_queues_due (&queues, now_ms);
+         list_queues_free_lane (&lane, now_ms))
+        size += sprintf (text + size, " %d", s_start (&queues, &lane, now_ms));
+    assert_true (list_is_empty (&queues.all));
     return text;
 }
 
@@ -67,13 +68,13 @@ static void a_batch_has_limits (void **state)
 
 static bool s_meet (batch_call_t other)
 {
-    lanes_t lanes;
+    list_queues_t queues;
     batch_call_t first = s_call();
-    lanes_init (&lanes);
-    lanes_add (&lanes, &first, 0);
-    lanes_add (&lanes, &other, 0);
-    bool meet = first.lane == other.lane;
-    lanes_fini (&lanes);
+    list_queues_init (&queues);
+    list_queues_add (&queues, &first, 0);
+    list_queues_add (&queues, &other, 0);
+    bool meet = first.queue == other.queue;
+    list_queues_fini (&queues);
     return meet;
 }
 
@@ -97,49 +98,49 @@ static void only_equal_kinds_meet (void **state)
         assert_false (s_meet ((batch_call_t){.set = &sets[i]}));
 }
 
-static void a_slow_batch_loses_the_turn (void **state)
+static void a_slow_batch_loses_its_lane (void **state)
 {
     (void) state;
-    lanes_t lanes;
-    turn_t slow, next;
+    list_queues_t queues;
+    lane_t slow, next;
     batch_call_t calls[] = {s_call(), s_call(), s_call(), s_call()};
-    lanes_init (&lanes);
-    lanes_add (&lanes, &calls[0], 0);
-    assert_int_equal (s_start (&lanes, &slow, 0), 1);
-    lanes_add (&lanes, &calls[1], 0);
-    lanes_add (&lanes, &calls[2], 0);
-    assert_int_equal (lanes_next_ms (&lanes), BATCH_PATIENCE_MS);
-    assert_int_equal (s_start (&lanes, &next, BATCH_PATIENCE_MS - 1), 0);
-    assert_int_equal (s_start (&lanes, &next, BATCH_PATIENCE_MS), 2);
+    list_queues_init (&queues);
+    list_queues_add (&queues, &calls[0], 0);
+    assert_int_equal (s_start (&queues, &slow, 0), 1);
+    list_queues_add (&queues, &calls[1], 0);
+    list_queues_add (&queues, &calls[2], 0);
+    assert_int_equal (list_queues_next_ms (&queues), BATCH_PATIENCE_MS);
+    assert_int_equal (s_start (&queues, &next, BATCH_PATIENCE_MS - 1), 0);
+    assert_int_equal (s_start (&queues, &next, BATCH_PATIENCE_MS), 2);
 
-    lanes_add (&lanes, &calls[3], 60);
-    lanes_pass (&slow, 60);
-    assert_int_equal (lanes_next_ms (&lanes), 2 * BATCH_PATIENCE_MS);
-    lanes_pass (&next, 60);
-    assert_ptr_equal (lanes_due (&lanes, 60), &calls[3]);
-    lanes_fini (&lanes);
+    list_queues_add (&queues, &calls[3], 60);
+    list_queues_free_lane (&slow, 60);
+    assert_int_equal (list_queues_next_ms (&queues), 2 * BATCH_PATIENCE_MS);
+    list_queues_free_lane (&next, 60);
+    assert_ptr_equal (list_queues_due (&queues, 60), &calls[3]);
+    list_queues_fini (&queues);
 }
 
 static void a_batch_waits_briefly_for_the_previous_callers (void **state)
 {
     (void) state;
-    lanes_t lanes;
-    turn_t turn;
+    list_queues_t queues;
+    lane_t lane;
     batch_call_t calls[] = {s_call(), s_call(), s_call()};
-    lanes_init (&lanes);
-    lanes_expect (&lanes, 3, 10);
+    list_queues_init (&queues);
+    list_queues_expect (&queues, 3, 10);
     for (int i = 0; i < 3; i++) {
-        lanes_add (&lanes, &calls[i], 10);
-        assert_int_equal (lanes_next_ms (&lanes), i < 2 ? 10 + BATCH_LINGER_MS : 0);
+        list_queues_add (&queues, &calls[i], 10);
+        assert_int_equal (list_queues_next_ms (&queues), i < 2 ? 10 + BATCH_LINGER_MS : 0);
     }
-    assert_int_equal (s_start (&lanes, &turn, 10), 3);
-    lanes_pass (&turn, 10);
-    assert_int_equal (lanes_next_ms (&lanes), NEVER_MS);
+    assert_int_equal (s_start (&queues, &lane, 10), 3);
+    list_queues_free_lane (&lane, 10);
+    assert_int_equal (list_queues_next_ms (&queues), NEVER_MS);
 
-    lanes_expect (&lanes, 1, 20); /* A single caller never waits for itself. */
-    lanes_add (&lanes, calls, 20);
-    assert_ptr_equal (lanes_due (&lanes, 20), calls);
-    lanes_fini (&lanes);
+    list_queues_expect (&queues, 1, 20); /* A single caller never waits for itself. */
+    list_queues_add (&queues, calls, 20);
+    assert_ptr_equal (list_queues_due (&queues, 20), calls);
+    list_queues_fini (&queues);
 }
 
 static void batches_overlap_only_if_waiting_gains_nothing (void **state)
@@ -148,18 +149,18 @@ static void batches_overlap_only_if_waiting_gains_nothing (void **state)
     for (uint8_t level = 0; level <= ISOLATION_SERIALIZABLE; level++) {
         bool has_snapshot = level >= ISOLATION_REPEATABLE_READ;
         batch_call_t calls[1 + BATCH_CALLS];
-        lanes_t lanes;
-        turn_t turn;
-        lanes_init (&lanes);
+        list_queues_t queues;
+        lane_t lane;
+        list_queues_init (&queues);
         for (int i = 0; i <= BATCH_CALLS; i++) {
             calls[i] = s_call();
             calls[i].options.isolation = level;
-            lanes_add (&lanes, &calls[i], 0);
-            s_start (&lanes, &turn, 0);
-            assert_int_equal (lanes_may_overlap (&turn, false, 0), !has_snapshot && i == BATCH_CALLS);
-            assert_int_equal (lanes_may_overlap (&turn, false, BATCH_SLOW_MS), !has_snapshot);
+            list_queues_add (&queues, &calls[i], 0);
+            s_start (&queues, &lane, 0);
+            assert_int_equal (list_queues_may_overlap (&lane, false, 0), !has_snapshot && i == BATCH_CALLS);
+            assert_int_equal (list_queues_may_overlap (&lane, false, BATCH_SLOW_MS), !has_snapshot);
         }
-        lanes_fini (&lanes);
+        list_queues_fini (&queues);
     }
 }
 
@@ -222,7 +223,7 @@ static void a_caller_does_not_wait_beyond_its_time (void **state)
     assert_int_equal (app_count (app, MSG_EXEC), 1);
 }
 
-static void a_released_caller_leaves_its_lane (void **state)
+static void a_released_caller_leaves_its_queue (void **state)
 {
     app_t *app = *state;
     s_commit (app, TIMEOUT_MS);
@@ -240,11 +241,11 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test (a_batch_has_limits),
                                        cmocka_unit_test (only_equal_kinds_meet),
-                                       cmocka_unit_test (a_slow_batch_loses_the_turn),
+                                       cmocka_unit_test (a_slow_batch_loses_its_lane),
                                        cmocka_unit_test (a_batch_waits_briefly_for_the_previous_callers),
                                        cmocka_unit_test (batches_overlap_only_if_waiting_gains_nothing),
                                        WITH_APP (a_shared_outcome_tells_nothing_about_other_callers),
                                        WITH_APP (a_caller_does_not_wait_beyond_its_time),
-                                       WITH_APP (a_released_caller_leaves_its_lane)};
+                                       WITH_APP (a_released_caller_leaves_its_queue)};
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/client/batching/tuner.h"
+
+enum {
+    MOST_LANES = 64,
+
+    /* A window ends when it has all three.  A caller must have had several answers, because the first one
+     * comes from a batch that was formed for the former number of lanes. */
+    WINDOW_MS = 100,
+    WINDOW_ANSWERS = 64,
+    WINDOW_ANSWERS_PER_CALLER = 3,
+
+    REST_WINDOWS = 6, /* After a trial, the queue rests for so many times its length. */
+
+    /* A deadlock stops its batches for up to BATCH_HOLD_MS, and the next trial may cause another one. */
+    REST_AFTER_CONFLICT_MS = 4000
+};
+
+/* A trial must be better by this factor, so that noise moves the number less often. */
+static constexpr double MARGIN = 1.1;
+
+void tuner_init (tuner_t *self)
+{
+    *self = (tuner_t){.lanes = 1, .best_lanes = 1, .goes_up = true};
+}
+
+void tuner_note_time (tuner_t *self, uint32_t n_present, uint64_t elapsed_ms)
+{
+    if (n_present > 0)
+        self->window.busy_ms += elapsed_ms;
+    self->window.call_ms += n_present * elapsed_ms;
+    if (n_present > self->window.peak)
+        self->window.peak = n_present;
+}
+
+static uint32_t s_least (uint32_t a, uint32_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Sets the lanes for a trial in the present direction.  False: there is no such number.  More lanes than
+ * calls would change nothing. */
+static bool s_begin_trial (tuner_t *self)
+{
+    uint32_t most = s_least (self->window.peak, MOST_LANES);
+    uint32_t used = s_least (self->best_lanes, most);
+    uint32_t next = self->goes_up ? s_least (2 * used, most) : (used + 1) / 2;
+    self->lanes = next == used ? self->best_lanes : next;
+    return self->lanes != self->best_lanes;
+}
+
+static void s_rest (tuner_t *self, uint64_t now_ms)
+{
+    self->lanes = self->best_lanes;
+    self->goes_up = !self->goes_up;
+    self->rest_end_ms = now_ms + REST_WINDOWS * self->window.busy_ms;
+}
+
+static bool s_is_window_over (const tuner_t *self, uint64_t now_ms)
+{
+    return now_ms >= self->rest_end_ms && self->window.busy_ms >= WINDOW_MS &&
+           self->window.answers >= WINDOW_ANSWERS &&
+           self->window.answers >= (uint64_t) WINDOW_ANSWERS_PER_CALLER * self->window.peak;
+}
+
+void tuner_note_answers (tuner_t *self, uint32_t n_answers, uint64_t now_ms)
+{
+    self->window.answers += n_answers;
+    if (!s_is_window_over (self, now_ms))
+        return;
+
+    double answers = (double) self->window.answers;
+    double power = answers * answers / ((double) self->window.busy_ms * (double) self->window.call_ms);
+    if (self->lanes == self->best_lanes) {
+        self->best_power = power;
+        if (!s_begin_trial (self)) {
+            self->goes_up = !self->goes_up;
+            s_begin_trial (self);
+        }
+    } else if (power > self->best_power * MARGIN) {
+        self->best_lanes = self->lanes;
+        self->best_power = power;
+        if (!s_begin_trial (self))
+            s_rest (self, now_ms);
+    } else
+        s_rest (self, now_ms);
+    self->window = (typeof (self->window)){};
+}
+
+void tuner_note_conflict (tuner_t *self, uint64_t now_ms)
+{
+    uint32_t lanes = (self->lanes + 1) / 2;
+    *self = (tuner_t){.lanes = lanes, .best_lanes = lanes, .rest_end_ms = now_ms + REST_AFTER_CONFLICT_MS};
+}
