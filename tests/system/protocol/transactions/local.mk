@@ -8,7 +8,7 @@ endif
 
 tests_system_protocol_transactions_oneshots_SOURCES = tests/system/protocol/transactions/oneshots.c
 tests_system_protocol_transactions_oneshots_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
-tests_system_protocol_transactions_oneshots_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=lanes_add,--wrap=lanes_gather
+tests_system_protocol_transactions_oneshots_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=list_queues_add,--wrap=list_queues_gather
 tests_system_protocol_transactions_oneshots_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
 	$(JANSSON_LIBS)
 

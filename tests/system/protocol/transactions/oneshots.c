@@ -70,23 +70,23 @@ static void *s_call (void *arg)
 }
 
 /* The linker puts these two functions between the core and its lanes. */
-bool __real_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms);
-bool __wrap_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms);
-int __real_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch);
-int __wrap_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch);
+bool __real_list_queues_add (list_queues_t *self, batch_call_t *call, uint64_t now_ms);
+bool __wrap_list_queues_add (list_queues_t *self, batch_call_t *call, uint64_t now_ms);
+int __real_list_queues_gather (batch_call_t *first, lane_t *lane, uint64_t now_ms, batch_call_t **batch);
+int __wrap_list_queues_gather (batch_call_t *first, lane_t *lane, uint64_t now_ms, batch_call_t **batch);
 
 static atomic_uint s_n_arrived;
 
-bool __wrap_lanes_add (lanes_t *self, batch_call_t *call, uint64_t now_ms)
+bool __wrap_list_queues_add (list_queues_t *self, batch_call_t *call, uint64_t now_ms)
 {
     s_n_arrived++;
-    return __real_lanes_add (self, call, now_ms);
+    return __real_list_queues_add (self, call, now_ms);
 }
 
 /* A batch that begins in the future does not lose its turn. */
-int __wrap_lanes_gather (batch_call_t *first, turn_t *turn, uint64_t now_ms, batch_call_t **batch)
+int __wrap_list_queues_gather (batch_call_t *first, lane_t *lane, uint64_t now_ms, batch_call_t **batch)
 {
-    return __real_lanes_gather (first, turn, now_ms + TIMEOUT_MS / 2, batch);
+    return __real_list_queues_gather (first, lane, now_ms + TIMEOUT_MS / 2, batch);
 }
 
 /* "values" has the first value of each result. */

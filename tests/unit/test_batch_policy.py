@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The policy by which functions share a transaction: its table of cases, its promises under random troubles, and the
+lanes that it finds for a load."""
+import collections
+import random
+
+import pytest
+
+from batch_policy import CASES, FINAL, TURNS, Batcher, Load, parse, random_run
+
+pytestmark = pytest.mark.quick
+HOLD_MS = 200
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_case(name):
+    batcher, steps = Batcher(), parse(CASES[name])
+    assert [batcher.step(step["at"], step["event"], step["call"]) for step in steps] == steps
+
+
+def test_kinds_do_not_wait_for_each_other():
+    batcher = Batcher()
+    assert batcher.step(0, "arrives", 1, b"a")["orders"] == [["begin", 1, 1]]
+    assert batcher.step(10, "arrives", 2, b"b")["orders"] == [["begin", 2, 2]]
+    assert batcher.step(10, "arrives", 3, b"b")["wake"] == 60
+    assert batcher.step(10, "arrives", 4, b"a")["wake"] == 50
+    assert batcher.step(60, "tick")["orders"] == [["begin", 4, 4], ["begin", 3, 3]]
+
+
+@pytest.mark.parametrize("event, call", [("arrives", 1), ("arrives", 0), ("leaves", 1), ("committed", 1),
+                                         ("succeeded", 2), ("claims", 2), ("succeeded", 9)])
+def test_an_event_that_does_not_fit_changes_nothing(event, call):
+    batcher = Batcher()
+    batcher.step(0, "arrives", 1)
+    batcher.step(0, "arrives", 2)
+    with pytest.raises(ValueError):
+        batcher.step(0, event, call)
+    assert batcher.step(0, "succeeded", 1)["orders"] == [["commit", 1, 0]]
+
+
+def judge(steps):
+    """Checks that each call gets one true answer, and is not held for long."""
+    arrived, began, batch_of, turn_ends, outcomes, over = {}, {}, {}, {}, {}, set()
+    members, ending, broken = collections.defaultdict(list), {}, set()
+    for index, step in enumerate(steps):
+        event, call = step["event"], step["call"]
+        if event == "arrives":
+            arrived[call] = index
+        elif event == "leaves":
+            over.add(call)
+        elif event in ("succeeded", "undone", "withdrawn", "spoiled"):
+            turn_ends[call] = event
+        elif event not in ("tick", "claims"):
+            outcomes[batch_of[call]] = event
+
+        for verb, ordered, first in step["orders"]:
+            assert ordered not in over, "a call gets an order after its end"
+            if verb in TURNS:
+                began.setdefault(first, (index, step["at"]))
+                assert arrived[ordered] <= began[first][0], "a call has arrived after its batch had begun"
+                assert all(one in turn_ends for one in members[first]), "two calls have the turn"
+                batch_of[ordered] = first
+                members[first].append(ordered)
+            batch = batch_of.get(ordered)
+            if verb in ("commit", "roll_back"):
+                ending[batch] = verb
+            if verb == "commit":
+                assert batch not in broken and "spoiled" not in map(turn_ends.get, members[batch]), "a false commit"
+            if verb == "break":
+                assert batch not in ending and step["at"] <= began[batch][1] + HOLD_MS, "a break at the wrong time"
+                broken.add(batch)
+            if verb in FINAL:
+                over.add(ordered)
+                judge_answer(verb, turn_ends.get(ordered), outcomes.get(batch), len(members[batch]), batch in broken,
+                             ending.get(batch))
+    assert over == set(arrived), "a call has got no answer"
+
+
+def judge_answer(verb, turn_end, outcome, size, is_broken, ending):
+    if verb == "granted":
+        assert size == 1, "a call has got the work of others"
+    elif verb == "own_error":
+        assert (turn_end, outcome) == ("undone", "committed"), "a failure may rest on rows that are not committed"
+    elif verb == "outcome":
+        assert outcome, "an answer before the end"
+        assert size == 1 or outcome in ("committed", "in_doubt"), "a call has got a neighbour's failure"
+        assert ending == "roll_back" or turn_end == "succeeded", "a call that was undone has got the outcome"
+    elif turn_end == "succeeded":
+        assert is_broken or outcome in ("rolled_back", "conflicted"), "a call that may be committed runs again"
+
+
+@pytest.mark.parametrize("seed", range(16))
+def test_each_call_gets_one_true_answer(seed):
+    judge(random_run(seed, 1500)[0])
+
+
+@pytest.mark.parametrize("right, wrong, finding", [
+    ("outcome", "alone", "runs again"), ("own_error", "outcome", "was undone"), ("alone", "own_error", "may rest"),
+    ("roll_back", "commit", "false commit"), ("denied", "granted", "work of others"), ("break", "denied", ".")])
+def test_the_judge_finds(right, wrong, finding):
+    steps = random_run(7)[0]
+    for step in steps:
+        for order in step["orders"]:
+            order[0] = wrong if order[0] == right else order[0]
+    with pytest.raises(AssertionError, match=finding):
+        judge(steps)
+
+
+def test_savepoints_are_set_only_after_a_recent_failure():
+    batcher = Batcher()
+    steps = Load(random.Random(1), 16, 0.1, 1).run(batcher, 600)
+    turns = [verb for step in steps for verb, _, _ in step["orders"] if verb in TURNS]
+    assert "run" not in turns[:256] and "run_guarded" not in turns[256:]
+
+    now = steps[-1]["at"] + 10
+    for call in (1001, 1002, 1003):
+        batcher.step(now, "arrives", call)
+    batcher.step(now, "spoiled", 1001)
+    batcher.step(now, "rolled_back", 1001)
+    batcher.step(now + 2, "tick")
+    assert batcher.step(now + 2, "succeeded", 1002)["orders"] == [["run_guarded", 1003, 1002]]
+
+
+class OneProcessor(Load):
+    """All turns and commits take their time from one processor."""
+    free_at = 0
+
+    def use(self, now, ms):
+        self.free_at = max(self.free_at, now) + ms
+        return self.free_at
+
+    def turn_end(self, now):
+        return self.use(now, self.turn_ms)
+
+    def commit_end(self, now):
+        return self.use(now, self.commit_ms)
+
+
+def late_rate(load, calls):
+    """Returns the calls in each millisecond during the second half of a run."""
+    arrivals = [step["at"] for step in load.run(Batcher(), calls) if step["event"] == "arrives"]
+    return calls / 2 / (arrivals[-1] - arrivals[calls // 2])
+
+
+@pytest.mark.parametrize("turn_ms", [2, 20, 80])
+def test_functions_that_only_wait_get_a_lane_each(turn_ms):
+    assert late_rate(Load(random.Random(1), 16, turn_ms, 2), 6000) > 0.85 * 16 / (turn_ms + 2)
+
+
+def test_a_busy_processor_gets_large_batches():
+    assert late_rate(OneProcessor(random.Random(1), 64, 0.2, 2), 8000) > 0.9 / (0.2 + 2 / 32)
+
+
+def test_a_conflict_halves_the_lanes():
+    def count_lanes(batcher, now):
+        steps = [batcher.step(now, "arrives", call) for call in range(now * 100, now * 100 + 40)]
+        return [call for step in steps for verb, call, _ in step["orders"] if verb == "begin"]
+
+    found = []
+    for event in ("rolled_back", "conflicted"):
+        batcher = Batcher()
+        now = Load(random.Random(1), 16, 5, 2).run(batcher, 1500)[-1]["at"] + 10
+        for call in (9001, 9002):
+            batcher.step(now, "arrives", call)
+        for call, outcome in ((9001, event), (9002, "rolled_back")):
+            batcher.step(now, "spoiled", call)
+            batcher.step(now, outcome, call)
+        found.append(len(count_lanes(batcher, now + 10)))
+    assert found[0] >= 8 and found[1] == found[0] // 2
