@@ -16,8 +16,7 @@ import os
 import random
 from pathlib import Path
 
-EVENTS = ("tick arrives leaves claims succeeded undone withdrawn spoiled committed rolled_back conflicted "
-          "in_doubt").split()
+EVENTS = "tick arrives leaves claims succeeded undone withdrawn spoiled committed rolled_back in_doubt".split()
 VERBS = "none begin run run_guarded granted denied commit roll_back outcome own_error alone break".split()
 TURNS = ("begin", "run", "run_guarded")
 FINAL = ("granted", "outcome", "own_error", "alone", "break")
@@ -77,7 +76,7 @@ CASES = {
     "a spoiled batch repeats the calls that have run, and gives the others a new one": THREE + """
         3 succeeded 2: run_guarded 3/2; wake 53
         4 spoiled 3: roll_back 3; wake 54
-        5 conflicted 3: alone 2, alone 3, begin 4/4""",
+        5 rolled_back 3: alone 2, alone 3, begin 4/4""",
     "no call runs again after a rollback with a mixed outcome": THREE + """
         3 succeeded 2: run_guarded 3/2; wake 53
         4 spoiled 3: roll_back 3; wake 54
@@ -200,7 +199,7 @@ class Load:
             self.plan(now, call, "withdrawn")
         elif verb in ("commit", "roll_back"):
             usual = "committed" if verb == "commit" else "rolled_back"
-            trouble = self.is_troubled() and self.rng.choice(("rolled_back", "conflicted", "in_doubt"))
+            trouble = self.is_troubled() and self.rng.choice(("rolled_back", "rolled_back", "in_doubt"))
             self.plan(self.commit_end(now), call, trouble or usual)
         else:
             self.call_again(now if verb in ("outcome", "own_error") else self.commit_end(self.turn_end(now)))

@@ -86,7 +86,7 @@ def judge_answer(verb, turn_end, outcome, size, is_broken, ending):
         assert size == 1 or outcome in ("committed", "in_doubt"), "a call has got a neighbour's failure"
         assert ending == "roll_back" or turn_end == "succeeded", "a call that was undone has got the outcome"
     elif turn_end == "succeeded":
-        assert is_broken or outcome in ("rolled_back", "conflicted"), "a call that may be committed runs again"
+        assert is_broken or outcome == "rolled_back", "a call that may be committed runs again"
 
 
 @pytest.mark.parametrize("seed", range(16))
@@ -151,19 +151,60 @@ def test_a_busy_processor_gets_large_batches():
     assert late_rate(OneProcessor(random.Random(1), 64, 0.2, 2), 8000) > 0.9 / (0.2 + 2 / 32)
 
 
-def test_a_conflict_halves_the_lanes():
-    def count_lanes(batcher, now):
-        steps = [batcher.step(now, "arrives", call) for call in range(now * 100, now * 100 + 40)]
-        return [call for step in steps for verb, call, _ in step["orders"] if verb == "begin"]
+class FixedRate(Load):
+    """A call arrives in each millisecond, whether the earlier ones have their answers or not."""
 
-    found = []
-    for event in ("rolled_back", "conflicted"):
-        batcher = Batcher()
-        now = Load(random.Random(1), 16, 5, 2).run(batcher, 1500)[-1]["at"] + 10
-        for call in (9001, 9002):
-            batcher.step(now, "arrives", call)
-        for call, outcome in ((9001, event), (9002, "rolled_back")):
-            batcher.step(now, "spoiled", call)
-            batcher.step(now, outcome, call)
-        found.append(len(count_lanes(batcher, now + 10)))
-    assert found[0] >= 8 and found[1] == found[0] // 2
+    def __init__(self, calls, turn_ms):
+        super().__init__(random.Random(1), calls, turn_ms, 5)
+        self.agenda = [(call, call, "arrives") for call in range(1, calls + 1)]
+
+    def call_again(self, at):
+        pass
+
+
+@pytest.mark.parametrize("turn_ms", [2, 10])
+def test_a_backlog_gets_more_lanes(turn_ms):
+    assert FixedRate(8000, turn_ms).run(Batcher(), 8000)[-1]["at"] < 8200
+
+
+class Fated(Load):
+    """Each turn ends with the same event, and each batch of several calls rolls back."""
+
+    def __init__(self, turn_end):
+        super().__init__(random.Random(1), 32, 5, 2)
+        self.event, self.followers = turn_end, set()
+
+    def obey(self, now, verb, call):
+        if verb in TURNS:
+            self.plan(self.turn_end(now), call, self.event)
+            if verb != "begin":
+                self.followers.add(call)
+        elif verb == "commit" and call in self.followers:
+            self.plan(self.commit_end(now), call, "rolled_back")
+        else:
+            super().obey(now, verb, call)
+
+
+@pytest.mark.parametrize("turn_end, plain_ms", [("claims", 12), ("succeeded", 7)])
+def test_calls_that_can_never_share_keep_most_of_their_throughput(turn_end, plain_ms):
+    assert late_rate(Fated(turn_end), 16000) > 0.7 * 32 / plain_ms
+
+
+class OneRow(Load):
+    """Batches that run at the same time deadlock."""
+
+    def __init__(self):
+        super().__init__(random.Random(1), 16, 0.3, 2)
+        self.stuck, self.busy_until = 0, 0
+
+    def obey(self, now, verb, call):
+        if verb == "begin" and now < self.busy_until:
+            self.stuck += 1
+            self.plan(now + HOLD_MS, call, "spoiled")
+        else:
+            self.busy_until = now + 1 if verb in TURNS else self.busy_until
+            super().obey(now, verb, call)
+
+
+def test_lanes_that_deadlock_get_fewer():
+    assert late_rate(OneRow(), 16000) > 0.8 * 16 / (16 * 0.3 + 2)

@@ -48,8 +48,7 @@ typedef enum txc_batch_event {
     /* One of these answers TXC_ORDER_COMMIT and TXC_ORDER_ROLL_BACK. */
     TXC_BATCH_COMMITTED = 8,
     TXC_BATCH_ROLLED_BACK = 9,
-    TXC_BATCH_CONFLICTED = 10, /* It has rolled back with a retryable error. */
-    TXC_BATCH_IN_DOUBT = 11    /* The outcome is unknown, mixed or hazard. */
+    TXC_BATCH_IN_DOUBT = 10 /* The outcome is unknown, mixed or hazard. */
 } txc_batch_event_t;
 
 typedef enum txc_batch_verb {
@@ -87,10 +86,11 @@ txc_batcher_t *txc_batcher_new (void);
 /* Frees the batcher with its calls, and sets *self_p to NULL. */
 void txc_batcher_destroy (txc_batcher_t **self_p);
 
-/* Takes an event.  call: a number above 0 that the binding has chosen, and does not use again.  kind: only
- * for TXC_CALL_ARRIVES, and is copied; calls share a batch only if their kinds are equal.  now_ms: of a
- * monotonic clock.  Returns the number of orders, which txc_batcher_orders has.  TXC_ENOMEM: the call could
- * not arrive, and must run alone.  TXC_EPROTO: the event does not fit the call, and has changed nothing. */
+/* Takes an event.  call: a number above 0 that the binding has chosen, and that no other call has until this
+ * one is over.  kind: only for TXC_CALL_ARRIVES, and is copied; calls share a batch only if their kinds are
+ * equal.  now_ms: of a monotonic clock.  Returns the number of orders, which txc_batcher_orders has.
+ * TXC_ENOMEM: the call could not arrive, and must run alone.  TXC_EPROTO: the event does not fit the call,
+ * and has changed nothing. */
 int txc_batcher_step (txc_batcher_t *self, txc_batch_event_t event, uint64_t call, const char *kind,
                       uint64_t now_ms);
 

@@ -8,13 +8,19 @@
 
 enum {
     /* Both count from the start of a batch.  After the first time, no further call gets its turn.  After the
-     * second one, the calls that have had their turns stop waiting for a function that still runs. */
+     * second one, the calls that have had their turns stop waiting for a function that still runs.  That also
+     * ends a deadlock of two batches. */
     BATCH_RUN_MS = 100,
     BATCH_HOLD_MS = 200,
 
     /* Savepoints cost a sixth of a call.  A failure without them costs as much as 30 calls, because the
      * earlier ones of its batch run again alone.  So they are set until so many calls in a row succeed. */
-    GUARDED_CALLS = 256
+    GUARDED_CALLS = 256,
+
+    /* Some functions can never share a transaction.  After so many wasted batches in a row, and after each
+     * further one, all calls run alone for a while. */
+    WASTED_BATCHES = 4,
+    PAUSE_MS = 1000
 };
 
 typedef enum phase : uint8_t {
@@ -165,6 +171,7 @@ static void s_claim (function_queue_t *self, function_call_t *call)
     s_unseat (self, batch, false);
     s_order_finally (self, TXC_ORDER_GRANTED, call);
     s_close (self, batch);
+    tuner_note_answers (&self->tuner, 1, self->now_ms);
 }
 
 /* --- the end of a batch ------------------------------------------------------------------ */
@@ -173,12 +180,21 @@ static txc_batch_verb_t s_answer (const function_call_t *call, txc_batch_event_t
 {
     if (call->batch->n_turns == 1)
         return TXC_ORDER_OUTCOME;
-    if (outcome == TXC_BATCH_ROLLED_BACK || outcome == TXC_BATCH_CONFLICTED)
+    if (outcome == TXC_BATCH_ROLLED_BACK)
         return TXC_ORDER_ALONE;
     if (call->state == FUNCTION_KEPT || call->state == FUNCTION_SPOILED)
         return TXC_ORDER_OUTCOME;
     bool is_failure_true = call->state == FUNCTION_UNDONE && outcome == TXC_BATCH_COMMITTED;
     return is_failure_true ? TXC_ORDER_OWN_ERROR : TXC_ORDER_ALONE;
+}
+
+static void s_note_waste (function_queue_t *self, uint32_t n_turns, uint32_t n_answers)
+{
+    if (n_turns == 1)
+        return;
+    self->n_wasted = 2 * n_answers < n_turns ? self->n_wasted + 1 : 0;
+    if (self->n_wasted >= WASTED_BATCHES)
+        self->pause_end_ms = self->now_ms + PAUSE_MS;
 }
 
 static void s_end_batch (function_queue_t *self, batch_t *batch, txc_batch_event_t outcome)
@@ -190,10 +206,8 @@ static void s_end_batch (function_queue_t *self, batch_t *batch, txc_batch_event
         n_answers += verb != TXC_ORDER_ALONE;
         s_order_finally (self, verb, s_call (link));
     }
+    s_note_waste (self, batch->n_turns, n_answers);
     s_close (self, batch);
-
-    if (outcome == TXC_BATCH_CONFLICTED && !list_is_empty (&self->batches))
-        tuner_note_conflict (&self->tuner, self->now_ms);
     tuner_note_answers (&self->tuner, n_answers, self->now_ms);
 
     /* Batches that end meanwhile do not prolong the wait. */
@@ -203,11 +217,6 @@ static void s_end_batch (function_queue_t *self, batch_t *batch, txc_batch_event
 }
 
 /* --- time -------------------------------------------------------------------------------- */
-
-static bool s_is_stuck (const function_queue_t *self, const batch_t *batch)
-{
-    return self->now_ms >= batch->since_ms + BATCH_PATIENCE_MS;
-}
 
 static bool s_holds_calls (const batch_t *batch)
 {
@@ -224,24 +233,15 @@ static void s_break (function_queue_t *self, batch_t *batch)
 
 static void s_expire (function_queue_t *self)
 {
-    uint32_t n_stuck = 0;
-    bool has_broken = false;
     LIST_EACH (&self->batches, link) {
         batch_t *batch = CONTAINER (link, batch_t, link);
-        if (!s_is_stuck (self, batch))
+        if (self->now_ms < batch->since_ms + BATCH_PATIENCE_MS)
             continue;
-        n_stuck++;
         batch->has_lane = false;
         s_unseat (self, batch, true);
-        if (s_holds_calls (batch) && self->now_ms >= batch->began_ms + BATCH_HOLD_MS) {
+        if (s_holds_calls (batch) && self->now_ms >= batch->began_ms + BATCH_HOLD_MS)
             s_break (self, batch);
-            has_broken = true;
-        }
     }
-
-    /* A deadlock of two batches usually ends here, before a database or an agent has found it. */
-    if (has_broken && n_stuck > 1)
-        tuner_note_conflict (&self->tuner, self->now_ms);
 }
 
 static uint32_t s_count_free_lanes (const function_queue_t *self)
@@ -292,6 +292,9 @@ static void s_start_batch (function_queue_t *self, uint32_t size)
 /* Each lane gets an equal share of the callers. */
 static void s_start_batches (function_queue_t *self)
 {
+    while (self->n_waiting > 0 && self->now_ms < self->pause_end_ms)
+        s_order_finally (self, TXC_ORDER_ALONE, s_call (self->waiting.next));
+
     uint32_t lanes = self->tuner.lanes;
     uint32_t share = (self->n_present + self->n_expected + lanes - 1) / lanes;
     if (share > BATCH_CALLS)
@@ -360,7 +363,6 @@ void function_queue_step (function_queue_t *self, txc_batch_event_t event, funct
         break;
     case TXC_BATCH_COMMITTED:
     case TXC_BATCH_ROLLED_BACK:
-    case TXC_BATCH_CONFLICTED:
     case TXC_BATCH_IN_DOUBT:
         s_end_batch (self, call->batch, event);
         break;

@@ -62,10 +62,12 @@ typedef struct function_queue {
     uint64_t now_ms;
     list_t waiting, batches;
     uint32_t n_waiting;
-    uint32_t n_present;   /* all calls, also those in batches */
-    uint32_t n_expected;  /* callers that have got their answers, and have not called again */
-    uint64_t expected_ms; /* until when they are expected */
-    uint32_t n_guarded;   /* so many further calls must succeed before the savepoints are left out */
+    uint32_t n_present;    /* all calls, also those in batches */
+    uint32_t n_expected;   /* callers that have got their answers, and have not called again */
+    uint64_t expected_ms;  /* until when they are expected */
+    uint32_t n_guarded;    /* so many further calls must succeed before the savepoints are left out */
+    uint32_t n_wasted;     /* the batches in a row that had to repeat most of their calls */
+    uint64_t pause_end_ms; /* until then, all calls run alone */
     tuner_t tuner;
 } function_queue_t;
 

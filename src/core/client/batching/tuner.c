@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/batching/tuner.h"
 
+#include "core/client/batching/limits.h"
+
 enum {
     MOST_LANES = 64,
 
@@ -10,10 +12,11 @@ enum {
     WINDOW_ANSWERS = 64,
     WINDOW_ANSWERS_PER_CALLER = 3,
 
-    REST_WINDOWS = 6, /* After a trial, the queue rests for so many times its length. */
-
-    /* A deadlock stops its batches for up to BATCH_HOLD_MS, and the next trial may cause another one. */
-    REST_AFTER_CONFLICT_MS = 4000
+    /* After a trial, the queue rests for so many times its length.  The rest is longer after a trial with
+     * less than half the power, as after a deadlock, because each such trial costs much. */
+    REST_WINDOWS = 6,
+    LONG_REST_WINDOWS = 24,
+    LONGEST_REST_MS = 4000
 };
 
 /* A trial must be better by this factor, so that noise moves the number less often. */
@@ -49,18 +52,21 @@ static bool s_begin_trial (tuner_t *self)
     return self->lanes != self->best_lanes;
 }
 
-static void s_rest (tuner_t *self, uint64_t now_ms)
+static void s_rest (tuner_t *self, uint64_t n_windows, uint64_t now_ms)
 {
+    uint64_t rest_ms = n_windows * self->window.busy_ms;
     self->lanes = self->best_lanes;
     self->goes_up = !self->goes_up;
-    self->rest_end_ms = now_ms + REST_WINDOWS * self->window.busy_ms;
+    self->rest_end_ms = now_ms + (rest_ms < LONGEST_REST_MS ? rest_ms : LONGEST_REST_MS);
 }
 
 static bool s_is_window_over (const tuner_t *self, uint64_t now_ms)
 {
+    /* A backlog that the lanes cannot take must not prolong the window. */
+    uint64_t n_callers = s_least (self->window.peak, self->lanes * BATCH_CALLS);
     return now_ms >= self->rest_end_ms && self->window.busy_ms >= WINDOW_MS &&
            self->window.answers >= WINDOW_ANSWERS &&
-           self->window.answers >= (uint64_t) WINDOW_ANSWERS_PER_CALLER * self->window.peak;
+           self->window.answers >= WINDOW_ANSWERS_PER_CALLER * n_callers;
 }
 
 void tuner_note_answers (tuner_t *self, uint32_t n_answers, uint64_t now_ms)
@@ -81,14 +87,8 @@ void tuner_note_answers (tuner_t *self, uint32_t n_answers, uint64_t now_ms)
         self->best_lanes = self->lanes;
         self->best_power = power;
         if (!s_begin_trial (self))
-            s_rest (self, now_ms);
+            s_rest (self, REST_WINDOWS, now_ms);
     } else
-        s_rest (self, now_ms);
+        s_rest (self, power < self->best_power / 2 ? LONG_REST_WINDOWS : REST_WINDOWS, now_ms);
     self->window = (typeof (self->window)){};
-}
-
-void tuner_note_conflict (tuner_t *self, uint64_t now_ms)
-{
-    uint32_t lanes = (self->lanes + 1) / 2;
-    *self = (tuner_t){.lanes = lanes, .best_lanes = lanes, .rest_end_ms = now_ms + REST_AFTER_CONFLICT_MS};
 }

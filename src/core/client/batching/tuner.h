@@ -8,6 +8,8 @@
  * window, and keeps the better number.  The measure is Kleinrock's power, throughput divided by latency.  It
  * tells the better number both when the callers are a fixed set, and when calls arrive at a fixed rate.
  *
+ * Batches that deadlock or wait for each other need no rule of their own, because they lower the measure.
+ *
  * The packages for Go and Node.js have the same rules.  tests/lib/batch_policy.py compares them.
  */
 #ifndef CORE_CLIENT_BATCHING_TUNER_H
@@ -35,10 +37,7 @@ void tuner_init (tuner_t *self);
 /* So many calls have been present for this time. */
 void tuner_note_time (tuner_t *self, uint32_t n_present, uint64_t elapsed_ms);
 
-/* A batch has given so many calls their answers.  This can change the lanes. */
+/* So many calls have got their answers, or a transaction of their own.  This can change the lanes. */
 void tuner_note_answers (tuner_t *self, uint32_t n_answers, uint64_t now_ms);
-
-/* Two batches have probably met on a row.  This halves the lanes, and delays the next trial. */
-void tuner_note_conflict (tuner_t *self, uint64_t now_ms);
 
 #endif
