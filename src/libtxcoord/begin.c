@@ -11,10 +11,18 @@
 #include "base/mem.h"
 #include "libtxcoord/client.h"
 #include "libtxcoord/options.h"
+#include "libtxcoord/pools/pool.h"
 #include "os/guest.h"
 
 /* The latest transaction that this thread has begun, and has not destroyed.  It may have ended meanwhile. */
 static _Thread_local char s_innermost[GTRID_MAX + 1];
+
+static _Thread_local txc_tx_t *s_in_turn;
+
+void tx_note_turn (txc_tx_t *handle)
+{
+    s_in_turn = handle;
+}
 
 /* The caller has the loop's lock. */
 static void s_forget (loop_t *loop, uint64_t handle)
@@ -80,6 +88,19 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     return engine;
 }
 
+static int s_check (const txc_tx_options_t *options, errinfo_t *error)
+{
+    if (options->batch && options->recorded)
+        return error_set (error, TXC_EINVAL,
+                          "recorded and batch exclude each other, because a batch has no id before it runs");
+    if (!s_in_turn || engine_is_inherited (s_in_turn->engine))
+        return TXC_OK;
+
+    tx_withdraw (s_in_turn, "a transaction could wait for the locks of this thread's batch");
+    *error = s_in_turn->error;
+    return error->code;
+}
+
 txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *given, size_t size)
 {
     errinfo_t error;
@@ -87,7 +108,7 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
     txc_tx_t *self = NULL;
     if (!client)
         error_set (&error, TXC_EINVAL, "the client is missing");
-    else if (options_read (&options, given, size, &error) == TXC_OK) {
+    else if (options_read (&options, given, size, &error) == TXC_OK && s_check (&options, &error) == TXC_OK) {
         char label[LABEL_MAX + 1];
         label_format (options.name, options.traceparent, label);
         options.name = label;
@@ -169,8 +190,10 @@ void txc_tx_destroy (txc_tx_t **self_p)
     if (!engine_is_inherited (self->engine))
         s_leave_core (self);
 
+    loans_review (self->loans, self);
     MAGIC_CLEAR (self, TX_MAGIC);
     enlist_destroy (self);
+    loans_return (&self->loans);
     engine_unref (&self->engine);
     tx_snapshot_destroy (&self->snapshot);
     free (self);

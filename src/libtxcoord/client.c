@@ -330,6 +330,13 @@ txc_batch_counts_t txc_client_batch_counts (txc_client_t *self)
 
     txc_batch_counts_t counts = client_batch_counts (loop_lock (&engine->loop));
     loop_unlock (&engine->loop);
+    txc_batch_counts_t of_functions = turns_counts (&engine->turns);
     engine_unref (&engine);
+
+    counts.batches += of_functions.batches;
+    counts.calls += of_functions.calls;
+    counts.repeated += of_functions.repeated;
+    if (of_functions.largest > counts.largest)
+        counts.largest = of_functions.largest;
     return counts;
 }

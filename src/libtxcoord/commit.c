@@ -117,3 +117,32 @@ int txc_tx_rollback (txc_tx_t *self)
     int rc = tx_is_pending (self, OP_ROLLBACK) ? TXC_OK : txc_tx_rollback_start (self);
     return rc == TXC_OK ? tx_operate (self, OP_ROLLBACK) : rc;
 }
+
+/* Rolls the transaction back because the work has returned this code. */
+static void s_give_up (txc_tx_t *self, int code)
+{
+    /* The core keeps an earlier reason, such as a deadlock. */
+    tx_adopt_errors (self, false);
+    error_set (&self->error, TXC_ECANCELED, "the program's work has returned %d", code);
+    tx_set_rollback_only (self);
+
+    self->rollback_flags = FLAG_LAST_WORD;
+    txc_tx_rollback (self);
+}
+
+void tx_end_work (txc_tx_t *self, int code)
+{
+    self->is_in_work = false;
+    if (code == TXC_OK && self->stage == STAGE_OPEN)
+        code = txc_tx_commit (self);
+
+    /* The work has failed, or the commit was refused, for example because a step of the work is pending. */
+    if (self->stage == STAGE_OPEN)
+        s_give_up (self, code);
+
+    /* Even the rollback was refused, and nobody can ask this handle again. */
+    if (self->stage == STAGE_OPEN || self->outcome < 0) {
+        self->outcome = self->error.code = TXC_UNKNOWN;
+        self->reason = self->error;
+    }
+}

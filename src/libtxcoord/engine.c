@@ -109,6 +109,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     }
 
     MAGIC_SET (self, ENGINE_MAGIC);
+    turns_init (&self->turns);
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
     self->wants_whole_results = options->whole_results != 0;
@@ -142,6 +143,7 @@ void engine_unref (engine_t **self_p)
 
     int guest_state = guest_enter();
     loop_fini (&self->loop);
+    turns_fini (&self->turns);
     guest_leave (guest_state);
 
     MAGIC_CLEAR (self, ENGINE_MAGIC);

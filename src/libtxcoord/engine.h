@@ -12,6 +12,7 @@
 #include <txcoord/txcoord.h>
 
 #include "libtxcoord/loop.h"
+#include "libtxcoord/pools/turns.h"
 
 typedef struct engine {
     unsigned magic;
@@ -19,6 +20,7 @@ typedef struct engine {
     unsigned generation;      /* of the process, see fork.h */
     bool wants_whole_results; /* the option whole_results */
     loop_t loop;
+    turns_t turns;
 } engine_t;
 
 /* Connects to the coordinators at these endpoints, and opens a session within connect_timeout_ms.  Returns

@@ -32,6 +32,9 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/begin.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/propagation.c src/libtxcoord/snapshot.c \
+	src/libtxcoord/pools/batched.c src/libtxcoord/pools/batched.h src/libtxcoord/pools/borrow.c \
+	src/libtxcoord/pools/pool.c src/libtxcoord/pools/pool.h src/libtxcoord/pools/sleep.h \
+	src/libtxcoord/pools/turns.c src/libtxcoord/pools/turns.h \
 	src/libtxcoord/run.c
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo
@@ -55,7 +58,7 @@ pkgconfig_DATA += src/libtxcoord/libtxcoord-pg.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-pg.la
 endif
 src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist/enlist_pg.c src/libtxcoord/enlist/pg_watch.c \
-	src/libtxcoord/enlist/pg_watch.h
+	src/libtxcoord/enlist/pg_watch.h src/libtxcoord/pools/pool_pg.c
 src_libtxcoord_libtxcoord_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_libtxcoord_pg_la_LIBADD = src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS)
 src_libtxcoord_libtxcoord_pg_la_LDFLAGS = $(library_ldflags) \
@@ -80,7 +83,8 @@ pkginclude_HEADERS += src/include/txcoord/txc_mysql.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-mysql.la
 endif
-src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c src/dialect/my_library.h
+src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c src/dialect/my_library.h \
+	src/libtxcoord/pools/pool_mysql.c
 src_libtxcoord_libtxcoord_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_libtxcoord_mysql_la_LIBADD = src/libtxcoord/libtxcoord.la $(MYSQL_LIBS)
 src_libtxcoord_libtxcoord_mysql_la_LDFLAGS = $(library_ldflags) \

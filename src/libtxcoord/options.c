@@ -36,9 +36,6 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
     else if ((unsigned) options->commit_return > TXC_ONLY_COMPLETED)
         error_set (error, TXC_EINVAL, "commit_return %d is not one of txc_commit_return_t",
                    (int) options->commit_return);
-    else if (options->batch && options->recorded)
-        error_set (error, TXC_EINVAL,
-                   "recorded and batch exclude each other, because a batch has no id before it runs");
     else
         return true;
     return false;

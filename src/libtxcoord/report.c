@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/client.h"
+#include "libtxcoord/pools/batched.h"
 #include "libtxcoord/transaction.h"
 
 static const char *const *s_list (const rm_names_t *names, const char *list[BRANCHES_MAX + 1])
@@ -57,7 +58,8 @@ void report_describe (report_t *self, const txc_tx_t *tx)
     client_report_t facts = tx_facts (tx);
     s_copy_error (self, tx, &facts.failure);
     copy_text (self->gtrid, sizeof self->gtrid, tx->gtrid);
-    self->unapplied = facts.unapplied;
+    bool has_shared = tx->batched && tx->batched->state == BATCHED_OVER;
+    self->unapplied = has_shared ? tx->batched->end.unapplied : facts.unapplied;
 
     self->discard.n = 0;
     for (const enlisted_t *one = tx->enlisted; one && self->discard.n < BRANCHES_MAX; one = one->next)

@@ -11,6 +11,7 @@
 #include "libtxcoord/client.h"
 #include "libtxcoord/enlist/enlist.h"
 #include "libtxcoord/options.h"
+#include "libtxcoord/pools/batched.h"
 #include "libtxcoord/transaction.h"
 #include "os/guest.h"
 
@@ -19,6 +20,9 @@ enum { FIRST_PAUSE_MS = 10, PAUSE_DOUBLINGS = 6 };
 
 /* A try with less time would only replace the real error with a time-out. */
 enum { LEAST_TRY_MS = 10 };
+
+/* The result of a try that does not count, because its batch is at fault. */
+enum { RUNS_ALONE = TX_WAITS + 1 };
 
 static _Thread_local report_t s_report;
 
@@ -29,46 +33,21 @@ const txc_report_t *txc_run_report (void)
     return &s_report.public;
 }
 
-/* Rolls the transaction back because the work has returned this code. */
-static void s_give_up (txc_tx_t *tx, int code)
-{
-    /* The core keeps an earlier reason, such as a deadlock. */
-    tx_adopt_errors (tx, false);
-    error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
-    tx_set_rollback_only (tx);
-
-    tx->rollback_flags = FLAG_LAST_WORD;
-    txc_tx_rollback (tx);
-}
-
-/* Ends the transaction after the work has returned this code, and leaves the outcome in it. */
-static void s_end_work (txc_tx_t *tx, int code)
-{
-    tx->is_in_work = false;
-    if (code == TXC_OK && tx->stage == STAGE_OPEN)
-        code = txc_tx_commit (tx);
-
-    /* The work has failed, or the commit was refused, for example because a step of the work is pending. */
-    if (tx->stage == STAGE_OPEN)
-        s_give_up (tx, code);
-
-    /* Even the rollback was refused, and nobody can ask this handle again. */
-    if (tx->stage == STAGE_OPEN || tx->outcome < 0) {
-        tx->outcome = tx->error.code = TXC_UNKNOWN;
-        tx->reason = tx->error;
-    }
-}
-
 typedef struct attempt {
     txc_tx_t *tx;
     void *arg; /* of the work */
+    batched_t batched;
+    bool must_run_alone;
 } attempt_t;
 
 /* Ends and destroys the transaction, and leaves its report in s_report and in the last error. */
 static void s_end_try (attempt_t *self, int code)
 {
     txc_tx_t *tx = self->tx;
-    s_end_work (tx, code);
+    if (tx->batched)
+        self->must_run_alone = batched_end (tx->batched, code);
+    else
+        tx_end_work (tx, code);
     tx->work_result = code;
     if (!engine_is_inherited (tx->engine))
         tx_give_connections_back (tx);
@@ -96,18 +75,26 @@ static int s_refuse (const errinfo_t *error)
     return error->code;
 }
 
-/* Runs the transaction once.  Returns the outcome, or the error with which it could not begin. */
-static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg)
+/* Runs the transaction once.  Returns the outcome, the error with which it could not begin, or RUNS_ALONE.
+ * A function that has been in a batch loses the option. */
+static int s_try (txc_client_t *client, txc_tx_options_t *options, txc_work_fn *work, void *arg)
 {
-    __attribute__ ((cleanup (s_unwind))) attempt_t attempt = {txc_tx_begin (client, options), arg};
+    __attribute__ ((cleanup (s_unwind))) attempt_t attempt;
+    attempt.tx = txc_tx_begin (client, options);
+    attempt.arg = arg;
+    attempt.must_run_alone = false;
     if (!attempt.tx) {
         errinfo_t error = client_last_error();
         return s_refuse (&error);
     }
 
+    if (options->batch)
+        batched_init (&attempt.batched, client, attempt.tx);
     attempt.tx->is_in_work = true;
     s_end_try (&attempt, work (attempt.tx, arg));
-    return s_report.public.outcome;
+    if (options->batch && (attempt.must_run_alone || attempt.batched.state != BATCHED_UNUSED))
+        options->batch = 0;
+    return attempt.must_run_alone ? RUNS_ALONE : s_report.public.outcome;
 }
 
 static void s_leave_guest (const int *state)
@@ -144,10 +131,17 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
     if (rc != TXC_OK)
         return s_refuse (&error);
 
+    if (options.recorded) /* Its id must exist before the commit. */
+        options.batch = 0;
+
     __attribute__ ((cleanup (s_leave_guest), unused)) int guest_state = guest_enter();
     uint64_t deadline_ms = shell_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
         rc = s_try (client, &options, work, arg);
+        if (rc == RUNS_ALONE) {
+            options.timeout_ms = shell_left_ms (deadline_ms);
+            rc = s_try (client, &options, work, arg);
+        }
         if (rc != TXC_ROLLED_BACK || !s_report.public.may_retry || tries == options.tries)
             break;
 

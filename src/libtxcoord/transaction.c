@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/client.h"
+#include "libtxcoord/pools/batched.h"
 #include "os/guest.h"
 
 void txc_tx_set_data (txc_tx_t *self, void *data)
@@ -29,6 +30,8 @@ const char *txc_tx_gtrid (const txc_tx_t *self)
     if (!self)
         return "";
     MAGIC_CHECK (self, TX_MAGIC);
+    if (self->batched)
+        self->batched->has_read_id = true;
     return self->gtrid;
 }
 
@@ -198,6 +201,13 @@ int tx_set_rollback_only (txc_tx_t *self)
     tx_run (self, &event, NULL);
     self->error = reason;
     return reason.code;
+}
+
+void tx_withdraw (txc_tx_t *self, const char *why)
+{
+    self->must_run_alone = true;
+    error_set (&self->error, TXC_EPROTO, "%s, so txc_run will call the function again without a batch", why);
+    tx_set_rollback_only (self);
 }
 
 bool tx_is_with_program (const txc_tx_t *self, const enlisted_t *one)

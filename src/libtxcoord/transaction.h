@@ -14,6 +14,7 @@
  *   commit.c          has the functions that commit and roll back
  *   begin.c           begins and destroys a transaction
  *   propagation.c     carries a transaction across services
+ *   pools/            lends connections, and lets the functions of several threads share a transaction
  *   run.c             has txc_run
  *
  * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
@@ -61,10 +62,17 @@ struct txc_tx {
     statement_set_t *at_commit; /* of txc_tx_exec_at_commit; it stays for its results */
     tx_copy_t *copies;
     enlisted_t *enlisted;    /* the application's connections in it */
+    struct loan *loans;      /* those of them that pools have lent */
+    bool reads_with_locks;   /* further branches of MariaDB and MySQL take no snapshot */
     tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
     bool is_in_work;                            /* txc_run has called its work, which must not commit */
     bool has_called;                            /* it has made a ticket */
+
+    /* The handle of a try of txc_run with the option batch (pools/batched.h) */
+    struct batched *batched;
+    const txc_tx_t *shared; /* the transaction that has its connections, during its turn */
+    bool must_run_alone;
 
     /* The started operation */
     op_t pending;            /* OP_NONE, or the operation whose result the program has not taken yet */
@@ -100,6 +108,9 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
  * again. */
 void tx_give_connections_back (txc_tx_t *self);
 
+/* Ends the transaction after the work of txc_run has returned this code, and leaves the outcome in it. */
+void tx_end_work (txc_tx_t *self, int code);
+
 /* Begins a function on the transaction: clears the last error.  TXC_OK; TXC_EINVAL, TXC_EFORKED, or
  * TXC_EPROTO if it is not open. */
 int tx_enter (txc_tx_t *self);
@@ -110,6 +121,13 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
 /* Makes the last error the reason why the transaction can only be rolled back, and returns its code.  A
  * program that overlooks a refused call must not commit the rest of its work. */
 int tx_set_rollback_only (txc_tx_t *self);
+
+/* Makes the function of this handle fail, so that txc_run calls it again without a batch. */
+void tx_withdraw (txc_tx_t *self, const char *why);
+
+/* Says that the function of this handle has the turn of a batch in this thread, or with NULL that none has.
+ * It can begin no transaction meanwhile. */
+void tx_note_turn (txc_tx_t *handle);
 
 /* The program gives the transaction up, or commits it.  Tells the core of a deadlock or a lost session on
  * one of the program's own connections.  It can become the reason, by which txc_run decides whether to try

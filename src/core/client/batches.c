@@ -456,9 +456,12 @@ static int s_take_work (caller_t *caller, const client_event_t *event, errinfo_t
         return TXC_OK;
     }
 
+    caller->report.has_refused_work = true;
+
     /* The refused work may be a guard.  A program that overlooks the refusal must not commit without it. */
-    error_set (error, TXC_EPROTO,
-               "a transaction with the option batch takes only txc_tx_exec_at_commit, and its end");
+    error_set (
+        error, TXC_EPROTO,
+        "a transaction with the option batch takes only txc_tx_exec_at_commit, or connections from pools");
     s_set_reason (caller, error);
     return TXC_EPROTO;
 }

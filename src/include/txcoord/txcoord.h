@@ -258,7 +258,8 @@ static inline txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options
 void txc_tx_destroy (txc_tx_t **self_p);
 
 /* Returns the global identifier of the transaction.  The string is valid as long as tx.  With the option
- * batch, it is empty until the commit returns, and then names the transaction that has really run. */
+ * batch, it is empty until the commit returns, and then names the transaction that has really run.
+ * A function of txc_run that reads it earlier, and uses a pool, runs again without a batch. */
 const char *txc_tx_gtrid (const txc_tx_t *tx);
 
 /* Returns the error of the last call on this transaction.  Its strings are valid until the next call on

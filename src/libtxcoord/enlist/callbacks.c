@@ -2,10 +2,13 @@
 /* callbacks.c - the binding for connections with a txc_enlist_driver_t. */
 #include "config.h"
 
+#include <limits.h>
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/heap.h"
 #include "libtxcoord/enlist/enlist.h"
+#include "libtxcoord/shell.h"
 
 enum { JOINED_SIZE = SCRIPT_TEXT_SIZE + SCRIPT_SQLS };
 
@@ -91,5 +94,29 @@ bool callbacks_advance (enlisted_t *self)
         self->state = CONNECTION_SENDING;
     }
     self->awaited = (struct pollfd){.fd = self->driver.socket (self->arg), .events = (short) events};
+    return false;
+}
+
+/* False: the time is up. */
+static bool s_await (const enlisted_t *self, int events, uint64_t until_ms)
+{
+    struct pollfd awaited = {.fd = self->driver.socket (self->arg), .events = (short) events};
+    poll (&awaited, 1, (int) earlier_ms (shell_left_ms (until_ms), INT_MAX));
+    return shell_now_ms() < until_ms;
+}
+
+bool callbacks_run (enlisted_t *self, const char *sql, uint64_t until_ms)
+{
+    txc_sql_reply_t reply = {.lost = 1};
+    int events;
+    while ((events = self->driver.send (self->arg, sql)) > 0 && s_await (self, events, until_ms))
+        continue;
+    if (events == 0)
+        while ((events = self->driver.receive (self->arg, &reply)) > 0 && s_await (self, events, until_ms))
+            continue;
+
+    if (events == 0 && !reply.lost)
+        return script_ok (&reply);
+    shutdown (self->driver.socket (self->arg), SHUT_RDWR);
     return false;
 }

@@ -65,6 +65,9 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     txc_isolation_t isolation = tx->options.isolation ? tx->options.isolation : connection->isolation;
     if (!is_xa && isolation != TXC_ISOLATION_DEFAULT && isolation < tx->least_isolation)
         isolation = tx->least_isolation;
+    bool has_snapshot = isolation == TXC_ISOLATION_DEFAULT || isolation == TXC_ISOLATION_REPEATABLE_READ;
+    if (tx->reads_with_locks && connection->dialect == TXC_DIALECT_MARIADB && has_snapshot)
+        isolation = TXC_ISOLATION_SERIALIZABLE;
     if (is_xa && isolation == TXC_ISOLATION_SERIALIZABLE)
         return tx_fail (tx, TXC_EMODE,
                         "a serializable transaction can use only PostgreSQL, MariaDB and MySQL, and no XA "
@@ -268,7 +271,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
         return rc;
-    if (!s_is_held (enlist_find (tx, rm))) {
+    if (!s_is_held (enlist_find (tx->shared ? tx->shared : tx, rm))) {
         tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
         return tx_set_rollback_only (tx);
     }

@@ -93,4 +93,8 @@ void enlist_destroy (txc_tx_t *tx);
 /* callbacks.c: begins or continues the step of a connection.  True: the step has its reply. */
 bool callbacks_advance (enlisted_t *self);
 
+/* Runs a statement between those of the program, on a connection whose driver has `send`, and waits for it.
+ * True: it has succeeded.  A connection that has not answered by until_ms is shut down. */
+bool callbacks_run (enlisted_t *self, const char *sql, uint64_t until_ms);
+
 #endif
