@@ -180,6 +180,18 @@ txc_tx_t *txc_tx_join_sized (txc_client_t *client, const char *ticket, const txc
     return self;
 }
 
+int txc_client_call_outcome (txc_client_t *client, const char *receipt)
+{
+    enum { ANSWER_MS = 1000 };
+    if (!client || !receipt)
+        return TXC_EINVAL;
+
+    errinfo_t error;
+    client_event_t event = {.op = OP_OUTCOME, .text = receipt, .timeout_ms = ANSWER_MS};
+    int rc = client_run (client, &event, NULL, NULL, &error);
+    return rc >= TXC_OK || rc == TXC_EINVAL || rc == TXC_EFOREIGN ? rc : TXC_PENDING;
+}
+
 int txc_tx_forbid_writes (txc_tx_t *self, const char *reason)
 {
     int rc = tx_enter (self);

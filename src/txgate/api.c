@@ -220,6 +220,8 @@ static answer_t s_serve (const api_request_t *request)
         return s_post (request, oneshot_run);
     if (strcmp (request->path, "/keepalive") == 0 && strcmp (request->method, "POST") == 0)
         return s_post (request, program_keep_alive);
+    if (strcmp (request->path, "/receipts/outcomes") == 0 && strcmp (request->method, "POST") == 0)
+        return s_post (request, receipts_tell_outcomes);
 
     static const char programs[] = "/programs/";
     bool is_program = strncmp (request->path, programs, strlen (programs)) == 0;

@@ -301,6 +301,11 @@ answer_t program_wait (const api_request_t *request, const char *name);
 /* Serves the request that keeps a list of transactions alive. */
 answer_t program_keep_alive (const api_request_t *request, json_t *body);
 
+/* --- receipts.c */
+
+/* Serves the request by which called services learn how their work has ended. */
+answer_t receipts_tell_outcomes (const api_request_t *request, json_t *body);
+
 /* --- oneshot.c */
 
 answer_t oneshot_run (const api_request_t *request, json_t *body);

@@ -10,7 +10,7 @@ src_txgate_txgate_SOURCES = src/txgate/txgate.c src/txgate/server.c src/txgate/s
 	src/txgate/metrics.c src/txgate/metrics.h \
 	src/txgate/api.c src/txgate/api.h src/txgate/calls.c src/txgate/clients.c src/txgate/enlist.c src/txgate/transactions.c src/txgate/values.c \
 	src/txgate/begin.c src/txgate/end.c src/txgate/plans.c src/txgate/programs.c src/txgate/transaction.c src/txgate/transaction.h src/txgate/work.c \
-	src/txgate/budget.c src/txgate/problem.c src/txgate/response.c src/txgate/strays.c \
+	src/txgate/budget.c src/txgate/problem.c src/txgate/receipts.c src/txgate/response.c src/txgate/strays.c \
 	src/txgate/oneshot.c src/txgate/snapshot.c src/txgate/statement.c src/dialect/my_sql.c src/dialect/pg_sql.c
 CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgate/openapi.json \
 	src/txgate/console/console.js src/txgate/console/dom.js src/txgate/console/format.js \

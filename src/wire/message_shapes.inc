@@ -241,7 +241,9 @@ SHAPE (s_outcome_query, outcome_query,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_U64 (key, outcome_query.key)},
-       {SHAPE_U64 (principal, outcome_query.principal)})
+       {SHAPE_U64 (principal, outcome_query.principal)},
+       {SHAPE_BOOL (of_call, outcome_query.of_call)},
+       {SHAPE_BORROWED_LIST (branches, outcome_query.branches, outcome_query.n_branches, BRANCHES_MAX, branch_ref_t)})
 #undef WIRE
 #undef CORE
 
@@ -259,7 +261,9 @@ SHAPE (s_outcome, outcome,
        {SHAPE_BOOL (has_times, outcome.has_times)},
        {SHAPE_U32 (prepare_ms, outcome.prepare_ms)},
        {SHAPE_U64 (last_voter, outcome.last_voter)},
-       {SHAPE_U32 (commit_ms, outcome.commit_ms)})
+       {SHAPE_U32 (commit_ms, outcome.commit_ms)},
+       {SHAPE_BOOL (has_call_code, outcome.has_call_code)},
+       {SHAPE_I32 (call_code, outcome.call_code)})
 #undef WIRE
 #undef CORE
 

@@ -102,7 +102,8 @@ typedef enum op {
     OP_SET_ROLLBACK_ONLY,
 
     /* Asks the leader for the outcome of gtrid; see FLAG_TWO_PHASE and FLAG_GIVES_UP.  Completes with an
-     * outcome of COMMIT, or with TXC_FORGOTTEN or TXC_PENDING. */
+     * outcome of COMMIT, or with TXC_FORGOTTEN or TXC_PENDING.  With a receipt in text instead of gtrid, it
+     * asks for the outcome of that call's work, and completes with the first answer. */
     OP_OUTCOME,
 
     /* Has the leader told of the deciding branch of tx, and of an outcome that gets no record.  Completes at

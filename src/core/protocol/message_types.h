@@ -95,6 +95,7 @@
     X (DIRECTORY_REPLY, directory_reply, entries) \
     X (COMMIT, commit, branches) \
     X (ROLLBACK, rollback, branches) \
+    X (OUTCOME_QUERY, outcome_query, branches) \
     X (AGENT_HELLO, agent_hello, entries) \
     X (AGENT_WELCOME, agent_welcome, members) \
     X (NOT_LEADER, not_leader, members) \
@@ -454,6 +455,11 @@ typedef struct msg_outcome_query {
     bool settles;
     uint64_t key;
     uint64_t principal;
+    /* a called service also asks for the outcome of its own part */
+    bool of_call;
+    uint32_t n_branches;
+    /* with of_call: those of its receipt; none if it has only read */
+    const branch_ref_t *branches;
 } msg_outcome_query_t;
 
 /* OUTCOME, DECISION */
@@ -474,6 +480,8 @@ typedef struct msg_outcome {
     uint64_t last_voter;
     /* from the decision until this message */
     uint32_t commit_ms;
+    bool has_call_code;
+    int32_t call_code;
 } msg_outcome_t;
 
 /* EXEC */

@@ -48,6 +48,15 @@ static inline txc_tx_t *txc_tx_join (txc_client_t *client, const char *ticket,
  * is true: in MariaDB, the branch cannot end before that.  Another call gives the same result. */
 int txc_tx_detach (txc_tx_t *tx, char **receipt);
 
+/* Asks the coordinator how the work of a call has ended, so that the service can act after its commit.
+ * receipt: the text of txc_tx_detach.  TXC_OK: the work is committed, and all databases of the transaction
+ * show it. TXC_ROLLED_BACK: it never commits, although the transaction may have.  TXC_PENDING: ask again
+ * after a pause, because the transaction has not ended, or no leader has answered within a second.  These are
+ * final, and leave the work in doubt: TXC_MIXED, TXC_HAZARD, TXC_UNKNOWN, TXC_FORGOTTEN, TXC_EFOREIGN.
+ * TXC_EINVAL: the text is no receipt.  A call that has not written gets the outcome of the transaction.  Any
+ * thread. */
+int txc_client_call_outcome (txc_client_t *client, const char *receipt);
+
 /* Makes the detach of a called service fail with this reason if the service, or one that it has called, has
  * written.  So an answer such as "not found" need not fail the caller's transaction.  reason is copied, and
  * can be NULL.  Returns TXC_OK, or TXC_EPROTO if tx is no open part of a called service. */

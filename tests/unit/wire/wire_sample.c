@@ -380,6 +380,8 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->outcome_query.settles = s_bool();
         m->outcome_query.key = s_u64();
         m->outcome_query.principal = s_u64();
+        m->outcome_query.of_call = s_bool();
+        m->outcome_query.branches = s_branches (self, &m->outcome_query.n_branches);
         s_branch (m);
         break;
     case MSG_OUTCOME_NOTICE:
@@ -397,6 +399,8 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->outcome.last_voter = s_u64();
         m->outcome.commit_ms = s_u32();
         m->outcome.presumed_set = s_u64();
+        m->outcome.has_call_code = s_bool();
+        m->outcome.call_code = s_i32();
         m->error = s_error (self);
     }
 }
@@ -871,6 +875,9 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
     case MSG_ROLLBACK:
         *n = m->rollback.n_branches;
         return m->rollback.branches;
+    case MSG_OUTCOME_QUERY:
+        *n = m->outcome_query.n_branches;
+        return m->outcome_query.branches;
     case MSG_TERMINATE:
     case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:

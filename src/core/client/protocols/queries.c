@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "core/client/context.h"
 #include "core/client/protocols/enlisted.h"
+#include "core/client/tables/ticket.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
@@ -25,6 +26,10 @@ typedef struct query {
     bool settles;
     char rm[RM_NAME_MAX + 1]; /* of the deciding branch, or "" */
     uint64_t token;
+
+    bool is_of_call; /* a called service asks for its own part */
+    uint32_t n_branches;
+    branch_ref_t branches[];
 } query_t;
 
 /* So many outcomes are kept for txc_client_outcome after their handles were released. */
@@ -92,6 +97,17 @@ void queries_answer_all (queries_t *self, const client_tx_t *tx)
     }
 }
 
+/* A leader of 0.7 answers only for the whole transaction. */
+static void s_receive_call (queries_t *self, query_t *query, const msg_outcome_t *answer)
+{
+    if (answer->query != query->query)
+        return;
+    if (answer->has_call_code)
+        s_complete (self, query, answer->call_code, NULL);
+    else if (answer->code >= TXC_OK)
+        s_complete (self, query, answer->code == TXC_OK ? TXC_UNKNOWN : answer->code, NULL);
+}
+
 void queries_receive (queries_t *self, const msg_t *message)
 {
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
@@ -107,6 +123,10 @@ void queries_receive (queries_t *self, const msg_t *message)
         query_t *query = CONTAINER (link, query_t, link);
         if (!gtrid_equal (&query->gtrid, &message->gtrid))
             continue;
+        if (query->is_of_call) {
+            s_receive_call (self, query, &message->outcome);
+            continue;
+        }
 
         /* An answer to an earlier query, or to one that only asks, has not looked for a commit in one phase.
          */
@@ -145,6 +165,14 @@ static void s_ask (queries_t *self, query_t *query)
     msg_t *message = update_message (self->context->update, MSG_OUTCOME_QUERY, 0);
     message->gtrid = query->gtrid;
     message->outcome_query.query = query->query;
+    if (query->is_of_call) {
+        size_t size = query->n_branches * sizeof *query->branches;
+        message->outcome_query.of_call = true;
+        message->outcome_query.n_branches = query->n_branches;
+        message->outcome_query.branches =
+            memcpy (update_alloc (self->context->update, size), query->branches, size);
+        return;
+    }
 
     /* If no branch can have committed in one phase, a missing record proves a rollback. */
     bool has_two_phases = tx && tx->n_branches >= 2 && !client_tx_writer (tx);
@@ -159,9 +187,58 @@ static void s_ask (queries_t *self, query_t *query)
     memcpy (message->rm, query->rm, sizeof message->rm);
 }
 
+/* Adds a query that is not sent yet.  NULL: the operation has failed. */
+static query_t *s_add (queries_t *self, const client_event_t *event, const gtrid_t *gtrid,
+                       uint32_t n_branches)
+{
+    query_t *query = calloc (1, sizeof *query + n_branches * sizeof *query->branches);
+    if (!query) {
+        context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
+        return NULL;
+    }
+
+    query->gtrid = *gtrid;
+    query->operation = event->operation;
+    query->query = ++self->asked;
+    query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
+    query->n_branches = n_branches;
+    list_append (&self->queries, &query->link);
+    return query;
+}
+
+static void s_begin_call (queries_t *self, const client_event_t *event)
+{
+    receipt_t receipt;
+    int code = receipt_parse (event->text, &receipt) ? receipt.outcome : TXC_EINVAL;
+    const client_tx_t *root = code == TXC_OK ? tx_table_by_gtrid (self->table, &receipt.gtrid) : NULL;
+    if (root && !client_tx_is_over (root))
+        code = TXC_PENDING;
+    if (code != TXC_OK) {
+        context_complete (self->context, event->operation, code, NULL);
+        return;
+    }
+
+    query_t *query =
+        s_add (self, event, &receipt.gtrid, receipt.has_only_readers ? 0 : (uint32_t) receipt.n_branches);
+    if (!query)
+        return;
+    query->is_of_call = true;
+    query->code = TXC_PENDING;
+    for (uint32_t i = 0; i < query->n_branches; i++) {
+        memcpy (query->branches[i].rm, receipt.branches[i].rm, sizeof query->branches[i].rm);
+        query->branches[i].token = receipt.branches[i].token;
+    }
+    s_ask (self, query);
+}
+
 void queries_begin (queries_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_OUTCOME);
+    if (event->text) {
+        s_begin_call (self, event);
+        return;
+    }
+
     client_tx_t *tx = tx_table_by_gtrid (self->table, &event->gtrid);
 
     /* If the outcome was unknown, it may be known by now. */
@@ -185,24 +262,16 @@ void queries_begin (queries_t *self, const client_event_t *event)
             return;
         }
 
-    query_t *query = calloc (1, sizeof *query);
-    if (!query) {
-        context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
+    query_t *query = s_add (self, event, &event->gtrid, 0);
+    if (!query)
         return;
-    }
 
-    query->gtrid = event->gtrid;
-    query->operation = event->operation;
-    query->query = ++self->asked;
-    query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
     query->code = TXC_UNKNOWN;
     query->is_two_phase = (event->flags & FLAG_TWO_PHASE) != 0;
     query->settles = (event->flags & FLAG_GIVES_UP) != 0;
     query->token = event->token;
     if (event->token)
         copy_text (query->rm, sizeof query->rm, event->rm);
-
-    list_append (&self->queries, &query->link);
     s_ask (self, query);
 }
 

@@ -326,9 +326,8 @@ void inquiry_from_agent (leadership_t *self, const msg_t *message)
 
 /* Returns the answer if nothing is recorded and the transaction is not running.  The query is about the
  * whole transaction, not about a prepared branch, so it brings no evidence. */
-static int s_unrecorded (const leadership_t *self, const msg_t *message)
+static int s_unrecorded (const leadership_t *self, const gtrid_t *gtrid, bool has_two_phases)
 {
-    const gtrid_t *gtrid = &message->gtrid;
     switch (presumed_abort_meaning (self, gtrid, (evidence_t){0})) {
     case ABSENCE_FOREIGN: /* the lost part of a restored log may have opened the session */
         if (gtrid->cluster == self->state->cluster && gtrid->session < self->state->lost)
@@ -349,38 +348,58 @@ static int s_unrecorded (const leadership_t *self, const msg_t *message)
     case ABSENCE_UNCHECKED:
         return TXC_PENDING;
     case ABSENCE_ABORTED: /* a single branch may have committed in one phase */
-        return message->outcome_query.multi_branch || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
+        return has_two_phases || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
     }
     NEVER();
+}
+
+/* has_two_phases: the asker knows that no branch can have committed in one phase.  gtx can be NULL. */
+static int s_outcome (leadership_t *self, const gtrid_t *gtrid, gtx_t *gtx, bool has_two_phases)
+{
+    /* The answer is usually "pending" until the prepared branches have reported, because an operator may have
+     * committed one by hand.  But if the Abort is older than this rollback, an earlier leader may have given
+     * the final answer already. */
+    if (gtx && gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING)
+        return gtx->recovered ? replies_result (self, gtx, false) : TXC_PENDING;
+
+    decision_t decision;
+    if (state_recall (self->state, gtrid, &decision)) {
+        /* A transaction with a single branch may have committed in one phase, despite its Abort record. */
+        bool needed_record = decision.multi_branch || has_two_phases || gtrid->recorded;
+        return decision.code == TXC_ROLLED_BACK && !needed_record ? TXC_UNKNOWN : decision.code;
+    }
+    if (gtx && gtx->answer != TXC_PENDING)
+        return gtx->answer;
+    if (gtx)
+        return gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
+    return s_unrecorded (self, gtrid, has_two_phases);
+}
+
+/* The work of a called service commits only if the Commit lists it.  That may lack it although the
+ * transaction commits, for example if its receipt was lost.  A call that has only read follows the
+ * transaction. */
+static int s_call_outcome (leadership_t *self, const msg_t *message, gtx_t *gtx)
+{
+    const msg_outcome_query_t *query = &message->outcome_query;
+    int code = s_outcome (self, &message->gtrid, gtx, query->n_branches > 0);
+    if (code != TXC_OK)
+        return code;
+
+    decision_t decision;
+    bool is_decided = state_recall (self->state, &message->gtrid, &decision);
+    bool is_listed = query->n_branches == 0;
+    for (uint32_t i = 0; is_decided && i < query->n_branches; i++)
+        is_listed |= decision_commits (&decision, query->branches[i].rm, query->branches[i].token);
+    if (gtx && gtx->state == GTX_COMMITTING)
+        return TXC_PENDING;
+    return is_listed ? TXC_OK : TXC_ROLLED_BACK;
 }
 
 void inquiry_from_client (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_OUTCOME_QUERY);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    decision_t decision;
-    bool decided = state_recall (self->state, &message->gtrid, &decision);
-    int code;
-
-    /* The answer is usually "pending" until the prepared branches have reported, because an operator may have
-     * committed one by hand.  But if the Abort is older than this rollback, an earlier leader may have given
-     * the final answer already. */
-    if (gtx && gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING)
-        code = gtx->recovered ? replies_result (self, gtx, false) : TXC_PENDING;
-    else if (decided) {
-        code = decision.code;
-
-        /* A transaction with a single branch may have committed in one phase, despite its Abort record. */
-        bool needed_record =
-            decision.multi_branch || message->outcome_query.multi_branch || message->gtrid.recorded;
-        if (code == TXC_ROLLED_BACK && !needed_record)
-            code = TXC_UNKNOWN;
-    } else if (gtx && gtx->answer != TXC_PENDING)
-        code = gtx->answer;
-    else if (gtx)
-        code = gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
-    else
-        code = s_unrecorded (self, message);
+    int code = s_outcome (self, &message->gtrid, gtx, message->outcome_query.multi_branch);
     code = settle_answer (self, message, code);
 
     /* The reason can name entries and quote a database: only the transaction's own client gets it. */
@@ -388,6 +407,11 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
     bool own = !message->sender || (session && session->principal == message->sender);
     msg_t *reply = replies_answer (self, message->route, &message->gtrid, code,
                                    gtx && own && code != TXC_OK ? gtx->error : NULL);
-    if (reply)
-        reply->outcome.query = message->outcome_query.query;
+    if (!reply)
+        return;
+
+    reply->outcome.query = message->outcome_query.query;
+    reply->outcome.has_call_code = message->outcome_query.of_call;
+    if (message->outcome_query.of_call)
+        reply->outcome.call_code = s_call_outcome (self, message, gtx);
 }

@@ -156,3 +156,29 @@ def test_txgate_tells_the_pause_before_another_try(shop):
 
     assert pause(DEADLOCK, Txcoord_Try="1") < 10 <= max(pause(DEADLOCK, Txcoord_Try="9") for _ in range(10)) < 640
     assert pause(DEADLOCK) is None and pause({"error": "mine"}, Txcoord_Try="1") is None
+
+
+def states(shop, *receipts):
+    return ok(request(shop.gate, "POST", "/v1/receipts/outcomes", {"receipts": list(receipts)}))["states"]
+
+
+@pytest.mark.parametrize("commits", [True, False])
+def test_a_service_learns_the_outcome_of_its_own_work(shop, caller, commits):
+    lost = caller.call(1, {}, writes=False)["receipt"], caller.call(2, {})["receipt"]
+    failed = caller.call(3, {}, end="rollback")["receipt"]
+    for name in (1, 2, 3):
+        ok(caller.put(f"/dropped/{name}"))
+    kept = caller.call(4, {})["receipt"]
+    ok(caller.put("/receipts/4", receipt=kept))
+    assert states(shop, *lost, failed, kept) == ["pending", "pending", "rolled_back", "pending"]
+
+    ok(caller.commit() if commits else caller.rollback())
+    poll(lambda: "pending" not in states(shop, *lost, kept), 60, "the outcomes are known")
+    whole = "committed" if commits else "rolled_back"
+    assert states(shop, *lost, failed, kept) == [whole, "rolled_back", "rolled_back", whole]
+    assert caller.rows() == [False, False, commits]
+
+
+@pytest.mark.parametrize("receipts", [["a text"], [7], "a text", [""] * 101])
+def test_only_receipts_have_outcomes(shop, receipts):
+    refused(request(shop.gate, "POST", "/v1/receipts/outcomes", {"receipts": receipts}), 400)
