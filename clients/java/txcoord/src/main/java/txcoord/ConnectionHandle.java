@@ -5,7 +5,9 @@ import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.sql.Blob;
 import java.sql.CallableStatement;
+import java.sql.Clob;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
 import java.sql.PreparedStatement;
@@ -27,7 +29,7 @@ import txcoord.TransactionOptions.Isolation;
  *
  * <p>A handle belongs to the transaction that the thread had at that call, or to no transaction. Its statements run
  * only while the thread is in the same state. Otherwise they would silently commit apart from the thread's other work.
- * A handle of a called service belongs to the whole call.
+ * A handle of a called service belongs to the whole call, and one in a batch only to its {@link Turn}.
  */
 final class ConnectionHandle {
     private static final Set<Class<?>> WRAPPED = Set.of(Statement.class, PreparedStatement.class,
@@ -51,6 +53,8 @@ final class ConnectionHandle {
     private final Connection connection;
     /** Null outside of a transaction. Otherwise, its lock guards the set of statements. */
     private final HeldConnection held;
+    /** The transaction of that connection, or a turn in it. Null outside of a transaction. */
+    private final TxcTransaction owner;
     private final Set<Statement> statements = Collections.newSetFromMap(new IdentityHashMap<>(4));
     /** Null in a transaction, and for a replica. */
     private final ReadOnlyGuard readOnly;
@@ -65,9 +69,20 @@ final class ConnectionHandle {
     private boolean isReadOnly;
     private boolean hasChangedSession;
 
+    /** Makes a handle outside of transactions. */
+    ConnectionHandle(TxcTransactionManager manager, Connection connection, boolean isOfReplica) {
+        this(manager, null, null, connection, Connection.class, isOfReplica);
+    }
+
     /** The type is the interface of the proxy. */
-    ConnectionHandle(TxcTransactionManager manager, Connection connection, Class<? extends Connection> type,
-            HeldConnection held, boolean isOfReplica) {
+    ConnectionHandle(TxcTransaction owner, HeldConnection held, Connection connection,
+            Class<? extends Connection> type) {
+        this(owner.manager, owner, held, connection, type, false);
+    }
+
+    private ConnectionHandle(TxcTransactionManager manager, TxcTransaction owner, HeldConnection held,
+            Connection connection, Class<? extends Connection> type, boolean isOfReplica) {
+        this.owner = owner;
         this.isOfReplica = isOfReplica;
         this.manager = manager;
         this.connection = connection;
@@ -84,6 +99,7 @@ final class ConnectionHandle {
             throw new SQLException("this connection is not from a data source of txcoord: ask its own pool");
         }
         ConnectionHandle handle = connection.unwrap(ConnectionHandle.class);
+        if (handle.owner instanceof Turn turn && turn.isOver()) return; // The session may serve another call now.
         if (handle.held == null) {
             HeldConnection.discard(handle.connection);
         } else {
@@ -100,7 +116,7 @@ final class ConnectionHandle {
     void close() {
         closed = true;
         held.handles.remove(this);
-        if (hasChangedSession && held.tx.isOver()) held.session.noteRefusal();
+        if (hasChangedSession && owner.isOver()) held.session.noteRefusal();
         for (Statement statement : statements) {
             try {
                 statement.close();
@@ -182,7 +198,10 @@ final class ConnectionHandle {
             if (name.equals("rollback") && args != null) checkSavepoint("ROLLBACK TO", args[0]);
             Object result = invokeLocked(self, method, args);
             if (sql != null && !rollsBack) held.tx.checkSavepoints(held.rm, sql);
-            if (name.equals("setSavepoint")) checkSavepoint("SAVEPOINT", result);
+            if (name.equals("setSavepoint")) {
+                owner.noteSavepoint(result);
+                checkSavepoint("SAVEPOINT", result);
+            }
             if (name.equals("releaseSavepoint")) checkSavepoint("RELEASE", args[0]);
             return result;
         }
@@ -241,10 +260,11 @@ final class ConnectionHandle {
                     return null;
                 }
                 statements.remove(target);
-            } else if (closed || held.tx.isOver()) {
+            } else if (closed || owner.isOver()) {
                 if (name.equals("isValid")) return false;
                 throw refusalOfUse();
             }
+            if (name.equals("unwrap")) owner.claim("uses the driver's own objects");
             if (self == proxy && call != null && manager.current() == null) {
                 if (name.equals("getAutoCommit")) return autoCommit;
                 if (controlsInCall(name, args)) return null;
@@ -263,13 +283,16 @@ final class ConnectionHandle {
                 }
                 if (name.equals("isReadOnly") && isReadOnly) return true;
                 if (name.equals("getTransactionIsolation")) return held.level();
-                Object driver = name.equals("unwrap") ? held.guardedDriver((Class<?>) args[0]) : null;
+                Object driver = name.equals("unwrap") ? held.guardedDriver(owner, (Class<?>) args[0]) : null;
                 if (driver != null) return driver;
             }
             boolean runs = runsStatement(name);
             String text = (runs || TAKING_SQL.contains(name)) && args != null && args[0] instanceof String sql
                     ? sql : null;
-            if (runs || text != null || OF_SAVEPOINTS.contains(name)) held.admit(text);
+            if (runs || text != null || OF_SAVEPOINTS.contains(name)) {
+                held.admit(text);
+                owner.admitSavepoint(name, text, args);
+            }
             if (name.equals("next")) held.admitNextRow((ResultSet) target);
             if (SessionWatch.mayChange(name, text)) noteChangeOfSession(text);
 
@@ -281,6 +304,7 @@ final class ConnectionHandle {
                 return isShared ? runBesideOthers(self, method, args) : run(self, method, args);
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
+                owner.noteFailure(explained);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);
                 // The program would commit the work that it wanted to undo.
                 if (name.equals("rollback")) held.tx.setRollbackOnly(explained);
@@ -365,6 +389,10 @@ final class ConnectionHandle {
             if (self == proxy && held != null && result != null) {
                 result = held.guardResult(ConnectionHandle.this, result);
             }
+            // No guard could keep a large object from writing into the work of a batch's next call.
+            if (held instanceof PostgresBranch && (result instanceof Blob || result instanceof Clob)) {
+                owner.claim("uses a large object");
+            }
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
             if (result == null || !type.isInterface() || !WRAPPED.contains(type)) return result;
@@ -422,7 +450,7 @@ final class ConnectionHandle {
 
     /** Returns the error for a handle that is closed, or whose transaction is over. */
     private SQLException refusalOfUse() {
-        return held.tx.isOver() ? held.tx.over() : Libtxcoord.closedByProgram();
+        return owner.isOver() ? owner.over() : Libtxcoord.closedByProgram();
     }
 
     /** pgjdbc's own interfaces also have execSQLQuery, execSQLUpdate and startCopy. */
@@ -432,7 +460,7 @@ final class ConnectionHandle {
 
     /** In a called service, both the thread's own transaction and the whole call can require a level. */
     private void requireLevels() throws SQLException {
-        held.requireLevel(held.tx.requiredLevel);
+        held.requireLevel(owner.requiredLevel);
         TxcTransaction own = call == null ? null : manager.current();
         if (own == null) return;
 
@@ -489,13 +517,14 @@ final class ConnectionHandle {
                     + "call getConnection again");
         }
         if (held == null) {
+            if (tx == null && !isOfReplica) manager.batches().claimForSeparateWork();
             if (tx == null) return;
             throw new SQLException("this connection was taken before " + tx + " began, and is not a part of it: "
                     + "call getConnection after begin", "25000");
         }
-        if (held.tx.isOver()) throw held.tx.over();
-        if (tx != held.tx) {
-            throw new SQLException("this connection belongs to " + held.tx + ", which is not this thread's "
+        if (owner.isOver()) throw owner.over();
+        if (tx != owner) {
+            throw new SQLException("this connection belongs to " + owner + ", which is not this thread's "
                     + "transaction: resume it, or call getConnection again", "25000");
         }
     }

@@ -18,12 +18,14 @@ import java.lang.reflect.Proxy;
 import java.util.Arrays;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 
 /**
  * Implements an interface by the C functions that have the names of its methods.
  *
  * <p>An argument is an int, a long, a segment, a string or an array of bytes. Strings and arrays are copied for the
- * time of the call. A result is one of the first three, or {@link NativeError}. Null stands for a null pointer.
+ * time of the call. A result is one of the first three, a {@link NativeError} or {@link BatchCounts}. Null stands for a
+ * null pointer.
  */
 @SuppressWarnings("restricted")
 final class Downcalls implements InvocationHandler {
@@ -54,18 +56,29 @@ final class Downcalls implements InvocationHandler {
         return pointer.reinterpret(size);
     }
 
+    /** Gives an object of C to the garbage collector. The function takes the address of the pointer. */
+    static MemorySegment owned(MemorySegment pointer, Consumer<MemorySegment> destroy) {
+        return pointer.reinterpret(Arena.ofAuto(), unreachable -> {
+            try (Arena arena = Arena.ofConfined()) {
+                destroy.accept(arena.allocateFrom(ADDRESS, unreachable));
+            }
+        });
+    }
+
     @Override
     public Object invoke(Object self, Method method, Object[] arguments) throws Throwable {
         MethodHandle function = linked.computeIfAbsent(method, this::link);
         boolean returnsError = method.getReturnType() == NativeError.class;
+        boolean returnsStruct = returnsError || method.getReturnType() == BatchCounts.class;
         try (Arena arena = Arena.ofConfined()) {
-            int first = returnsError ? 1 : 0; // A function that returns a struct first takes an allocator.
+            int first = returnsStruct ? 1 : 0; // A function that returns a struct first takes an allocator.
             Object[] values = new Object[first + method.getParameterCount()];
-            if (returnsError) values[0] = arena;
+            if (returnsStruct) values[0] = arena;
             for (int i = first; i < values.length; i++) values[i] = toNative(arguments[i - first], arena);
 
             Object result = (Object) function.invokeExact(values);
             if (returnsError) return NativeError.read((MemorySegment) result);
+            if (returnsStruct) return BatchCounts.read((MemorySegment) result);
             return MemorySegment.NULL.equals(result) ? null : result;
         }
     }
@@ -90,6 +103,7 @@ final class Downcalls implements InvocationHandler {
     private static MemoryLayout layout(Class<?> type) {
         if (type == int.class) return JAVA_INT;
         if (type == long.class) return JAVA_LONG;
+        if (type == BatchCounts.class) return BatchCounts.LAYOUT;
         return type == NativeError.class ? NativeError.LAYOUT : ADDRESS;
     }
 }

@@ -59,25 +59,35 @@ final class EnlistingDataSource implements DataSource {
         JoinedCall call = tx == null ? manager.served() : tx.within;
         if (call != null && !isReplica) tx = call.part;
 
-        if (tx == null) {
-            return new ConnectionHandle(manager, pool.getConnection(), Connection.class, null, isReplica).proxy;
-        }
+        if (tx == null) return new ConnectionHandle(manager, pool.getConnection(), isReplica).proxy;
         if (tx.isOver()) throw tx.over();
-        if (tx.isLocal() || isReplica) return handleOf(localConnection(tx));
-
-        JdbcBranch branch = isReadOnlyPool && !tx.options.readOnly() ? existingBranch(tx) : branch(tx, Access.UNKNOWN);
-        if (branch != null) return handleOf(branch);
+        if (tx.isLocal() || isReplica) return handleOf(tx, localConnection(tx));
 
         TxcTransaction owner = tx;
+        Connection handle = handleOfBranch(owner, Access.UNKNOWN);
+        if (handle != null) return handle;
         return DeferredConnection.of(isReadOnly -> {
             if (owner.isOver()) throw owner.over();
-            return handleOf(branch(owner, isReadOnly ? Access.OF_POOL : Access.WRITABLE));
+            return handleOfBranch(owner, isReadOnly ? Access.OF_POOL : Access.WRITABLE);
         });
     }
 
-    private Connection handleOf(HeldConnection held) throws SQLException {
-        if (held.pool != pool && !alikePools.contains(held.pool)) checkAlike(held);
-        return held.newHandle();
+    /** Returns null if the access is UNKNOWN, and the branch of a read-only pool has not begun. */
+    private Connection handleOfBranch(TxcTransaction owner, Access access) throws SQLException {
+        TxcTransaction tx = owner.holder();
+        try {
+            boolean defers = access == Access.UNKNOWN && isReadOnlyPool && !tx.options.readOnly();
+            JdbcBranch branch = defers ? existingBranch(tx) : branch(tx, access);
+            return branch == null ? null : handleOf(owner, branch);
+        } catch (SQLException e) {
+            owner.noteFailure(e);
+            throw e;
+        }
+    }
+
+    private Connection handleOf(TxcTransaction owner, HeldConnection held) throws SQLException {
+        if (held.pool != pool && !alikePools.contains(held.pool)) checkAlike(owner, held);
+        return held.newHandle(owner);
     }
 
     private LocalConnection localConnection(TxcTransaction tx) throws SQLException {
@@ -121,9 +131,9 @@ final class EnlistingDataSource implements DataSource {
     }
 
     /** A transaction has one connection for each database. Statements must mean the same there as in this pool. */
-    private void checkAlike(HeldConnection held) throws SQLException {
+    private void checkAlike(TxcTransaction owner, HeldConnection held) throws SQLException {
         List<String> theirs, ours;
-        try (Connection taken = held.newHandle(); Connection own = pool.getConnection()) {
+        try (Connection taken = held.newHandle(owner); Connection own = pool.getConnection()) {
             theirs = Pools.describe(held.pool, taken);
             ours = Pools.describe(pool, own);
             if (!own.getAutoCommit()) own.commit(); // A rollback would undo the pool's settings in PostgreSQL.

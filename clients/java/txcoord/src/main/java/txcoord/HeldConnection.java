@@ -8,6 +8,7 @@ import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 import txcoord.TransactionOptions.Isolation;
@@ -25,6 +26,8 @@ abstract class HeldConnection {
     /** Error numbers of MariaDB and MySQL. The drivers of PostgreSQL have none. */
     private static final int CHANGED_ROW = 1020, LOCK_TIME_OUT = 1205, DEADLOCK = 1213, READ_ONLY_SERVER = 1290,
             IN_XA_BRANCH = 1399, LATE_SET_TRANSACTION = 1568;
+    /** The wait for the effect of a cancellation begins with this time, and doubles with each try. */
+    private static final int CANCELLATION_MS = 10, CANCELLATIONS = 4;
 
     final TxcTransaction tx;
     final String rm;
@@ -125,7 +128,7 @@ abstract class HeldConnection {
     }
 
     /** Returns the driver's connection behind a guard, for unwrap. Null: no guard can have this type. */
-    Object guardedDriver(Class<?> type) {
+    Object guardedDriver(TxcTransaction owner, Class<?> type) {
         return null;
     }
 
@@ -179,21 +182,31 @@ abstract class HeldConnection {
         }
     }
 
-    /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
+    /**
+     * Ends a statement that would delay the rollback, for example because it waits for a lock. A cancellation has no
+     * effect before the statement has reached its server, so this method repeats it a few times.
+     */
     void cancelStatement() {
-        Statement statement = running;
-        try {
-            if (statement != null) statement.cancel();
-        } catch (SQLException e) {
-            // The statement has just ended, or the server is out of reach. After the time-out, the agent ends it.
+        for (int tries = 0; tries < CANCELLATIONS && lock.isLocked() && !lock.isHeldByCurrentThread(); tries++) {
+            Statement statement = running;
+            try {
+                if (statement != null) statement.cancel();
+                if (lock.tryLock(CANCELLATION_MS << tries, TimeUnit.MILLISECONDS)) lock.unlock();
+            } catch (SQLException e) {
+                return; // The statement has just ended, or the server is out of reach. The agent ends it later.
+            } catch (InterruptedException e) {
+                Thread.currentThread().interrupt();
+            }
         }
     }
 
-    Connection newHandle() throws SQLException {
+    /** The owner is this connection's transaction, or a turn in it. */
+    Connection newHandle(TxcTransaction owner) throws SQLException {
+        owner.use(this);
         lock.lock();
         try {
-            if (tx.isOver()) throw tx.over();
-            ConnectionHandle handle = new ConnectionHandle(tx.manager, connection, Connection.class, this, false);
+            if (owner.isOver()) throw owner.over();
+            ConnectionHandle handle = new ConnectionHandle(owner, this, connection, Connection.class);
             handles.add(handle);
             return handle.proxy;
         } finally {

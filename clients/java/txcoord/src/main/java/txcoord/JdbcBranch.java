@@ -44,6 +44,44 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
         }
     }
 
+    /** Throws if the server would not commit, because the program has ignored the error of a statement. */
+    void refuseFailedTransaction() throws SQLException {}
+
+    /** Sets the savepoint of a call in a batch, or rolls back to it. After a failure, the batch must roll back. */
+    final void runForBatch(String sql) throws SQLException {
+        lock.lock();
+        try {
+            if (tx.isOver()) throw tx.over();
+            admit(null);
+            ask(connection, sql);
+        } catch (SQLException e) {
+            throw stop(explain(e));
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /**
+     * Closes the handles of a call in a batch. Returns why its work cannot be kept, or null. After an exception, the
+     * batch must roll back.
+     */
+    final SQLException endTurn() throws SQLException {
+        lock.lock();
+        try {
+            closeHandles();
+            if (tx.isOver()) throw tx.over();
+            admit(null);
+            try {
+                refuseFailedTransaction();
+                return null;
+            } catch (SQLException refusal) {
+                return refusal;
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
     /** Makes the connection ready for the program. The library has just begun the branch. */
     void begun() throws SQLException {}
 

@@ -78,13 +78,28 @@ final class Libtxcoord {
         }
     }
 
-    private interface Functions {
+    /** The functions of txc_batcher.h, for {@link Batcher}. */
+    interface BatcherFunctions {
+        MemorySegment txc_batcher_new();
+        void txc_batcher_destroy(MemorySegment batcher);
+        int txc_batcher_step(MemorySegment batcher, int event, long call, String kind, long nowMs);
+        MemorySegment txc_batcher_orders(MemorySegment batcher);
+        long txc_batcher_wake_ms(MemorySegment batcher);
+        BatchCounts txc_batcher_counts(MemorySegment batcher);
+    }
+
+    static BatcherFunctions batcherFunctions() {
+        return C;
+    }
+
+    private interface Functions extends BatcherFunctions {
         void free(MemorySegment memory);
         MemorySegment txc_client_new_sized(String endpoints, MemorySegment options, long size);
         void txc_client_destroy(MemorySegment client);
         int txc_client_outcome(MemorySegment client, String gtrid, int timeoutMs);
         NativeError txc_last_error();
         int txc_error_is_retryable(MemorySegment error);
+        int txc_retry_pause_ms(int tries, int leftMs);
         MemorySegment txc_tx_begin_sized(MemorySegment client, MemorySegment options, long size);
         void txc_tx_destroy(MemorySegment tx);
         MemorySegment txc_tx_gtrid(MemorySegment tx);
@@ -426,6 +441,11 @@ final class Libtxcoord {
     static SQLException refusal(String text, SQLException cause) {
         if (cause != null) markLasting(cause, "txcoord has made the connection read-only");
         return (SQLException) new LastingException(text, "25000", 0).initCause(cause);
+    }
+
+    /** Returns a random pause after so many tries, or -1 if the time that is left is too short for another one. */
+    static int retryPauseMs(int tries, int leftMs) {
+        return C.txc_retry_pause_ms(tries, leftMs);
     }
 
     static int responseStatus(int status, int code) {

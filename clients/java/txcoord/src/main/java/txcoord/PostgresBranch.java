@@ -143,16 +143,21 @@ final class PostgresBranch extends JdbcBranch {
                     FROM pg_catalog.pg_class WHERE relkind = 'r') END""").getFirst());
     }
 
+    @Override
+    void refuseFailedTransaction() throws SQLException {
+        new Pgjdbc(driver).refuseFailedTransaction();
+    }
+
     private boolean hasLeftBranch() {
         hasLeft |= isWithProgram && isIdle();
         return hasLeft;
     }
 
     @Override
-    Object guardedDriver(Class<?> type) {
+    Object guardedDriver(TxcTransaction owner, Class<?> type) {
         if (!type.isAssignableFrom(BaseConnection.class)) return null;
         if (!handles.contains(unwrapped)) {
-            unwrapped = new ConnectionHandle(tx.manager, driver, BaseConnection.class, this, false);
+            unwrapped = new ConnectionHandle(owner, this, driver, BaseConnection.class);
             handles.add(unwrapped);
         }
         return unwrapped.proxy;

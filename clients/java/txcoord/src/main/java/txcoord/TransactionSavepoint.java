@@ -26,7 +26,7 @@ public final class TransactionSavepoint {
     }
 
     void add(HeldConnection held) throws SQLException {
-        try (Connection connection = held.newHandle()) {
+        try (Connection connection = held.newHandle(tx)) {
             parts.put(held, connection.setSavepoint());
         }
     }
@@ -40,7 +40,7 @@ public final class TransactionSavepoint {
         try {
             tx.forgetSavepointsAfter(this, false);
             for (var part : parts.entrySet()) {
-                try (Connection connection = part.getKey().newHandle()) {
+                try (Connection connection = part.getKey().newHandle(tx)) {
                     connection.rollback(part.getValue());
                 }
             }
@@ -59,7 +59,7 @@ public final class TransactionSavepoint {
     public void release() throws SQLException {
         tx.forgetSavepointsAfter(this, true);
         for (var part : parts.entrySet()) {
-            try (Connection connection = part.getKey().newHandle()) {
+            try (Connection connection = part.getKey().newHandle(tx)) {
                 connection.releaseSavepoint(part.getValue());
             }
         }

@@ -46,7 +46,8 @@ import txcoord.TransactionOptions.Isolation;
  * own transaction on one {@link LocalConnection}. The lock keeps other threads away from the handle and the lists.
  *
  * <p>In a called service, the <em>part</em> is a global transaction that has the branches. The service's own
- * transactions are local ones, which take their connections from the part (see {@link JoinedCall}).
+ * transactions are local ones, which take their connections from the part (see {@link JoinedCall}). In a batch, each
+ * call has a {@link Turn}, which takes its connections from a shared global transaction.
  *
  * <p>A transaction ends in two steps. First it gets its outcome, and gives up the handle and the connections. Then it
  * completes: it leaves the thread, and calls the synchronizations. The methods are {@link #end} and {@link #complete}.
@@ -55,7 +56,7 @@ import txcoord.TransactionOptions.Isolation;
  * transaction until its own commit or rollback. So its further statements fail, where they would otherwise commit one
  * by one, and no synchronization runs while the thread still works.
  */
-final class TxcTransaction implements Transaction {
+sealed class TxcTransaction implements Transaction permits Turn {
     static final String ASK_AT_BEGIN = "ask for the isolation level where the outermost transaction begins, in its "
             + "annotation or its TransactionOptions";
 
@@ -80,7 +81,7 @@ final class TxcTransaction implements Transaction {
     /** The strongest level that was asked for after the connections had got theirs. Each statement checks it. */
     volatile Isolation requiredLevel;
 
-    /** Null in a local transaction. */
+    /** Null in a local transaction, and in a turn. */
     private final Libtxcoord.Tx tx;
     private final long localNumber;
     private final long deadline;
@@ -106,23 +107,63 @@ final class TxcTransaction implements Transaction {
     private int callingBack;
     private volatile boolean completed;
 
-    /** Without a client, the transaction is local. Only then can the seconds be 0, for no time-out. */
-    TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options,
+    /** Without a client, the transaction is local. Only then can the time-out be 0, for none. */
+    TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int timeoutMs, TransactionOptions options,
             JoinedCall joined, TransactionContext confinement) throws SQLException {
         this.manager = manager;
         this.confinement = confinement;
         this.options = options;
         within = client == null ? manager.served() : null;
         requiredLevel = within == null ? Isolation.DEFAULT : options.isolation();
-        hasTimeOut = seconds > 0;
+        hasTimeOut = timeoutMs > 0;
         // This deadline comes before the library's, so no statement starts after an agent has ended its session.
-        deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
+        deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(timeoutMs);
         if (joined != null) {
-            tx = client.join(joined, seconds * 1000, options);
+            tx = client.join(joined, timeoutMs, options);
         } else {
-            tx = client == null ? null : client.begin(seconds * 1000, options);
+            tx = client == null ? null : client.begin(timeoutMs, options);
         }
         localNumber = client == null ? LOCAL_NUMBERS.incrementAndGet() : 0;
+    }
+
+    /** Makes the transaction of a turn. */
+    TxcTransaction(TxcTransactionManager manager, int timeoutMs, TransactionOptions options) {
+        this.manager = manager;
+        this.options = options;
+        confinement = null;
+        within = null;
+        requiredLevel = Isolation.DEFAULT;
+        hasTimeOut = true;
+        deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(timeoutMs);
+        tx = null;
+        localNumber = 0;
+    }
+
+    // --- the differences of a turn
+
+    /** Returns the transaction that has the branches and the library's handle. */
+    TxcTransaction holder() {
+        return this;
+    }
+
+    /** The program is about to get a handle of this connection. */
+    void use(HeldConnection held) throws SQLException {}
+
+    /** The program is about to get this exception of a connection. */
+    void noteFailure(SQLException failure) {}
+
+    /** The program has set a savepoint of JDBC. */
+    void noteSavepoint(Object savepoint) {}
+
+    /** Comes before each call of JDBC that could use a savepoint. The text is null unless the call takes SQL. */
+    void admitSavepoint(String method, String sql, Object[] arguments) throws SQLException {}
+
+    /** Throws if the transaction is shared with other calls. The need completes the words "this call". */
+    void claim(String need) throws SQLException {}
+
+    /** Returns the id for the program. */
+    String key() {
+        return toString();
     }
 
     // --- the status; these methods take no lock
@@ -147,6 +188,15 @@ final class TxcTransaction implements Transaction {
     /** Returns the outcome of a transaction that has ended, as a code of the library. */
     int code() {
         return outcome.code();
+    }
+
+    Libtxcoord.Outcome outcome() {
+        return outcome;
+    }
+
+    /** Returns the first reason for a rollback, or null. */
+    Throwable rollbackCause() {
+        return rollbackCause.get();
     }
 
     void noteEnlistment(String rm, Instant start) {
@@ -290,7 +340,8 @@ final class TxcTransaction implements Transaction {
         }
     }
 
-    private void add(HeldConnection held) throws SQLException {
+    /** The caller holds the lock. */
+    void add(HeldConnection held) throws SQLException {
         for (TransactionSavepoint savepoint : savepoints) savepoint.add(held);
         connections.add(held);
     }
@@ -332,7 +383,7 @@ final class TxcTransaction implements Transaction {
             if (index < 0) throw new SQLException("this savepoint has already ended", "3B001");
             savepoints.subList(isRelease ? index : index + 1, savepoints.size()).clear();
             checkSavepoint("JTA", isRelease ? "RELEASE" : "ROLLBACK TO", savepoint);
-            if (!isRelease && branches.values().stream().anyMatch(XaBranch.class::isInstance)) {
+            if (!isRelease && holder().branches.values().stream().anyMatch(XaBranch.class::isInstance)) {
                 throw new SQLException(this + " has an XA resource, such as a broker, which cannot roll back to a "
                         + "savepoint: use a transaction of its own for the inner work", "0A000");
             }
@@ -482,12 +533,17 @@ final class TxcTransaction implements Transaction {
     OutgoingCall beginCall(LibraryCall<String> makeTicket) throws SQLException {
         if (isLocal()) throw refuseAsLocal("another service");
         return new OutgoingCall(this, withLibrary(library -> {
-            if (isOver()) throw over();
-            if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
+            admitCall();
             hasCalled = true;
-            if (manager.hasEntered(this)) helpers.add(Thread.currentThread());
             return makeTicket.apply(library);
         }));
+    }
+
+    /** Throws unless the transaction is active. Its commit will wait for this thread, if that is a helper. */
+    void admitCall() throws SQLException {
+        if (isOver()) throw over();
+        if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
+        if (manager.hasEntered(this)) helpers.add(Thread.currentThread());
     }
 
     /** True if the library must see the savepoints, which is needless before the first call. */
@@ -502,7 +558,8 @@ final class TxcTransaction implements Transaction {
 
     /** Does the same for a savepoint without SQL of its own. Its text is its name. */
     void checkSavepoint(String scope, String verb, Object savepoint) throws SQLException {
-        if (hasCalled) checkSavepoints(scope, verb + " \"" + savepoint.toString().replace("\"", "\"\"") + "\"");
+        if (!holder().hasCalled) return;
+        holder().checkSavepoints(scope, verb + " \"" + savepoint.toString().replace("\"", "\"\"") + "\"");
     }
 
     /** Closes the connections that a called service has left open, which shows changes without a commit. */
@@ -593,7 +650,7 @@ final class TxcTransaction implements Transaction {
             if (!isOpen(status.get()) || callingBack > 0) return;
             setRollbackOnly(cause);
             status.set(STATUS_ROLLING_BACK); // No further statement may start after the cancellation.
-            for (HeldConnection held : connections) catchAndLog(held::cancelStatement);
+            cancelStatements(cause);
             for (Branch branch : branches.values()) {
                 if (branch instanceof XaBranch xa) {
                     xa.postponeRollback();
@@ -603,6 +660,22 @@ final class TxcTransaction implements Transaction {
             }
             end(false);
         } finally {
+            lock.unlock();
+        }
+    }
+
+    void cancelStatements(Throwable cause) {
+        for (HeldConnection held : connections) catchAndLog(held::cancelStatement);
+    }
+
+    /** Ends the shared transaction of a batch, unless it has an outcome. It has no synchronizations. */
+    void conclude(boolean commit) {
+        lock.lock();
+        TxcTransaction previous = manager.associate(this); // An end from outside would discard the connections.
+        try {
+            end(commit && isActive() && status.compareAndSet(STATUS_ACTIVE, STATUS_PREPARING));
+        } finally {
+            manager.associate(previous);
             lock.unlock();
         }
     }
@@ -651,13 +724,11 @@ final class TxcTransaction implements Transaction {
             throw e;
         } finally {
             for (Branch branch : branches.values()) catchAndLog(() -> branch.release(tx.reusable.contains(branch)));
-            for (HeldConnection held : connections) {
-                if (held instanceof LocalConnection) catchAndLog(() -> held.release(true));
-            }
+            releaseLocalConnections();
             afterRelease.forEach(this::catchAndLog);
             callingBack--;
             status.set(switch (outcome.code()) {
-                case Libtxcoord.OK -> isLocal() || tx.joined == null ? STATUS_COMMITTED : STATUS_UNKNOWN;
+                case Libtxcoord.OK -> joined() == null ? STATUS_COMMITTED : STATUS_UNKNOWN;
                 case Libtxcoord.ROLLED_BACK -> STATUS_ROLLEDBACK;
                 default -> STATUS_UNKNOWN;
             });
@@ -665,7 +736,14 @@ final class TxcTransaction implements Transaction {
         }
     }
 
-    /** The release rolls back each local connection that has not committed. */
+    /** The release rolls back each local connection that has not committed. The caller holds the lock. */
+    void releaseLocalConnections() {
+        for (HeldConnection held : connections) {
+            if (held instanceof LocalConnection) catchAndLog(() -> held.release(true));
+        }
+        connections.removeIf(LocalConnection.class::isInstance);
+    }
+
     private Libtxcoord.Outcome endLocal(boolean commit) {
         SQLException refusal = within == null ? null : within.ended(this, commit, rollbackCause.get());
         if (commit && refusal != null) return new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, refusal);
@@ -673,7 +751,7 @@ final class TxcTransaction implements Transaction {
         return new Libtxcoord.Outcome(commit ? Libtxcoord.OK : Libtxcoord.ROLLED_BACK, null);
     }
 
-    private Libtxcoord.Outcome endGlobal(boolean commit) {
+    Libtxcoord.Outcome endGlobal(boolean commit) {
         Throwable cause = rollbackCause.get();
         if (!commit && joined() != null && cause != null) tx.respond(null, 500, cause);
         Libtxcoord.Outcome result = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
@@ -689,10 +767,10 @@ final class TxcTransaction implements Transaction {
         return result;
     }
 
-    private void complete() {
+    void complete() {
         completed = true;
         if (manager.current() == this) manager.associate(null);
-        for (Cleaner.Cleanable rollback : postponed) catchAndLog(rollback::clean);
+        rollBackPostponed();
         for (Synchronization one : interposed) catchAndLog(() -> one.afterCompletion(status.get()));
         for (Synchronization one : ordinary) catchAndLog(() -> one.afterCompletion(status.get()));
         // The program may keep this transaction for long, and these collections can hold all the entities of JPA.
@@ -701,8 +779,12 @@ final class TxcTransaction implements Transaction {
         ordinary.clear();
     }
 
+    void rollBackPostponed() {
+        for (Cleaner.Cleanable rollback : postponed) catchAndLog(rollback::clean);
+    }
+
     /** A failure after the outcome must not hide that outcome from the program. */
-    private void catchAndLog(Runnable action) {
+    void catchAndLog(Runnable action) {
         try {
             action.run();
         } catch (Throwable e) {
@@ -712,13 +794,13 @@ final class TxcTransaction implements Transaction {
 
     // --- errors
 
-    private void checkActive() throws RollbackException {
+    void checkActive() throws RollbackException {
         if (isActive()) return;
         if (completed || !isRollbackOnly()) throw ended();
         throw rolledBack("can only be rolled back");
     }
 
-    private void checkActiveOrRollbackOnly() {
+    void checkActiveOrRollbackOnly() {
         if (completed) throw ended();
         if (!isActive() && !isRollbackOnly()) throw ended();
     }
@@ -763,7 +845,7 @@ final class TxcTransaction implements Transaction {
     }
 
     /** Also marks the transaction for rollback, because the work of a failed resource is missing from it. */
-    private SystemException failure(String what, Exception cause) {
+    SystemException failure(String what, Exception cause) {
         setRollbackOnly(cause);
         String why = cause instanceof XAException xa ? "XA code " + xa.errorCode : cause.getMessage();
         return because(new SystemException(what + ": " + why), cause);

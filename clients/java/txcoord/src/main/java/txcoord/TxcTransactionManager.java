@@ -57,6 +57,7 @@ public final class TxcTransactionManager
     /** The context that the thread has entered. Threads do not inherit it, because those of a pool serve many. */
     private final ThreadLocal<TransactionContext> entered = new ThreadLocal<>();
     private final TransactionContext aloneContext = new TransactionContext(this, null, true, null);
+    private final Batches batches = new Batches(this);
     private volatile BooleanSupplier isJob = () -> false;
     private volatile boolean expectsCalls;
     /** In seconds; 0 is the default. */
@@ -224,7 +225,20 @@ public final class TxcTransactionManager
             beginLocal(options);
             return;
         }
-        associate(newTransaction(timeout.get(), options));
+        BatchedCall call = batches.callToBegin();
+        if (call == null) {
+            claimForSeparateWork();
+            associate(newTransaction(timeout.get(), options));
+            return;
+        }
+        Turn turn = call.begin(globalTimeoutMs(timeout.get()), options);
+        open.add(turn);
+        associate(turn);
+    }
+
+    /** {@return the object with which the transactions of several threads share their commits} */
+    public Batches batches() {
+        return batches;
     }
 
     /**
@@ -239,9 +253,22 @@ public final class TxcTransactionManager
      * @throws SystemException if the manager is closed
      */
     public void beginLocal(TransactionOptions options) throws NotSupportedException, SystemException {
+        if (!isInTransaction()) claimForSeparateWork();
+        openLocal(options);
+    }
+
+    private void openLocal(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         checkOpen();
-        associate(open(null, timeout.get(), options, null, confinement()));
+        associate(open(null, timeout.get() * 1000, options, null, confinement()));
+    }
+
+    private void claimForSeparateWork() throws SystemException {
+        try {
+            batches.claimForSeparateWork();
+        } catch (SQLException e) {
+            throw failure(e);
+        }
     }
 
     /**
@@ -278,14 +305,14 @@ public final class TxcTransactionManager
         if (isServing()) throw new NotSupportedException("this thread already serves a call: end that first");
         if (!expectsCalls) throw new NotSupportedException("call expectCalls() at the start of a program that joins");
         JoinedCall call = new JoinedCall(ticket);
-        call.part = newTransaction(timeout.get(), options, call);
+        call.part = newTransaction(globalTimeoutMs(timeout.get()), options, call);
         served.set(call);
         return call;
     }
 
     /**
      * Begins a local transaction that commits by itself, also in a called service. A framework needs that for numbers
-     * that it keeps in a cache, because it would repeat them after a rollback.
+     * that it keeps in a cache, because it would repeat them after a rollback. A batched call stays in its batch.
      *
      * @throws NotSupportedException if the thread already has a transaction
      * @throws SystemException if the manager is closed
@@ -296,7 +323,7 @@ public final class TxcTransactionManager
         served.remove();
         entered.set(aloneContext);
         try {
-            beginLocal(TransactionOptions.DEFAULT);
+            openLocal(TransactionOptions.DEFAULT);
         } finally {
             entered.set(former);
             served.set(call);
@@ -318,6 +345,7 @@ public final class TxcTransactionManager
      * @throws Exception if the work throws it
      */
     public <T> T alone(Callable<T> work) throws Exception {
+        batches.claimForSeparateWork();
         JoinedCall call = served();
         TxcTransaction suspended = associate(null);
         TransactionContext former = entered.get();
@@ -440,10 +468,13 @@ public final class TxcTransactionManager
         }
     }
 
-    /** {@return the gtrid of the thread's global transaction, a name for its local one, or null} */
+    /**
+     * {@return the gtrid of the thread's global transaction, a name for its local one, or null} A batched call that
+     * asks for it runs alone.
+     */
     @Override
     public Object getTransactionKey() {
-        return current() == null ? null : current().toString();
+        return current() == null ? null : current().key();
     }
 
     @Override
@@ -589,7 +620,12 @@ public final class TxcTransactionManager
     }
 
     boolean hasEntered(TxcTransaction tx) {
-        return entered.get() != null && entered.get().global() == tx;
+        return enteredTransaction() == tx;
+    }
+
+    /** Returns the global transaction of another thread whose context this thread has entered, or null. */
+    TxcTransaction enteredTransaction() {
+        return entered.get() == null ? null : entered.get().global();
     }
 
     /** Makes the part the thread's transaction, so that the thread can end it. */
@@ -600,23 +636,32 @@ public final class TxcTransactionManager
 
     /** Begins a global transaction that belongs to no thread. */
     TxcTransaction newTransaction(int seconds, TransactionOptions options) throws SystemException {
-        return newTransaction(seconds, options, null);
+        return newTransaction(globalTimeoutMs(seconds), options, null);
     }
 
-    private TxcTransaction newTransaction(int seconds, TransactionOptions options, JoinedCall joined)
+    /** Begins the transaction of a batch, or of a call that runs alone. */
+    TxcTransaction newShared(int timeoutMs, TransactionOptions options) throws SystemException {
+        return newTransaction(timeoutMs, options, null);
+    }
+
+    private static int globalTimeoutMs(int seconds) {
+        return 1000 * (seconds == 0 ? DEFAULT_SECONDS : seconds);
+    }
+
+    private TxcTransaction newTransaction(int timeoutMs, TransactionOptions options, JoinedCall joined)
             throws SystemException {
         clientLock.readLock().lock();
         try {
-            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options, joined, null);
+            return open(client(), timeoutMs, options, joined, null);
         } finally {
             clientLock.readLock().unlock();
         }
     }
 
-    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options, JoinedCall joined,
+    private TxcTransaction open(Libtxcoord.Client client, int timeoutMs, TransactionOptions options, JoinedCall joined,
             TransactionContext confinement) throws SystemException {
         try {
-            TxcTransaction tx = new TxcTransaction(this, client, seconds, options, joined, confinement);
+            TxcTransaction tx = new TxcTransaction(this, client, timeoutMs, options, joined, confinement);
             if (tx.within != null) tx.within.begun(tx);
             open.add(tx);
             return tx;
@@ -643,7 +688,7 @@ public final class TxcTransactionManager
     private void abortTimedOut() {
         expiring.retainAll(open);
         for (TxcTransaction tx : open) {
-            boolean hasTimedOut = tx.getStatus() == Status.STATUS_MARKED_ROLLBACK && tx.isOver();
+            boolean hasTimedOut = tx.getStatus() == Status.STATUS_MARKED_ROLLBACK && tx.hasTimedOut();
             if (!hasTimedOut || expiring.contains(tx)) continue;
             if (tx.abortIfUnused()) continue; // In a burst, a thread for each waiter would exhaust the system.
             try {
@@ -692,7 +737,7 @@ public final class TxcTransactionManager
         if (client == null) throw new SystemException("the transaction manager is closed");
     }
 
-    private boolean isInTransaction() {
+    boolean isInTransaction() {
         return current() != null && !current().isCompleted();
     }
 

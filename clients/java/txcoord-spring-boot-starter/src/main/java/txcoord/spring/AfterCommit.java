@@ -41,7 +41,7 @@ final class AfterCommit {
 
     private static boolean awaitsCommit(Class<?> type) {
         if (managesSession(type)) return false;
-        if (type.getName().startsWith("org.springframework.transaction.event.")) return true;
+        if (TxcoordJtaTransactionManager.isEventListener(type)) return true;
         return ClassUtils.getMethod(type, "afterCommit").getDeclaringClass() != TransactionSynchronization.class;
     }
 

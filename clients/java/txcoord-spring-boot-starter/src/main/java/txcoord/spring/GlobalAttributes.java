@@ -12,6 +12,8 @@ import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.MethodClassKey;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.expression.Expression;
+import org.springframework.expression.spel.standard.SpelExpressionParser;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
@@ -28,6 +30,24 @@ import org.springframework.transaction.interceptor.TransactionAttributeSource;
 final class GlobalAttributes implements BeanPostProcessor, PriorityOrdered {
     /** The label of a transaction with the option independentCalls. */
     static final String INDEPENDENT_CALLS = "txcoord.independent-calls";
+
+    /** The attribute of a method with the option batch. */
+    @SuppressWarnings("serial")
+    static final class Batched extends RuleBasedTransactionAttribute {
+        /** The target's own method, which has the names of the parameters. */
+        final Method method;
+        /** Null if all calls can share a batch. */
+        final Expression nameOfBatch;
+
+        Batched(RuleBasedTransactionAttribute merged, Method method, String name) {
+            super(merged);
+            setDescriptor(merged.getDescriptor());
+            setQualifier(merged.getQualifier());
+            setLabels(merged.getLabels());
+            this.method = method;
+            nameOfBatch = name.isEmpty() ? null : new SpelExpressionParser().parseExpression(name);
+        }
+    }
 
     @Override
     public int getOrder() {
@@ -58,20 +78,21 @@ final class GlobalAttributes implements BeanPostProcessor, PriorityOrdered {
             TransactionAttribute nearest = original.getTransactionAttribute(method, type);
             if (!(nearest instanceof RuleBasedTransactionAttribute rules)) return nearest;
             return cache.computeIfAbsent(new MethodClassKey(method, type), key -> {
-                return Optional.ofNullable(find(method, type)).map(global -> merge(rules, global));
+                Method specific = AopUtils.getMostSpecificMethod(method, type);
+                return Optional.ofNullable(find(specific)).map(global -> merge(rules, global, specific));
             }).orElse(nearest);
         }
     }
 
-    private static GlobalTransactional find(Method method, Class<?> type) {
-        Method specific = AopUtils.getMostSpecificMethod(method, type);
+    private static GlobalTransactional find(Method specific) {
         GlobalTransactional own = AnnotatedElementUtils.findMergedAnnotation(specific, GlobalTransactional.class);
         if (own != null) return own;
         return AnnotatedElementUtils.findMergedAnnotation(specific.getDeclaringClass(), GlobalTransactional.class);
     }
 
     /** The nearest annotation decides, wherever it differs from the default. */
-    private static TransactionAttribute merge(RuleBasedTransactionAttribute nearest, GlobalTransactional global) {
+    private static TransactionAttribute merge(RuleBasedTransactionAttribute nearest, GlobalTransactional global,
+            Method method) {
         var merged = new RuleBasedTransactionAttribute(nearest);
         merged.setDescriptor(nearest.getDescriptor());
         merged.setQualifier(GlobalTransactional.MANAGER);
@@ -93,6 +114,14 @@ final class GlobalAttributes implements BeanPostProcessor, PriorityOrdered {
         for (String kept : global.noRollbackForClassName()) rules.add(new NoRollbackRuleAttribute(kept));
         rules.add(new RollbackRuleAttribute(Throwable.class));
         merged.setRollbackRules(rules);
-        return merged;
+        return global.batch() && canBegin(merged) ? new Batched(merged, method, global.batchName()) : merged;
+    }
+
+    private static boolean canBegin(TransactionDefinition definition) {
+        return switch (definition.getPropagationBehavior()) {
+            case TransactionDefinition.PROPAGATION_REQUIRED, TransactionDefinition.PROPAGATION_REQUIRES_NEW,
+                    TransactionDefinition.PROPAGATION_NESTED -> true;
+            default -> false;
+        };
     }
 }

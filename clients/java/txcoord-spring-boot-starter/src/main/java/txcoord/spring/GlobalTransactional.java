@@ -64,4 +64,18 @@ public @interface GlobalTransactional {
      * then sees the changes of another one, and two calls must not change the same row.
      */
     boolean independentCalls() default false;
+
+    /**
+     * Lets concurrent calls of this method share one commit (doc/guide/batches.md). Each call runs in its caller's
+     * thread, and gets a true answer for its own work. <b>The method can run several times</b>, of which at most one
+     * commits. It runs without a batch if it joins a transaction.
+     */
+    boolean batch() default false;
+
+    /**
+     * A SpEL expression that keeps the calls of tenants apart, such as {@code "#order.tenant"} or
+     * {@code "@tenants.current()"}. Only calls whose values have the same text share a batch. With the value null, a
+     * call runs without a batch.
+     */
+    String batchName() default "";
 }

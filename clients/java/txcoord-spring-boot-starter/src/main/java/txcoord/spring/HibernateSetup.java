@@ -63,9 +63,15 @@ final class HibernateSetup implements BeanPostProcessor, SmartInitializingSingle
                         + "set hibernate.cache.use_second_level_cache and hibernate.cache.use_query_cache to false");
             }
             beans.getBean(Resources.class).units.add(unit);
+            if (hasSharedCache(sessions)) beans.getBean(Resources.class).hasSharedCache = true;
+
+            EventListenerRegistry listeners = sessions.getEventEngine().getListenerRegistry();
+            var newEntities = new NewEntities(beans.getBean(TxcTransactionManager.class).batches());
+            listeners.getEventListenerGroup(EventType.PERSIST).prependListener(newEntities);
+            listeners.getEventListenerGroup(EventType.PERSIST_ONFLUSH).prependListener(newEntities);
+
             Router router = PoolWrapper.find(unit.getDataSource(), Router.class);
             if (router == null) continue;
-            EventListenerRegistry listeners = sessions.getEventEngine().getListenerRegistry();
             for (EventType<?> event : USES) listen(listeners, event, () -> keepDatabase(router, unit));
         }
     }

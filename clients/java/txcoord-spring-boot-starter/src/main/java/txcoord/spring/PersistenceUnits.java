@@ -64,6 +64,13 @@ final class PersistenceUnits {
         return false;
     }
 
+    /** An EntityManager of "open in view" also serves the next try of a batched call. */
+    static void clear() {
+        for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
+            if (resource instanceof EntityManagerHolder holder) holder.getEntityManager().clear();
+        }
+    }
+
     static boolean hasEntities(EntityManagerHolder holder) {
         if (!HAS_HIBERNATE || !(holder.getEntityManager().getDelegate() instanceof Session session)) return true;
         return session.getStatistics().getEntityCount() > 0;

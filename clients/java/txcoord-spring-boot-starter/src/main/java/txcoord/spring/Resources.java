@@ -10,6 +10,8 @@ final class Resources {
     final List<Router> routers = new CopyOnWriteArrayList<>();
     /** The persistence units that use JTA. Their type is not named here, because an application may lack JPA. */
     final List<Object> units = new CopyOnWriteArrayList<>();
+    /** One of these units has a second-level cache or a query cache. */
+    volatile boolean hasSharedCache;
     /** Starts the span of a transaction with this name, which can be null. */
     volatile Function<String, TransactionSpan> spans = name -> TransactionSpan.NONE;
 }

@@ -158,6 +158,15 @@ final class Router implements PoolWrapper.Source {
         }
     }
 
+    /** Calls with different keys would use different databases, or different schemas on one connection. */
+    String keyOfBatch() {
+        try {
+            return onlyBalances() ? "" : String.valueOf(targets.key().get());
+        } catch (RuntimeException e) {
+            return ""; // The thread has no valid key, and the call may never use this router.
+        }
+    }
+
     private boolean hasKey() {
         return !"".equals(Objects.requireNonNullElse(targets.key().get(), ""));
     }

@@ -28,7 +28,7 @@ import txcoord.spring.TxcoordJtaTransactionManager.Global;
 @EnableConfigurationProperties(TxcoordProperties.class)
 @Import({PoolWrapper.class, OutsiderCheck.class, HibernateSetup.class, FlywaySetup.class, JmsSetup.class,
         Resources.class, HealthCheck.class, Boot3Health.class, Boot4Health.class, CallsSetup.class,
-        GlobalAttributes.class, TracingSetup.class})
+        GlobalAttributes.class, BatchSetup.class, BatchMetrics.class, TracingSetup.class})
 public class TxcoordAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean

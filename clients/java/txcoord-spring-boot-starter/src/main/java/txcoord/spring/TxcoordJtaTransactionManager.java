@@ -23,6 +23,7 @@ import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import txcoord.TransactionOptions;
@@ -106,6 +107,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
             throw e;
         }
         object.span = span;
+        object.isBatched = txcoord.batches().isRepeatable();
         object.traced = span == TransactionSpan.NONE ? null : txcoord.getTransaction();
     }
 
@@ -129,6 +131,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         if (isNested) status.createAndHoldSavepoint();
         super.prepareSynchronization(status, definition);
         if (!isNew) return;
+        if (txcoord.batches().isRepeatable()) txcoord.batches().beforeRepeat(TxcoordJtaTransactionManager::forgetTry);
         try {
             resources.routers.forEach(Router::noteFirstRoute);
             if (HAS_JPA) PersistenceUnits.join(resources.units, ((TransactionObject) status.getTransaction()).cleanups);
@@ -136,6 +139,24 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
             // After an exception from here, Spring would leave the transaction in the thread for ever.
             txcoord.setRollbackOnly(e);
         }
+    }
+
+    /** The events of a try that does not count reach no listener. Other synchronizations must free their resources. */
+    private static void forgetTry() {
+        if (TransactionSynchronizationManager.isSynchronizationActive()) {
+            List<TransactionSynchronization> all = TransactionSynchronizationManager.getSynchronizations();
+            TransactionSynchronizationManager.clearSynchronization();
+            TransactionSynchronizationManager.initSynchronization();
+            for (TransactionSynchronization one : all) {
+                if (!isEventListener(one.getClass())) TransactionSynchronizationManager.registerSynchronization(one);
+            }
+        }
+        if (HAS_JPA) PersistenceUnits.clear();
+    }
+
+    /** True for the synchronization of a {@code @TransactionalEventListener}. */
+    static boolean isEventListener(Class<?> synchronization) {
+        return synchronization.getName().startsWith("org.springframework.transaction.event.");
     }
 
     /** Spring's own way to the savepoint would not show the definition. So prepareSynchronization sets it. */
@@ -227,6 +248,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         TransactionSpan span = TransactionSpan.NONE;
         /** The global transaction, if it has a span. */
         Transaction traced;
+        boolean isBatched;
         private RuntimeException failure;
         /** This transaction is a savepoint of an outer one. */
         boolean isNested;
@@ -255,7 +277,10 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         }
 
         void endSpan() {
-            if (traced != null) span.end(traced.toString(), outcome(), failure);
+            if (traced == null) return;
+            // A batched call has an id only if it has got the outcome of its batch, together with the timings.
+            boolean hasId = !isBatched || TxcTransactionManager.timings(traced) != null;
+            span.end(hasId ? traced.toString() : "", outcome(), failure);
         }
 
         private String outcome() {
