@@ -6,7 +6,7 @@ EXTRA_DIST += tests/system/clients/node/package.json tests/system/clients/node/p
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \
-	tests/system/clients/ecosystem/calls tests/system/clients/propagation/adapters
+	tests/system/clients/ecosystem/batches tests/system/clients/ecosystem/calls tests/system/clients/propagation/adapters
 
 .PHONY: check-programs
 check-programs: all

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the project "starter" with Spring Boot 3 and 4, on PostgreSQL, MariaDB and Artemis."""
+"""Runs the projects "starter", "calls" and "batches" with Spring Boot 3 and 4, on PostgreSQL, MariaDB and Artemis."""
 import os
 import re
 
@@ -69,6 +69,16 @@ def test_calls_between_services(version, rm, server, tmp_path):
         said = ecosystem.mvn(project, "test", ARG_LINE, TXCOORD_ENDPOINT=cluster.endpoint,
                              RM=rm, SPRING_DATASOURCE_URL=cluster.properties[f"test.{server}"],
                              SERVER_PORT=str(free_port()))
+        print(re.findall(r"Tests run: [1-9].*", said)[-1])
+
+
+def test_batches(version, tmp_path):
+    project = project_for(version, "batches", tmp_path)
+    with jvm.jdbc_cluster(rows=1, agents=("both",), settings={"lease": "20s"}) as cluster:
+        cluster.postgres.psql("-f", project / "src/test/resources/tables.sql")
+        cluster.start_daemons()
+        said = ecosystem.mvn(project, "test", ARG_LINE, TXCOORD_ENDPOINT=cluster.endpoint,
+                             POSTGRES=cluster.properties["test.postgres"], MARIADB=cluster.properties["test.mariadb"])
         print(re.findall(r"Tests run: [1-9].*", said)[-1])
 
 

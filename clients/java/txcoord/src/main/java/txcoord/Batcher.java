@@ -19,8 +19,7 @@ import java.util.concurrent.locks.ReentrantLock;
 final class Batcher {
     /** As txc_batch_event_t. */
     enum Event {
-        TICK, ARRIVES, LEAVES, CLAIMS, SUCCEEDED, UNDONE, WITHDRAWN, SPOILED, COMMITTED, ROLLED_BACK, CONFLICTED,
-        IN_DOUBT
+        TICK, ARRIVES, LEAVES, CLAIMS, SUCCEEDED, UNDONE, WITHDRAWN, SPOILED, COMMITTED, ROLLED_BACK, IN_DOUBT
     }
 
     /** As txc_batch_verb_t, which does not use the value 0. */

@@ -193,7 +193,7 @@ final class Turn extends TxcTransaction {
 
     @Override
     Outcome endGlobal(boolean commit) {
-        Order order = seat.report(endTurn(commit));
+        Order order = awaitBatch(endTurn(commit));
         if (order == Order.COMMIT || order == Order.ROLL_BACK) order = seat.report(endBatch(order == Order.COMMIT));
 
         if (order == Order.OWN_ERROR) return new Outcome(Libtxcoord.ROLLED_BACK, refusal);
@@ -238,12 +238,26 @@ final class Turn extends TxcTransaction {
         return mustWithdraw ? Event.WITHDRAWN : Event.UNDONE;
     }
 
+    /**
+     * Gives the lock up for the wait, so that a later call is refused at once if it uses a leftover of this one. Another
+     * thread that aborts the turn must keep the lock, but does not have to wait.
+     */
+    private Order awaitBatch(Event ending) {
+        if (manager.current() != this) return seat.report(ending);
+        lock.unlock();
+        try {
+            return seat.report(ending);
+        } finally {
+            lock.lock();
+        }
+    }
+
     private Event endBatch(boolean commit) {
         if (!commit) shared.setRollbackOnly(refusal != null ? refusal : rollbackCause());
         catchAndLog(() -> shared.conclude(commit));
         return switch (shared.code()) {
             case Libtxcoord.OK -> Event.COMMITTED;
-            case Libtxcoord.ROLLED_BACK -> mayRetry() ? Event.CONFLICTED : Event.ROLLED_BACK;
+            case Libtxcoord.ROLLED_BACK -> Event.ROLLED_BACK;
             default -> Event.IN_DOUBT;
         };
     }
