@@ -37,7 +37,7 @@ def build(directory):
     return ecosystem.class_path(project)
 
 
-def start(cluster, path, manager, connections):
+def start(cluster, path, manager, connections, program="shop.Customers"):
     """The peers keep their logs in the current directory, which also has the coordinator's."""
     properties = {"manager": manager, "txcoord.enabled": manager == "txcoord",
                   "txcoord.endpoint": cluster.endpoint,
@@ -45,7 +45,7 @@ def start(cluster, path, manager, connections):
                   "SHOP_URL": cluster.properties["test.postgres"], "BILLING_URL": cluster.properties["test.mariadb"],
                   "shop.maximum-pool-size": connections, "billing.maximum-pool-size": connections,
                   "logging.level.root": "warn"}
-    return jvm.Jvm(cluster, jvm.java(path, "shop.Customers", properties=properties, options=["-XX:+UseSerialGC"]))
+    return jvm.Jvm(cluster, jvm.java(path, program, properties=properties, options=["-XX:+UseSerialGC"]))
 
 
 def measure(shop, threads, seconds, tenths):
@@ -166,9 +166,10 @@ def relay_jdbc(cluster):
     return routes
 
 
-def jta(options):
-    """a shop on Spring Boot, against Narayana and Atomikos; and what each leaves behind after a kill (needs Maven)"""
-    counts, is_production = options.clients or (1, 16), options.profile == "production"
+@contextlib.contextmanager
+def shop_cluster(options):
+    """The databases with the shop's tables, and the daemons, as the profile has them."""
+    is_production = options.profile == "production"
     settings = {"lease": "10s", "scan": "10s", "inquiry": "2s", "heartbeat": "1s", "agent": f"    sweep = {SWEEP_MS}ms"}
     layout = {"agents": agents(options)}
     with contextlib.ExitStack() as stack:
@@ -182,7 +183,13 @@ def jta(options):
         cluster.start_daemons()
         if is_production:
             print(stack.enter_context(hosts.apart(cluster, ROUND_TRIP_MS / 2, relay_jdbc(cluster))))
+        yield cluster
 
+
+def jta(options):
+    """a shop on Spring Boot, against Narayana and Atomikos; and what each leaves behind after a kill (needs Maven)"""
+    counts, is_production = options.clients or (1, 16), options.profile == "production"
+    with shop_cluster(options) as cluster:
         path = build(cluster.folder)
         shops = {manager: start(cluster, path, manager, max(counts)) for manager in LOADS[10 if is_production else 1]}
         warm_up(shops, counts, options)
