@@ -55,7 +55,7 @@ func (c Client) newTx(ctx context.Context, deadline time.Time) *Tx {
 //
 // ID begins the transaction at txgate if nothing else has. If that fails, the result is "", and Run returns the error.
 func (tx *Tx) ID() string {
-	if tx.begin(context.Background(), false) != nil {
+	if tx.claim() != nil || tx.begin(context.Background(), false) != nil {
 		return ""
 	}
 	return cmp.Or(tx.joined, tx.id)

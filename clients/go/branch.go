@@ -28,6 +28,11 @@ type branch struct {
 	hasRun      bool     // It has run a step.
 	isAbandoned bool     // A goroutine of the program has not given the connection back.
 	mustWarn    bool     // The program has left the branch, and the reply to the next step tells txgate so.
+
+	// These are for a batch.
+	earlierShares []*Share
+	snapshot      snapshotUse
+	isNoted       bool // It is in the list of sessions.
 }
 
 // dialects has the dialect of each resource manager that was used, by the URL of txgate and the name.
@@ -94,7 +99,15 @@ func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB, spare int) (*lo
 	return b.loan, nil
 }
 
-func (b *branch) begin(ctx context.Context, spare int) (err error) {
+func (b *branch) begin(ctx context.Context, spare int) error {
+	call := b.tx.batched
+	if err := call.awaitTurn(ctx); err != nil {
+		return err
+	}
+	if call.borrows() {
+		return call.turn.borrow(ctx, b, spare)
+	}
+
 	isAdmitted, err := quotaOf(b.db).admit(ctx, b.tx, spare)
 	if err != nil {
 		return err
@@ -103,7 +116,14 @@ func (b *branch) begin(ctx context.Context, spare int) (err error) {
 		return err
 	}
 	b.tx.leaveAnteroom()
+	if err = b.open(ctx); err == nil {
+		b.loan, err = lend(b)
+	}
+	return err
+}
 
+// open takes a connection, and begins the branch on it.
+func (b *branch) open(ctx context.Context) (err error) {
 	ctx, cancel := context.WithDeadline(ctx, b.tx.deadline)
 	defer cancel()
 	key := [2]string{b.tx.client.URL, b.rm}
@@ -132,8 +152,7 @@ func (b *branch) begin(ctx context.Context, spare int) (err error) {
 	if b.session.kind != "" {
 		b.tx.client.fleet.wishes.note(b.rm, b.session.kind)
 	}
-	b.loan, err = lend(b)
-	return err
+	return nil
 }
 
 // askToBegin gets the steps from txgate, and learns the kind of the connection for later plans.

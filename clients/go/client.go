@@ -43,6 +43,10 @@ type Client struct {
 	// then use the same database.
 	IndependentCalls bool
 
+	// Batch lets the functions of goroutines whose clients have equal options share one transaction and one commit. Each
+	// gets its own true answer, but a function can run twice, and no lock separates it from the others of its batch.
+	Batch bool
+
 	try   int    // of Run, from 1
 	fleet *fleet // is set by connect
 }
@@ -81,15 +85,33 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	if c.Parent == nil {
 		c.Parent = scopeOf(ctx).parent
 	}
+	if err := c.Parent.claim(); err != nil {
+		return err
+	}
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
+	return c.runTries(ctx, work)
+}
+
+func (c Client) runTries(ctx context.Context, work func(*Tx) error) error {
 	deadline := time.Now().Add(c.Timeout)
+	mayShare := c.Batch && !c.Recorded && (c.Parent == nil || c.Parent.hasEnded())
 	for attempt := 1; ; attempt++ {
 		c.try = attempt
 		tx := c.newTx(ctx, deadline)
 		tx.trace.set("txcoord.attempt", attempt)
+		if mayShare {
+			tx.batched, mayShare = newBatchedCall(tx), false
+		}
 		retry, err := tx.run(ctx, work)
+		if err == errRunsAlone {
+			if err = tx.explainLimit(ctx, ctx.Err(), !time.Now().Before(deadline)); cmp.Or(err, ctx.Err()) != nil {
+				return cmp.Or(err, ctx.Err())
+			}
+			attempt--
+			continue
+		}
 		if tx.lacksReceipt.Load() && err != nil && !errors.Is(err, ErrMixed) {
 			return fmt.Errorf("%w: %s: a called service has reported success without a receipt, and may have "+
 				"committed by itself; the rest is rolled back", ErrMixed, tx.id)

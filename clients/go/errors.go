@@ -109,6 +109,19 @@ func refusal(err error) *Error {
 
 func isMixed(err error) bool { return refusal(err).State == "mixed" || refusal(err).State == "hazard" }
 
+// outcomeOf names the outcome of a transaction for which Run returns this.
+func outcomeOf(result error) string {
+	switch {
+	case result == nil:
+		return "committed"
+	case errors.As(result, new(*UnknownError)):
+		return "unknown"
+	case errors.Is(result, ErrMixed) || isMixed(result):
+		return "mixed"
+	}
+	return "rolled_back"
+}
+
 // commitError turns the error of a commit or rollback request into one of the three kinds that Run documents.
 func commitError(id string, err error) error {
 	switch {

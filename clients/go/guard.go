@@ -32,6 +32,7 @@ type Guard struct {
 	hasLeft    atomic.Bool           // isIdle has been true
 	hasEscapes atomic.Bool           // standard_conforming_strings is off.
 	stopped    atomic.Pointer[error] // why the branch takes no more statements
+	lastError  atomic.Pointer[error] // of a statement
 	direct     directUse
 }
 
@@ -79,6 +80,9 @@ func (g *Guard) Before(text string) error {
 	if err != nil {
 		return err
 	}
+	if err = g.checkSnapshot(&m); err != nil {
+		return err
+	}
 	return g.beforeDirect(text, &m)
 }
 
@@ -98,7 +102,7 @@ func (g *Guard) inspect(text string) (m meaning, err error) {
 
 	g.learnSyntax()
 	writeMatters := g.branch.loan.share.stack.hasEntries.Load() || !g.branch.tx.mayHaveWritten.Load()
-	if text != "" && (writeMatters || mayHaveCommand(text)) {
+	if text != "" && (writeMatters || g.branch.tx.batched != nil || mayHaveCommand(text)) {
 		m = meaningOf(g.syntax(), Statement{Text: text})
 	}
 	if name := m.end(); name != "" && g.branch.dialect == "postgresql" { // The other servers refuse it themselves.
@@ -121,6 +125,7 @@ func (g *Guard) After(err error) error {
 	if err == nil {
 		return nil
 	}
+	g.lastError.Store(new(err))
 	switch server := replyOf(err); {
 	case server.Number == deadlock, server.Number == changedRow, server.Number == lockTimeOut && g.rollsBackOnTimeOut():
 		return g.stop(err) // InnoDB has rolled the whole transaction back, and has dropped its savepoints.

@@ -207,6 +207,9 @@ func (h *Handle) checkCommands(m *meaning) error {
 
 // prepareFor makes the connection look like the handle's own one, or refuses the statements.
 func (h *Handle) prepareFor(m *meaning, batch []Statement) error {
+	if err := h.share.loan.guard.checkSnapshot(m); err != nil {
+		return err
+	}
 	if err := h.checkAccess(m, batch); err != nil {
 		return err
 	}

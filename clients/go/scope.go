@@ -70,9 +70,17 @@ func RouteOf(ctx context.Context) Route {
 	case s.tx != nil:
 		return Route{Tx: s.tx}
 	case s.isAlone, s.ownRuns != nil && s.ownRuns.Load() == 0:
-		return Route{leftTx: s.parent}
+		return Route{leftTx: s.parent, NoWrites: s.parent.claim()}
 	}
 	return Route{NoWrites: fmt.Errorf("%w: %s", ErrRefused, noContextText)}
+}
+
+// claim precedes work outside of tx that tx waits for, which could need the rows of its batch. tx can be nil.
+func (tx *Tx) claim() error {
+	if tx == nil {
+		return nil
+	}
+	return tx.batched.claim()
 }
 
 // Takes returns an error if a local transaction that has begun on this route must not run a statement with ctx, because

@@ -19,6 +19,7 @@ type session struct {
 	pid      int    // as told to txgate
 	rm, kind string
 	kindAt   time.Time
+	identity []string // the answer to identityQuery, or nil
 }
 
 var (

@@ -203,7 +203,7 @@ func (s *Share) isOccupiedFor(h *Handle) bool {
 
 // noteError takes the error of a statement of h, and returns the error for the program.
 func (s *Share) noteError(h *Handle, err error) error {
-	s.note(err)
+	s.loan.guard.lastError.Store(new(s.note(err))) // The Guard does not see an error among the rows of PostgreSQL.
 	server := replyOf(err)
 	switch {
 	case server.Number == wrongStateOfXA:

@@ -4,7 +4,6 @@ package txcoord
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"sync/atomic"
@@ -130,14 +129,9 @@ func (t *trace) end(id, success string, err error) {
 		return
 	}
 	defer logPanic()
-	outcome := "rolled_back"
-	switch {
-	case err == nil:
+	outcome := outcomeOf(err)
+	if err == nil {
 		outcome = success
-	case errors.As(err, new(*UnknownError)):
-		outcome = "unknown"
-	case errors.Is(err, ErrMixed) || isMixed(err):
-		outcome = "mixed"
 	}
 	t.span.Set("txcoord.gtrid", id)
 	t.span.Set("txcoord.outcome", outcome)

@@ -155,6 +155,9 @@ func (tx *Tx) beginCall(request *http.Request) (name, ticket string, err error) 
 		facts["body"] = digest
 	}
 
+	if err := tx.claim(); err != nil {
+		return "", "", err
+	}
 	if err := tx.begin(request.Context(), false); err != nil {
 		return "", "", err
 	}

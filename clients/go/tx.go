@@ -3,6 +3,7 @@
 package txcoord
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,9 @@ type Tx struct {
 	deadline time.Time
 	trace    *trace
 	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
+
+	batched  *batchedCall // nil unless this try may share its transaction
+	sharedID string       // of its batch, if that has given it its outcome
 
 	beginning    sync.Mutex // guards the next group until hasBegun is true, or the work has ended
 	hasBegun     atomic.Bool
@@ -64,42 +68,60 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 	defer tx.leaveGateway()
 
 	err = errPanic
-	defer func() { tx.trace.end(tx.id, "committed", err) }()
-	err = tx.do(work)
-	if err == nil {
-		err = ctx.Err()
+	defer func() { tx.trace.end(cmp.Or(tx.sharedID, tx.id), "committed", err) }()
+	failure := cmp.Or(tx.do(work), ctx.Err())
+	if tx.batched.noteReturn() {
+		return tx.batched.finish(ctx, failure)
 	}
+	return tx.conclude(ctx, failure)
+}
+
+// conclude commits, or rolls back after a failure of the work. Its results are those of run.
+func (tx *Tx) conclude(ctx context.Context, failure error) (retry bool, err error) {
 	isLate := !time.Now().Before(tx.deadline)
-	if err == nil && !isLate && !tx.hasBegun.Load() {
+	if failure == nil && !isLate && !tx.hasBegun.Load() {
 		return false, nil
 	}
-	if err == nil && !isLate {
+	if failure == nil && !isLate {
 		return tx.commit()
 	}
 
-	retry, ending := tx.rollBack(err, nil)
-	switch {
-	case isMixed(ending):
+	retry, ending := tx.rollBack(failure, nil)
+	if isMixed(ending) {
 		return false, commitError(tx.id, ending)
-	case ctx.Err() != nil && !errors.Is(err, ctx.Err()): // Drivers have their own errors for a cancelled statement.
-		return false, interrupted(ctx, err)
-	case isLate && tx.beginError != nil:
-		return false, fmt.Errorf("%w: the transaction could not begin within Client.Timeout (%v)",
-			context.DeadlineExceeded, tx.beginError)
-	case isLate && errors.As(tx.failed(), new(connectError)):
-		return false, fmt.Errorf("%w: the transaction has got no connection within Client.Timeout (%v)",
-			context.DeadlineExceeded, err)
-	case isLate: // Work that has used up the time-out would probably do so again.
-		return false, fmt.Errorf("%w: the work took longer than Client.Timeout (%v)", context.DeadlineExceeded, err)
 	}
-	return retry, err
+	if limit := tx.explainLimit(ctx, failure, isLate); limit != nil {
+		return false, limit
+	}
+	return retry, failure
+}
+
+// explainLimit returns the error for work that was cancelled or too late, and otherwise nil.
+func (tx *Tx) explainLimit(ctx context.Context, failure error, isLate bool) error {
+	switch {
+	case ctx.Err() != nil && !errors.Is(failure, ctx.Err()): // Drivers have their own errors for a cancelled statement.
+		return interrupted(ctx, failure)
+	case isLate && tx.beginError != nil:
+		return fmt.Errorf("%w: the transaction could not begin within Client.Timeout (%v)", context.DeadlineExceeded,
+			tx.beginError)
+	case isLate && errors.As(tx.failed(), new(connectError)):
+		return fmt.Errorf("%w: the transaction has got no connection within Client.Timeout (%v)",
+			context.DeadlineExceeded, failure)
+	case isLate: // Work that has used up the time-out would probably do so again.
+		return fmt.Errorf("%w: the work took longer than Client.Timeout (%v)", context.DeadlineExceeded, failure)
+	}
+	return nil
 }
 
 // do calls work, and takes the connections back. An error means that the transaction must not commit.
 func (tx *Tx) do(work func(*Tx) error) error {
 	defer func() {
-		if !tx.ended { // work has panicked
-			tx.endWork()
+		if tx.ended {
+			return
+		}
+		if tx.endWork(); tx.batched.noteReturn() { // work has panicked
+			tx.batched.finish(tx.ctx, errPanic)
+		} else {
 			tx.rollBack(nil, nil)
 		}
 	}()
@@ -174,7 +196,9 @@ func (tx *Tx) endWork() (err error) {
 			err = failure
 		}
 	}
-	leaveQuotas(tx) // The commit needs nothing of the program, so its connections will come back.
+	if !tx.batched.noteReturn() {
+		leaveQuotas(tx) // The commit needs nothing of the program, so its connections will come back.
+	}
 	return err
 }
 
@@ -196,7 +220,8 @@ func (tx *Tx) release(got answer, hasSucceeded bool) {
 			continue
 		}
 		isReusable := got.Last || slices.Contains(got.Reusable, b.rm)
-		if b.loan != nil && b.loan.share.mustClose(hasSucceeded) {
+		mustClose := func(s *Share) bool { return s.mustClose(hasSucceeded) }
+		if b.loan != nil && mustClose(b.loan.share) || slices.ContainsFunc(b.earlierShares, mustClose) {
 			isReusable = false
 		}
 		if isReusable && (b.loan != nil || !b.hasRun) { // A server that has refused the branch may be a former primary.

@@ -16,33 +16,25 @@ typedef struct source {
     void *arg;
 } source_t;
 
-/* A session's number may be that of another one at another server, or after a restart.  So the server is
- * known by its address and the second of its start. */
+/* A session's number means nothing at another server, to which a further connection may lead. */
 typedef struct session {
     unsigned long long id;
     char server[320];
-    long long started_s;
 } session_t;
 
 static bool s_identify (MYSQL *conn, session_t *session)
 {
-    MYSQL_RES *where = nullptr, *uptime = nullptr;
-    if (mysql_query (conn, "SELECT CONNECTION_ID(), CONCAT(@@hostname, ':', @@port), UNIX_TIMESTAMP()") == 0)
-        where = mysql_store_result (conn);
-    if (where && mysql_query (conn, "SHOW GLOBAL STATUS LIKE 'Uptime'") == 0)
-        uptime = mysql_store_result (conn);
+    if (mysql_query (conn, "SELECT CONNECTION_ID(), CONCAT(@@hostname, ':', @@port)") != 0)
+        return false;
 
-    MYSQL_ROW row = uptime ? mysql_fetch_row (where) : nullptr,
-              status = uptime ? mysql_fetch_row (uptime) : nullptr;
-    bool is_known = row && status && row[1];
-    if (is_known) {
-        *session = (session_t){.id = strtoull (row[0], nullptr, 10),
-                               .started_s = atoll (row[2]) - atoll (status[1])};
-        snprintf (session->server, sizeof session->server, "%s", row[1]);
+    MYSQL_RES *result = mysql_store_result (conn);
+    MYSQL_ROW row = result ? mysql_fetch_row (result) : nullptr;
+    if (row) {
+        session->id = strtoull (row[0], nullptr, 10);
+        snprintf (session->server, sizeof session->server, "%s", row[1] ? row[1] : "");
     }
-    mysql_free_result (where);
-    mysql_free_result (uptime);
-    return is_known;
+    mysql_free_result (result);
+    return row != nullptr;
 }
 
 /* Returns an open connection, or NULL with a text in why. */
@@ -105,7 +97,7 @@ static void s_interrupt (void *arg, const txc_pooled_t *pooled)
         return;
 
     snprintf (sql, sizeof sql, "KILL CONNECTION %llu", victim->id);
-    if (strcmp (own.server, victim->server) == 0 && llabs (own.started_s - victim->started_s) <= 1)
+    if (strcmp (own.server, victim->server) == 0)
         (void) mysql_query (conn, sql);
     mysql_close (conn);
 }
