@@ -52,6 +52,10 @@ tests_bench_loads_load_SOURCES = tests/bench/loads/load.c
 tests_bench_loads_load_CPPFLAGS = $(tests_bench_orders_CPPFLAGS)
 tests_bench_loads_load_LDADD = src/libtxcoord-tx/libtxcoord-tx-pg.la src/libtxcoord-tx/libtxcoord-tx-mysql.la \
 	src/libtxcoord-tx/libtxcoord-tx.la $(tests_bench_orders_LDADD)
+EXTRA_PROGRAMS += tests/bench/loads/batches
+tests_bench_loads_batches_SOURCES = tests/bench/loads/batches.c
+tests_bench_loads_batches_CPPFLAGS = $(tests_bench_orders_CPPFLAGS)
+tests_bench_loads_batches_LDADD = $(tests_bench_orders_LDADD)
 EXTRA_PROGRAMS += tests/bench/decision_logger
 tests_bench_decision_logger_SOURCES = tests/bench/decision_logger.c
 tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)

@@ -11,6 +11,7 @@ The steps are "pg SQL", "my SQL", "reject", "gate", "after ID" (waits for that c
 The output has the lines "ID run N", "ID value TEXT", "ID returned -", "ID answer WORD GTRID TEXT" and "0 counts ...".
 """
 import dataclasses
+import functools
 import itertools
 import subprocess
 import threading
@@ -18,9 +19,10 @@ import time
 
 from cluster import Failure
 
-TXID = "pg SELECT txid_current()"
+TXID = "pg SELECT concat('tx', txid_current())"
 NAMES = itertools.count()
-TRIES = 30
+TRIES = 100
+PATIENCE_SECONDS = 0.19  # A batch that takes longer may have been broken.
 
 
 @dataclasses.dataclass
@@ -28,6 +30,7 @@ class Call:
     id: int
     runs: list = dataclasses.field(default_factory=list)  # the values that each run has read
     returns: list = dataclasses.field(default_factory=list)  # the positions of lines in the output
+    is_open: bool = False
     answered: int = 0
     answer: str = ""
     gtrid: str = ""
@@ -35,7 +38,7 @@ class Call:
 
     @property
     def first_transaction(self):
-        return self.runs[0][0] if self.runs and self.runs[0] else None
+        return next((value for run in self.runs[:1] for value in run if value.startswith("tx")), None)
 
     @property
     def values(self):
@@ -91,18 +94,29 @@ class Puppet:
         self.wait(lambda: all(call.answer for call in calls))
         return [call.answer for call in calls]
 
-    def form(self, *scripts, name=None, **options):
-        """Lets these calls wait in this order behind another one, and then lets them go."""
+    def form(self, *scripts, name=None, probe=True, **options):
+        """Lets these calls wait in this order behind another one, and then lets them go.  With `probe`, each one
+        first reads the number of its transaction."""
         name = name or f"batch-{next(NAMES)}"
         blocker = self.start(name, f"{TXID}|gate", **options)
         self.wait(lambda: blocker.first_transaction or blocker.answer)
         calls = []
         for script in scripts:
-            calls.append(self.start(name, f"{TXID}|{script}", **options))
+            calls.append(self.start(name, f"{TXID}|{script}" if probe else script, **options))
             self.wait(lambda: calls[-1].runs)
             time.sleep(0.001)
-        self.tell(f"open {blocker.id}")
+        self.open(blocker)
         return calls
+
+    def open(self, call):
+        if not call.is_open:
+            call.is_open = True
+            self.tell(f"open {call.id}")
+
+    def open_all_gates(self):
+        for call in self.calls.values():
+            if not call.answer:
+                self.open(call)
 
     def check_shape(self, calls):
         """The first runs of these calls must have shared a transaction, in their order."""
@@ -112,11 +126,14 @@ class Puppet:
         if len(transactions) > 1 or None in transactions or ends != sorted(ends):
             raise Shapeless
 
-    def share(self, *scripts, shared=None, **options):
+    def share(self, *scripts, shared=None, is_quick=True, **options):
         """Runs the calls in one batch, of which the first `shared` get a turn, and waits for their answers."""
+        began = time.monotonic()
         calls = self.form(*scripts, **options)
         self.check_shape(calls[:shared])
         self.finish(calls)
+        if is_quick and time.monotonic() - began > PATIENCE_SECONDS:
+            raise Shapeless
         return calls
 
     def counts(self):
@@ -138,9 +155,13 @@ class Puppet:
 
 def shaped(test):
     """Repeats a test until its batch has had the right shape.  The policy has timers of 50 ms."""
-    for _ in range(TRIES):
-        try:
-            return test()
-        except Shapeless:
-            continue
-    raise Failure("the calls never formed the batch")
+    @functools.wraps(test)
+    def repeat(puppet, **fixtures):
+        for _ in range(TRIES):
+            try:
+                return test(puppet, **fixtures)
+            except Shapeless:
+                puppet.open_all_gates()
+                puppet.finish(puppet.calls.values())
+        raise Failure("the calls never formed the batch")
+    return repeat

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* puppet.c - runs scripted functions with the option batch.  batch_puppets.py describes its input and output. */
+/* puppet.c - runs scripted functions with the option batch.  batch_puppets.py describes its input and output.
+ */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -12,7 +13,7 @@
 #include <txcoord/txc_pg.h>
 #include <txcoord/txc_propagation.h>
 
-enum { FAILED = 1, REJECTED, CALLS = 1 << 16 };
+enum { FAILED = 1, REJECTED, CALLS = 1 << 19 };
 
 typedef struct call {
     int id, runs;
@@ -161,8 +162,9 @@ static void *s_call (void *arg)
     call_t *call = arg;
     int outcome = txc_run (s_client, &call->options, s_work, call);
     const txc_report_t *report = txc_run_report();
-    printf ("%d answer %s %s %d: %.*s\n", call->id, s_answer (report), *report->error.gtrid ? report->error.gtrid : "-",
-            outcome, (int) strcspn (report->error.text, "\n"), report->error.text);
+    printf ("%d answer %s %s %d: %.*s\n", call->id, s_answer (report),
+            *report->error.gtrid ? report->error.gtrid : "-", outcome,
+            (int) strcspn (report->error.text, "\n"), report->error.text);
     s_is_done[call->id] = true;
     free (call);
     s_threads--;
