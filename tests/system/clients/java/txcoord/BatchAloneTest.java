@@ -11,10 +11,13 @@ import org.junit.jupiter.api.*;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.*;
+import txcoord.TransactionOptions.Isolation;
 
 /** A call that cannot share its transaction runs alone, with the same result as without a batch. */
 @TestMethodOrder(MethodOrderer.OrderAnnotation.class)
 class BatchAloneTest extends BatchFixture {
+    private static final String COUNT = "SELECT count(*) FROM ledger";
+
     /** The work that needs a transaction of its own. */
     enum Need {
         ID(() -> assertTrue(tm.getTransactionKey().toString().startsWith("txc-"))),
@@ -131,6 +134,60 @@ class BatchAloneTest extends BatchFixture {
         assertSucceeded(a, b);
         assertTries("1 2", a, b);
         assertBooked("a", "b");
+    }
+
+    /** Commits a row in another thread, once in each attempt. */
+    private void commitElsewhere(Db db) throws Exception {
+        if (events.contains("committed elsewhere")) return;
+        start(() -> db.run(booking("elsewhere"))).get();
+        events.add("committed elsewhere");
+    }
+
+    /** The second call takes a lock in one database, and must then see all rows that were committed before that. */
+    @ParameterizedTest
+    @CsvSource({"MY, MY", "PG, MY", "MY, PG"})
+    void aReadAfterALockGetsNoOldSnapshot(Db locked, Db read) throws Exception {
+        Isolation level = read == Db.PG ? Isolation.REPEATABLE_READ : Isolation.DEFAULT;
+        var options = new TransactionOptions(level, false, false);
+        Call a = new Call(() -> read.run(COUNT), "", options, 0), b = new Call(() -> {
+            commitElsewhere(read);
+            locked.run("SELECT bal FROM acct WHERE id = 1 FOR UPDATE");
+            assertEquals(1, read.run(COUNT));
+        }, "", options, 0);
+        runTogether(a, b);
+        assertSucceeded(a, b);
+        assertTries("1 2", a, b);
+    }
+
+    @Test
+    void aCallWhoseSnapshotIsGoodEnoughStaysInItsBatch() throws Exception {
+        Call writes = good("a"), takesTheSnapshot = new Call(() -> {
+            commitElsewhere(Db.MY);
+            book("b");
+            assertEquals(3, Db.MY.run(COUNT));
+        }), readsFirst = new Call(() -> {
+            Db.MY.run(COUNT);
+            book("c");
+            Db.MY.run(COUNT);
+        }), readsFreshRows = booking("d", () -> {
+            Db.PG.run(COUNT);
+            Db.MY.run("SELECT bal FROM acct WHERE id = 1 FOR UPDATE");
+        });
+        runTogether(writes, takesTheSnapshot, readsFirst, readsFreshRows);
+        assertSucceeded(writes, takesTheSnapshot, readsFirst, readsFreshRows);
+        assertTries("1 1 1 1", writes, takesTheSnapshot, readsFirst, readsFreshRows);
+    }
+
+    @Test
+    void onlyAPlainQueryLocksNothing() {
+        for (String sql : List.of("select last_update", " /* a */ (SELECT 1); ", "WITH a AS (SELECT 1) TABLE a")) {
+            assertFalse(SnapshotWatch.mayLock(sql), sql);
+        }
+        for (String sql : List.of("WITH a AS (DELETE FROM t) SELECT 1", "CALL p()", "SELECT 1 FOR NO KEY UPDATE",
+                "SELECT 1 LOCK IN SHARE MODE", "SELECT GET_LOCK(1, 1)", "SELECT pg_advisory_xact_lock_shared(1)",
+                "SELECT 1; CALL p()", "INSERT INTO t VALUES (1)")) {
+            assertTrue(SnapshotWatch.mayLock(sql), sql);
+        }
     }
 
     @Test

@@ -53,6 +53,25 @@ class BatchTimesTest extends BatchFixture {
         assertBooked("a", "c", "slow");
     }
 
+    /** The first rows are large, so that MariaDB sends them before it reaches the slow one. */
+    @ParameterizedTest
+    @EnumSource
+    void aSlowFetchIsCancelled(Db db) throws Exception {
+        String sleep = db == Db.PG ? "pg_sleep(3600)::text" : "SLEEP(3600)";
+        Call a = good("a"), slow = booking("slow", () -> {
+            if (!isBehind(a)) return;
+            Statement statement = db.source.getConnection().createStatement();
+            statement.setFetchSize(1);
+            ResultSet rows = statement.executeQuery(
+                    "SELECT CASE WHEN id < 2 THEN repeat('x', 100000) ELSE " + sleep + " END FROM acct");
+            while (rows.next()) events.add("row");
+        });
+        runUntil(() -> share(a, slow) && events.contains("row"), a, slow);
+        assertSucceeded(a, slow);
+        assertTrue(slow.worked - a.began < TimeUnit.SECONDS.toNanos(30), "the time-out has ended the statement");
+        assertBooked("a", "slow");
+    }
+
     @Test
     void aSlowFirstCallKeepsItsTransaction() throws Exception {
         Call slow = booking("slow", () -> await(() -> events.contains("b 3"))), b = good("b");
@@ -69,7 +88,8 @@ class BatchTimesTest extends BatchFixture {
             while (waiter.thread.isAlive() && waiter.tries.isEmpty()) Thread.sleep(1);
         });
         runUntil(() -> waiter.tries.isEmpty(), a, waiter, c);
-        assertInstanceOf(InterruptedException.class, assertInstanceOf(SystemException.class, waiter.failure).getCause());
+        var failure = assertInstanceOf(SystemException.class, waiter.failure);
+        assertInstanceOf(InterruptedException.class, failure.getCause());
         assertTrue(waiter.isInterrupted);
         assertSucceeded(a, c);
         assertBooked("a", "c");

@@ -29,7 +29,7 @@ final class BatchedCall {
     private Turn turn;
     /** The pause before the next try. A time-out can end a turn in another thread. */
     private volatile int pauseMs = NO_REPETITION;
-    /** Why another thread has rolled the call back, or null. */
+    /** Why the call gets no further try, or null. */
     private volatile Throwable cancellation;
 
     BatchedCall(TxcTransactionManager manager, Batcher batcher, String name) {
@@ -50,7 +50,7 @@ final class BatchedCall {
             deadline = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(timeoutMs);
             if (!options.recorded()) order = seat.awaitTurn(kind(timeoutMs, options), deadline);
         }
-        if (order == Order.NONE || tries > 1 && mustGiveUp()) throw givenUp();
+        if ((order == Order.NONE || tries > 1) && mustGiveUp()) throw givenUp();
 
         try {
             int leftMs = Math.max(1, leftMs());
@@ -83,17 +83,21 @@ final class BatchedCall {
         return (int) Math.max(0, Math.ceilDiv(deadline - System.nanoTime(), 1_000_000));
     }
 
+    /** Once the answer is true, it stays so. */
     private boolean mustGiveUp() {
-        return cancellation != null || leftMs() == 0 || Thread.currentThread().isInterrupted();
+        if (cancellation != null) return true;
+        if (leftMs() == 0) {
+            cancel(new TimeoutException("the time-out has passed"));
+        } else if (Thread.currentThread().isInterrupted()) {
+            cancel(new InterruptedException("the thread was interrupted"));
+        }
+        return cancellation != null;
     }
 
     private SystemException givenUp() {
-        Throwable cause = cancellation != null ? cancellation
-                : leftMs() == 0 ? new TimeoutException("the time-out has passed")
-                : new InterruptedException("the thread was interrupted");
-        var failure = new SystemException("nothing of this batched call is committed, and it does not wait any longer: "
-                + cause.getMessage());
-        failure.initCause(cause);
+        var failure = new SystemException("nothing of this batched call is committed, and it cannot run now: "
+                + cancellation.getMessage());
+        failure.initCause(cancellation);
         return failure;
     }
 
@@ -117,7 +121,7 @@ final class BatchedCall {
     }
 
     void undoIfRepeated() {
-        if (pauseMs >= 0) undos.reversed().forEach(turn::catchAndLog);
+        if (pauseMs >= 0 && !mustGiveUp()) undos.reversed().forEach(turn::catchAndLog);
         undos.clear();
     }
 

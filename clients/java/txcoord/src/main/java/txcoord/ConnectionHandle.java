@@ -242,11 +242,13 @@ final class ConnectionHandle {
             held.lock.lock();
             try {
                 if (name.startsWith("execute") && target instanceof Statement statement) held.running = statement;
+                if (name.equals("next") && parent instanceof Statement statement) held.fetching = statement;
                 if (name.equals("addBatch") && args != null) batch.append(args[0]).append("\n;");
                 return invokeInTransaction(self, method, args);
             } finally {
                 if (name.endsWith("Batch") && !name.equals("addBatch")) batch.setLength(0);
                 held.running = null;
+                held.fetching = null;
                 held.lock.unlock();
             }
         }
@@ -297,7 +299,10 @@ final class ConnectionHandle {
             if (SessionWatch.mayChange(name, text)) noteChangeOfSession(text);
 
             try {
-                if (runs) requireLevels();
+                if (runs) {
+                    requireLevels();
+                    owner.admitStatement(held, textOf(name, args));
+                }
                 hasUncommittedStatement |= runs && isInOwnTransaction();
                 if (runs && isReadOnly) return runReadOnly(self, method, args);
                 boolean isShared = held instanceof JdbcBranch && (runs || OF_SAVEPOINTS.contains(name));

@@ -43,6 +43,8 @@ abstract class HeldConnection {
     boolean wasReadOnly;
     /** The statement that the program is executing, or null. */
     volatile Statement running;
+    /** The statement whose next row the program waits for, or null. */
+    volatile Statement fetching;
     /** Why the connection takes no more statements of the program, or null. */
     private volatile SQLException stopped;
     /** The level of the transaction as a constant of JDBC, once it was needed. */
@@ -188,9 +190,10 @@ abstract class HeldConnection {
      */
     void cancelStatement() {
         for (int tries = 0; tries < CANCELLATIONS && lock.isLocked() && !lock.isHeldByCurrentThread(); tries++) {
-            Statement statement = running;
+            Statement statement = running, source = fetching;
             try {
                 if (statement != null) statement.cancel();
+                if (source != null) cancelFetch(source);
                 if (lock.tryLock(CANCELLATION_MS << tries, TimeUnit.MILLISECONDS)) lock.unlock();
             } catch (SQLException e) {
                 return; // The statement has just ended, or the server is out of reach. The agent ends it later.
@@ -198,6 +201,10 @@ abstract class HeldConnection {
                 Thread.currentThread().interrupt();
             }
         }
+    }
+
+    void cancelFetch(Statement source) throws SQLException {
+        source.cancel();
     }
 
     /** The owner is this connection's transaction, or a turn in it. */

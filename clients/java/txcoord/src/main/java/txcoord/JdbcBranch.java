@@ -24,6 +24,8 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
     volatile boolean hasCountedRows;
     /** Only a called service uses it. The lock guards it. */
     final WriteWatch writes = new WriteWatch(this);
+    /** Only a batch uses it. */
+    final SnapshotWatch snapshot = new SnapshotWatch(this);
 
     JdbcBranch(TxcTransaction tx, String rm, DataSource pool, Connection connection) throws SQLException {
         super(tx, rm, pool, connection);
@@ -69,6 +71,7 @@ abstract class JdbcBranch extends HeldConnection implements Branch {
         lock.lock();
         try {
             closeHandles();
+            snapshot.endTurn();
             if (tx.isOver()) throw tx.over();
             admit(null);
             try {

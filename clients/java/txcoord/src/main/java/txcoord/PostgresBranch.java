@@ -143,6 +143,12 @@ final class PostgresBranch extends JdbcBranch {
                     FROM pg_catalog.pg_class WHERE relkind = 'r') END""").getFirst());
     }
 
+    /** The driver's statement cancels only its execution. */
+    @Override
+    void cancelFetch(Statement source) throws SQLException {
+        driver.cancelQuery();
+    }
+
     @Override
     void refuseFailedTransaction() throws SQLException {
         new Pgjdbc(driver).refuseFailedTransaction();

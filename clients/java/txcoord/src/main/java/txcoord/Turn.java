@@ -40,6 +40,8 @@ final class Turn extends TxcTransaction {
     private final List<Object> ownSavepoints = new ArrayList<>(0);
     /** A statement has failed with a retryable error. */
     private volatile boolean hasConflict;
+    /** A statement may have written or locked something. */
+    private volatile boolean hasLocked;
     /** The call has met an error that it might not get alone. */
     private volatile boolean mustWithdraw;
     /** The outcome and the id of the shared transaction are those of this call. */
@@ -130,14 +132,21 @@ final class Turn extends TxcTransaction {
         claim("names a savepoint");
     }
 
+    @Override
+    void admitStatement(HeldConnection held, String sql) throws SQLException {
+        if (seat.isAlone() || !(held instanceof JdbcBranch branch)) return;
+        if (branch.snapshot.isTooOldFor(sql, hasLocked)) claim("needs a newer snapshot");
+        if (!hasLocked) hasLocked = SnapshotWatch.mayLock(sql);
+    }
+
     // --- work that needs a transaction of its own
 
     @Override
     void claim(String need) throws SQLException {
         if (seat.claim()) return;
         mustWithdraw = true;
-        SQLException denial = Libtxcoord.refusal("this call " + need + ", which it cannot do in a batch, so it will "
-                + "run again alone: let this exception pass", null);
+        SQLException denial = Libtxcoord.refusal("this call " + need + ", so it leaves its batch, and will run again "
+                + "alone: let this exception pass", null);
         setRollbackOnly(denial);
         throw denial;
     }
@@ -239,8 +248,8 @@ final class Turn extends TxcTransaction {
     }
 
     /**
-     * Gives the lock up for the wait, so that a later call is refused at once if it uses a leftover of this one. Another
-     * thread that aborts the turn must keep the lock, but does not have to wait.
+     * Gives the lock up for the wait, so that a later call is refused at once if it uses a leftover of this one.
+     * Another thread that aborts the turn must keep the lock, but does not have to wait.
      */
     private Order awaitBatch(Event ending) {
         if (manager.current() != this) return seat.report(ending);

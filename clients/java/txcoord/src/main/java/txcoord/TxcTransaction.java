@@ -158,6 +158,9 @@ sealed class TxcTransaction implements Transaction permits Turn {
     /** Comes before each call of JDBC that could use a savepoint. The text is null unless the call takes SQL. */
     void admitSavepoint(String method, String sql, Object[] arguments) throws SQLException {}
 
+    /** Comes before each statement, under the connection's lock. */
+    void admitStatement(HeldConnection held, String sql) throws SQLException {}
+
     /** Throws if the transaction is shared with other calls. The need completes the words "this call". */
     void claim(String need) throws SQLException {}
 

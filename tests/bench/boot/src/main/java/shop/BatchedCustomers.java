@@ -26,7 +26,8 @@ import txcoord.spring.GlobalTransactional;
  */
 public class BatchedCustomers {
     private static final AtomicLong NUMBER = new AtomicLong(System.nanoTime());
-    private static final ExecutorService THREADS = Executors.newCachedThreadPool(Thread.ofPlatform().daemon().factory());
+    private static final ExecutorService THREADS =
+            Executors.newCachedThreadPool(Thread.ofPlatform().daemon().factory());
 
     /** The mode is plain, batch or hand. Rejected and slow are per thousand calls. Only hand has workers. */
     private record Round(String load, String mode, int threads, long millis, boolean isHot, int rejected, int slow,
