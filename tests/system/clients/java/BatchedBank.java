@@ -9,13 +9,14 @@ import java.util.Random;
 import java.util.concurrent.Callable;
 import javax.sql.DataSource;
 import javax.transaction.HeuristicMixedException;
+import javax.transaction.Transaction;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 
 /**
  * Makes batched transfers from PostgreSQL to MariaDB, for test_batch_kills.py. The arguments are a prefix for the names
  * of the transfers, the file for their answers, and a fault for the control of the checker. A line of input stops the
- * load, and is answered with the size of the largest batch.
+ * load.
  */
 public final class BatchedBank {
     private static final int CALLERS = 16, ACCOUNTS = 20, TIMEOUT_SECONDS = 3;
@@ -47,7 +48,7 @@ public final class BatchedBank {
         System.in.read();
         bank.isStopping = true;
         for (Thread caller : callers) caller.join();
-        System.out.println(bank.manager.batches().counts().largest());
+        System.out.println("stopped");
         Runtime.getRuntime().halt(0);
     }
 
@@ -68,10 +69,10 @@ public final class BatchedBank {
             for (int number = 0; !isStopping; number++) {
                 String name = prefix + number;
                 int account = random.nextInt(ACCOUNTS), rejectedAt = random.nextInt(20);
-                Callable<Void> work = () -> transfer(name, account, rejectedAt);
+                Callable<Transaction> work = () -> transfer(name, account, rejectedAt);
                 String answer = answerOf(work);
-                if (fault.equals("twice") && number == 1) answerOf(work);
-                if (fault.equals("lie") && answer.equals("rejected")) answer = "committed";
+                if (fault.equals("twice") && number == 0) answerOf(work);
+                if (fault.equals("lie") && number == 0) answer = "rejected";
                 answers.write((name + " " + answer + "\n").getBytes(StandardCharsets.US_ASCII));
             }
         } catch (Exception | Error e) {
@@ -80,10 +81,9 @@ public final class BatchedBank {
         }
     }
 
-    private String answerOf(Callable<Void> work) {
+    private String answerOf(Callable<Transaction> work) {
         try {
-            manager.batches().run("transfers", work);
-            return "committed";
+            return "committed " + manager.batches().run("transfers", work);
         } catch (Rejected e) {
             return "rejected";
         } catch (OutcomeUnknownException e) {
@@ -97,12 +97,12 @@ public final class BatchedBank {
     }
 
     /** A tenth of the transfers is rejected, after the first database or after both. */
-    private Void transfer(String name, int account, int rejectedAt) throws SQLException, Rejected {
+    private Transaction transfer(String name, int account, int rejectedAt) throws SQLException, Rejected {
         book(from, name, account, -1);
         if (rejectedAt == 0) throw new Rejected();
         book(to, name, account, 1);
         if (rejectedAt == 1) throw new Rejected();
-        return null;
+        return manager.getTransaction();
     }
 
     private static void book(DataSource bank, String name, int account, int amount) throws SQLException {

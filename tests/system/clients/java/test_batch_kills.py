@@ -51,21 +51,26 @@ class Bank(jvm.Jvm):
         super().__init__(cluster, command)
 
     def answers(self):
-        """The answer to each transfer that has got one."""
+        """A list of each transfer's name, its answer, and with "committed" and "unknown" the id of its batch."""
         with open(self.file, encoding="ascii") as lines:
-            return dict(line.strip().split(" ", 1) for line in lines if line.endswith("\n"))
+            return [(*line.split(), None)[:3] for line in lines if line.endswith("\n")]
 
-    def count(self, answer):
+    def batches(self, answer, since):
+        """How many of the later calls have got this answer, for each id."""
         assert self.child.poll() is None, self.cluster.tail(self.name, 40)
-        return list(self.answers().values()).count(answer)
+        return collections.Counter(gtrid for _, told, gtrid in self.answers()[since:] if told == answer)
 
     def await_progress(self):
-        commits, rejections = self.count("committed"), self.count("rejected")
-        poll(lambda: self.count("committed") >= commits + 200 and self.count("rejected") >= rejections + 10, PATIENCE,
-             "transfers are committed and rejected")
+        """Waits until calls share their commits, and some are rejected."""
+        def has_progressed():
+            shared = sum(size for size in self.batches("committed", since).values() if size > 1)
+            return shared >= 100 and self.batches("rejected", since).total() >= 10
+
+        since = len(self.answers())
+        poll(has_progressed, PATIENCE, "transfers are committed in batches, and rejected")
 
     def stop(self):
-        assert int(self.ask("stop")) > 1, "batches have formed"
+        assert self.ask("stop") == "stopped"
 
 
 def settle(cluster):
@@ -83,10 +88,10 @@ def check(cluster, *banks):
     assert int(cluster.mariadb.sql(total)) == ACCOUNTS * BALANCE + len(debits)
 
     fates = {"committed": True, "rejected": False, "failed": False}
-    for name, answer in itertools.chain(*(bank.answers().items() for bank in banks)):
-        if answer.startswith("unknown "):  # All calls that were told one id have one fate.
-            fates.setdefault(answer, name in debits)
-        assert fates.get(answer) == (name in debits), f"the rows contradict the answer '{answer}' to {name}"
+    for name, answer, gtrid in itertools.chain(*(bank.answers() for bank in banks)):
+        # All calls that were told "unknown" with one id have one fate.
+        fate = fates.setdefault(gtrid, name in debits) if answer == "unknown" else fates.get(answer)
+        assert fate == (name in debits), f"the rows contradict the answer '{answer}' to {name}"
 
 
 def test_kills_of_the_program(cluster, path):
@@ -117,23 +122,26 @@ def test_kills_of_a_server(cluster, path, victim):
     check(cluster, bank)
 
 
-def test_an_unknown_outcome_reaches_each_call_of_its_batch(cluster, path):
-    def has_unknown_batch():
-        told = collections.Counter(answer for answer in bank.answers().values() if answer.startswith("unknown "))
-        return max(told.values(), default=0) > 1
-
-    bank = Bank(cluster, path)
+def unknown_batches(cluster, bank):
+    """Stops all replicas until the calls give up.  Returns the sizes of the batches that were committing."""
     bank.await_progress()
     replicas = [cluster.group.process(number) for number in cluster.group.members]
+    since = len(bank.answers())
     try:
         for replica in replicas:
             replica.signal(signal.SIGSTOP)
-        poll(has_unknown_batch, PATIENCE, "the calls of a batch are told 'unknown'")
+        poll(lambda: bank.batches("unknown", since), PATIENCE, "a call is told 'unknown'")
     finally:
         for replica in replicas:
             replica.signal(signal.SIGCONT)
     cluster.wait_ready()
     bank.await_progress()
+    return bank.batches("unknown", since).values()
+
+
+def test_an_unknown_outcome_reaches_each_call_of_its_batch(cluster, path):
+    bank = Bank(cluster, path)
+    assert any(max(unknown_batches(cluster, bank)) > 1 for _ in range(10))
     bank.stop()
     check(cluster, bank)
 
