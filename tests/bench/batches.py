@@ -7,7 +7,8 @@ Each language has a program with pools of 32 connections.  It prints "ready", an
     ANSWERS NANOSECONDS BATCHES CALLS REPEATED     the last three are the growth of the counts of batches
 
 Each caller repeats a transfer between its own two accounts.  A rejected call fails after the first update, and a slow
-one sleeps there for 300 ms.  Any other error ends the program.
+one sleeps there for 300 ms.  Any other error ends the program.  In the ways c-10 and c-1000, each transfer draws its
+accounts from so many.
 """
 import argparse
 import statistics
@@ -23,8 +24,8 @@ from cluster import Failure
 from stage import LOADS, Program, Stage, open_stage
 
 SECONDS, ROUNDS = 1.0, 5
-WAYS = ("c", "go-joining", "go-gorm", "python-drivers", "python-asyncio", "python-sqlalchemy", "python-django",
-        "node-drivers", "node-sequelize")
+WAYS = ("c", "c-10", "c-1000", "go-joining", "go-gorm", "python-drivers", "python-asyncio", "python-sqlalchemy",
+        "python-django", "node-drivers", "node-sequelize")
 
 
 class Load(NamedTuple):
@@ -40,7 +41,7 @@ KINDS = {"64": Load(64), "1%": Load(64, rejected=10), "10%": Load(64, rejected=1
 def command(stage: Stage, name: str) -> list[Any]:
     language, _, way = name.partition("-")
     if language == "c":
-        return [f"{stage.own_build}/tests/bench/loads/.libs/batches"]
+        return [f"{stage.own_build}/tests/bench/loads/.libs/batches", way or "0"]
     if language == "go":
         return [golang.build(stage.cluster.path("batch_load"), LOADS.with_name("batch_load.go")), way]
     if language == "python":

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batches.c - the load of tests/bench/batches.py in C. */
+/* batches.c - the load of tests/bench/batches.py in C.  With a number as its argument, each transfer draws
+ * its two accounts from so many, and the calls meet on their rows. */
 #include "config.h"
 
 #include <err.h>
@@ -17,14 +18,14 @@
 enum { POOL_SIZE = 32, CALLERS_MAX = 1024, SLOW_US = 300'000, FAILED = 1, REJECTED };
 
 typedef struct order {
-    int account;
+    int from, to;
     bool is_rejected, is_slow;
 } order_t;
 
 static txc_client_t *s_client;
 static txc_pool_t *s_pg_pool, *s_my_pool;
 static txc_tx_options_t s_options;
-static int s_rejected, s_slow;
+static int s_accounts, s_rejected, s_slow;
 static int64_t s_end_ns;
 static atomic_long s_answers;
 
@@ -51,7 +52,7 @@ static int s_transfer (txc_tx_t *tx, void *arg)
 {
     const order_t *order = arg;
     char sql[100];
-    snprintf (sql, sizeof sql, "UPDATE acct SET bal = bal - 1 WHERE id = %d", order->account);
+    snprintf (sql, sizeof sql, "UPDATE acct SET bal = bal - 1 WHERE id = %d", order->from);
     PGresult *result = PQexec (txc_tx_pg (tx, s_pg_pool), sql);
     bool is_done = PQresultStatus (result) == PGRES_COMMAND_OK;
     PQclear (result);
@@ -63,7 +64,7 @@ static int s_transfer (txc_tx_t *tx, void *arg)
     if (order->is_rejected)
         return REJECTED;
 
-    snprintf (sql, sizeof sql, "UPDATE acct SET bal = bal + 1 WHERE id = %d", order->account);
+    snprintf (sql, sizeof sql, "UPDATE acct SET bal = bal + 1 WHERE id = %d", order->to);
     MYSQL *my = txc_tx_mysql (tx, s_my_pool);
     return my && mysql_query (my, sql) == 0 ? TXC_OK : FAILED;
 }
@@ -72,8 +73,10 @@ static void *s_call (void *account)
 {
     unsigned seed = (unsigned) s_now_ns();
     while (s_now_ns() < s_end_ns) {
-        order_t order = {(int) (intptr_t) account, rand_r (&seed) % 1000 < s_rejected,
-                         rand_r (&seed) % 1000 < s_slow};
+        order_t order = {.from = s_accounts ? rand_r (&seed) % s_accounts : (int) (intptr_t) account,
+                         .to = s_accounts ? rand_r (&seed) % s_accounts : (int) (intptr_t) account,
+                         .is_rejected = rand_r (&seed) % 1000 < s_rejected,
+                         .is_slow = rand_r (&seed) % 1000 < s_slow};
         if (txc_run (s_client, &s_options, s_transfer, &order) != TXC_OK &&
             txc_run_report()->work_result != REJECTED)
             errx (1, "%s", txc_run_report()->error.text);
@@ -99,8 +102,9 @@ static void s_round (int callers, int ms)
             after.batches - before.batches, after.calls - before.calls, after.repeated - before.repeated);
 }
 
-int main (void)
+int main (int argc, char **argv)
 {
+    s_accounts = argc > 1 ? atoi (argv[1]) : 0;
     setlinebuf (stdout);
     mysql_library_init (0, nullptr, nullptr);
     s_client = txc_client_new (nullptr, nullptr);

@@ -114,7 +114,7 @@ def test_each_answer_agrees_with_the_rows(cluster, way, request):
     last.commit_more()
     last.stop()
     last.puppet.finish(last.puppet.calls.values())
-    batches, calls_in_batches, _, repeated = last.puppet.counts()
+    batches, calls_in_batches, largest, repeated = last.puppet.counts()
     await_nothing_in_doubt(cluster)
 
     calls = [call for load in loads for call in load.puppet.calls.values()]
@@ -124,4 +124,4 @@ def test_each_answer_agrees_with_the_rows(cluster, way, request):
     assert money == 2 * ACCOUNTS * BALANCE
     answers = collections.Counter(call.answer for call in calls)
     print(f"\n    {dict(answers)}; at last {calls_in_batches / batches:.1f} calls a batch, and {repeated} repeated")
-    assert answers["rejected"] and answers["failed"] and calls_in_batches > 1.5 * batches
+    assert answers["rejected"] and answers["failed"] and largest >= 4
