@@ -16,7 +16,7 @@ doc_examples_snapshot_LDADD = src/libtxcoord/libtxcoord.la
 if HAVE_LIBPQ
 check_PROGRAMS += doc/examples/mixed
 if HAVE_MYSQL
-check_PROGRAMS += doc/examples/enlisted
+check_PROGRAMS += doc/examples/enlisted doc/examples/batch
 endif
 endif
 doc_examples_mixed_SOURCES = doc/examples/mixed.c
@@ -26,3 +26,6 @@ doc_examples_enlisted_SOURCES = doc/examples/enlisted.c
 doc_examples_enlisted_CPPFLAGS = $(AM_CPPFLAGS) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
 doc_examples_enlisted_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \
 	src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
+doc_examples_batch_SOURCES = doc/examples/batch.c
+doc_examples_batch_CPPFLAGS = $(doc_examples_enlisted_CPPFLAGS)
+doc_examples_batch_LDADD = $(doc_examples_enlisted_LDADD)

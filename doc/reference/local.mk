@@ -1,6 +1,6 @@
 # The manual pages of the library: one for each function; or one that several share, and for every other name of it a line that
 # leads there.
-dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_commit.3 doc/man/txc_tx_enlist.3 doc/man/txc_tx_enlist_xa.3 doc/man/txc_tx_exec.3 \
+dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_commit.3 doc/man/txc_tx_enlist.3 doc/man/txc_tx_pg.3 doc/man/txc_tx_enlist_xa.3 doc/man/txc_tx_exec.3 \
 	doc/man/txc_tx_export.3 doc/man/txc_client_outcome.3 doc/man/txc_param.3 doc/man/txc_result.3 doc/man/txc_tx_rollback.3 doc/man/txc_tx_savepoint.3 \
 	doc/man/txc_strerror.3 doc/man/txc_tx_error.3 doc/man/txc_lock_acquire.3 doc/man/txc_entry_get.3 doc/man/txc_tx_guard.3 \
 	doc/man/txc_tx_exec_at_commit.3 doc/man/txc_tx_snapshot.3 doc/man/txc_tx_step.3 doc/man/txc_run.3 doc/man/txc_tx_report.3 doc/man/txc_tx_poll.3 \

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Functions that share a transaction, in C and Go, on real databases."""
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 import batch_policy
 import golang
 from batch_puppets import NAMES, TXID, Shapeless, shaped
-from cluster import await_nothing_in_doubt, poll
+from cluster import await_nothing_in_doubt, balances, poll
 from paths import TOP
 from processes import is_stopped
 
@@ -297,3 +298,11 @@ def test_after_an_unknown_outcome_only_the_rejected_call_runs_again(puppet, clus
     assert calls[1].answer in ("rejected", "timed_out", "failed")
     assert calls[0].gtrid not in calls[1].gtrid + calls[1].text
     assert rows(cluster, calls) == [True, False, True]
+
+
+def test_the_example_in_c(cluster):
+    pg, my = balances(cluster)
+    status, out, errors = cluster.tool("doc/examples/batch", cluster.endpoint, cluster.postgres.conninfo("app"),
+                                       cluster.mariadb.socket, "app")
+    assert status == 0 and re.fullmatch(r"1600 transfers in \d+ batches\n", out), errors
+    assert balances(cluster) == (pg - 1600, my + 1600)
