@@ -10,6 +10,7 @@ import { noteCodes, type Reply, textOf } from "./protocol.ts";
 import { Share } from "./share.ts";
 import type { Dialect } from "./tokens.ts";
 import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 const KIND_TIME = 30_000; // After that, txgate must check the session again.
 export const HAS_LEFT =
@@ -33,15 +34,17 @@ function ignore(): void {}
 
 export class Branch {
   readonly pool: JoiningPool;
-  readonly share: Share;
   hasRunStep = false;
   hasBegun = false;
   /** The program has ended the branch in a way that this package could not prevent. */
   hasLeft = false;
+  /** The session must not return to its pool. */
+  isSpoiled = false;
 
   readonly #transaction: Transaction;
   readonly #connection: EventEmitter;
   readonly #session: Session;
+  #share: Share | undefined; // of the latest turn that has used the branch
   #loan: Loan | undefined; // until the connection is released or discarded
   #loss: Error | undefined;
   #interrupt: ((error: Error) => void) | undefined;
@@ -51,7 +54,6 @@ export class Branch {
   constructor(transaction: Transaction, pool: JoiningPool, loan: Loan) {
     this.pool = pool;
     this.#transaction = transaction;
-    this.share = new Share(this, transaction);
     this.#loan = loan;
     this.#connection = (loan.connection as EventEmitter).on("error", this.#onError);
     this.#session = sessions.getOrInsertComputed(loan.connection, () => ({ name: randomUUID() }));
@@ -61,8 +63,19 @@ export class Branch {
     return this.pool.driver.dialect;
   }
 
+  get isGone(): boolean {
+    return this.#loan === undefined;
+  }
+
+  /** Hands the connection over to this turn, unless it has it. */
+  shareOf(turn: Turn): Share {
+    if (this.#share?.turn === turn) return this.#share;
+    this.isSpoiled ||= this.#share?.leavesTraces ?? false;
+    return (this.#share = new Share(this, turn, this.#share));
+  }
+
   newHandle(): object {
-    return this.pool.driver.handle(this.#connection, this.share.lend());
+    return this.pool.driver.handle(this.#connection, this.#share!.lend());
   }
 
   /** Returns the body of the request that makes the connection a branch. */
@@ -165,7 +178,7 @@ export class Branch {
 
   release(): void {
     const loan = this.#loan;
-    if (!loan || this.share.isSpoiled) return this.discard();
+    if (!loan || this.isSpoiled || this.#share?.leavesTraces) return this.discard();
     this.#loan = undefined;
     this.#loss = RELEASED;
     this.#connection.off("error", this.#onError);
@@ -183,7 +196,7 @@ export class Branch {
     this.#loan = undefined;
     this.#loss = reason;
     this.#interrupt?.(reason);
-    this.share.interrupt(reason);
+    this.#share?.interrupt(reason);
     this.pool.discard(loan);
   }
 }

@@ -108,7 +108,7 @@ export async function rollBack(transaction: Transaction): Promise<boolean> {
   const isLost = answer instanceof Silence;
   if (isLost) conversation.abandon();
   if (!isLost && isMixed(answer)) throw errorOf(id, answer);
-  if (transaction.branches.values().some((branch) => branch.hasLeft)) throw new MixedError(id, HAS_LEFT, "TXC_HAZARD");
+  if (transaction.hasLeft) throw new MixedError(id, HAS_LEFT, "TXC_HAZARD");
   if (isLost && transaction.calls.lacksReceipt) return false;
 
   if (own) return own.retryable;

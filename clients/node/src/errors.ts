@@ -50,6 +50,8 @@ export class CallError extends TxcoordError {
   override name = "CallError";
 }
 
+const reasons = new WeakMap<object, string>();
+
 /** The transaction may be committed.  Do not run it again: pass `id` to `resolve`. */
 export class UnknownError extends TxcoordError {
   override name = "UnknownError";
@@ -59,6 +61,7 @@ export class UnknownError extends TxcoordError {
   constructor(id: string, reason: string) {
     super(`${id} may be committed, so do not run it again: ${reason}`, { code: "TXC_UNKNOWN" });
     this.id = id;
+    reasons.set(this, reason);
   }
 }
 
@@ -70,5 +73,12 @@ export class MixedError extends TxcoordError {
   constructor(id: string, reason: string, code: string | undefined) {
     super(`a part of ${id} may have ended differently, so compare the data: ${reason}`, { code });
     this.id = id;
+    reasons.set(this, reason);
   }
+}
+
+/** Returns a new error that tells the same doubtful outcome, or undefined for any other error. */
+export function copyOf(error: unknown): UnknownError | MixedError | undefined {
+  if (error instanceof UnknownError) return new UnknownError(error.id, reasons.get(error)!);
+  return error instanceof MixedError ? new MixedError(error.id, reasons.get(error)!, error.code) : undefined;
 }

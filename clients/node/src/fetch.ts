@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { RefusedError } from "./errors.ts";
 import { RECEIPT_HEADER, TICKET_HEADER } from "./protocol.ts";
 import { currentScope, unscoped } from "./scope.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 const OPTIONAL_HEADER = "txcoord-optional";
 const CALL_HEADER = "txcoord-call";
@@ -30,8 +30,11 @@ function originOf(service: string): string {
   );
 }
 
-async function call(transaction: Transaction, hop: Hop, send: Send): Promise<Response> {
-  const { name, ticket } = await transaction.calls.begin({
+async function call(turn: Turn, hop: Hop, send: Send): Promise<Response> {
+  turn.checkOpen();
+  turn.claim();
+  const { calls } = turn.transaction;
+  const { name, ticket } = await calls.begin({
     method: hop.method,
     url: hop.url.href,
     body: createHash("sha256")
@@ -54,10 +57,10 @@ async function call(transaction: Transaction, hop: Hop, send: Send): Promise<Res
     // A program that cannot read the body repeats its request, so the call must count as failed then.
     if (response.headers.has(RECEIPT_HEADER)) await response.clone().arrayBuffer();
   } catch (error) {
-    await transaction.calls.end(name, hop.method, 0, undefined).catch(() => {});
+    await calls.end(name, hop.method, 0, undefined).catch(() => {});
     throw error;
   }
-  await transaction.calls.end(name, hop.method, response.status, response.headers.get(RECEIPT_HEADER) ?? undefined);
+  await calls.end(name, hop.method, response.status, response.headers.get(RECEIPT_HEADER) ?? undefined);
   return response;
 }
 
@@ -77,7 +80,7 @@ function follow(hop: Hop, status: number, location: string): Hop {
 
 /** Each hop of a redirect is a call with a ticket of its own, and no ticket may follow one to another address. */
 async function fetchHops(
-  transaction: Transaction,
+  turn: Turn,
   origins: Set<string>,
   base: typeof fetch,
   request: Request,
@@ -90,7 +93,7 @@ async function fetchHops(
   hop.headers.delete(TICKET_HEADER);
 
   for (let redirects = 0; ; redirects++) {
-    const response = await (origins.has(hop.url.origin) ? call(transaction, hop, send) : send(hop));
+    const response = await (origins.has(hop.url.origin) ? call(turn, hop, send) : send(hop));
     const location = REDIRECTS.has(response.status) ? response.headers.get("location") : null;
     if (location === null || request.redirect === "manual") return response;
 
@@ -111,13 +114,13 @@ export function fetchFor(services: readonly string[], base: typeof fetch = fetch
   const origins = new Set(services.map(originOf));
 
   return async (input, init) => {
-    const { transaction } = currentScope();
+    const { turn } = currentScope();
     const hasTicket = new Headers(init?.headers ?? (input instanceof Request ? input.headers : {})).has(TICKET_HEADER);
     const isNamed = origins.has(new URL(input instanceof Request ? input.url : input).origin);
-    if (hasTicket && !(transaction && isNamed)) throw new RefusedError("do not pass the header Txcoord-Ticket on");
-    if (!transaction) return base(input, init);
+    if (hasTicket && !(turn && isNamed)) throw new RefusedError("do not pass the header Txcoord-Ticket on");
+    if (!turn) return base(input, init);
 
-    const response = fetchHops(transaction, origins, base, new Request(input, init), init);
-    return isNamed ? transaction.expect(response) : response;
+    const response = fetchHops(turn, origins, base, new Request(input, init), init);
+    return isNamed ? turn.expect(response) : response;
   };
 }

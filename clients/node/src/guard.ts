@@ -11,14 +11,14 @@ import { type Driver, useOf } from "./pool.ts";
 import { currentScope, endedError } from "./scope.ts";
 import { judgeAlone, mayCommitAlone, type Objection } from "./serving.ts";
 import { meaningOf } from "./sql.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 type Judge = () => Promise<Objection | undefined>;
 
 const READ_ONLY_CODES = ["25006", 1792];
 
 const patched = new WeakSet<object>();
-const turns = new WeakMap<object, Promise<void>>(); // Each ends when its connection has got the statements that wait.
+const lines = new WeakMap<object, Promise<void>>(); // Each ends when its connection has got the statements that wait.
 const identities = new WeakMap<object, Promise<string | undefined>>();
 const readers = new WeakSet<object>(); // The guard has made their latest transaction read-only.
 let isOwn = false;
@@ -47,32 +47,32 @@ function unguarded<T>(send: () => T): T {
 
 /** True if the driver may take a statement as it is, because it comes from this package. */
 export function isExempt(connection: object): boolean {
-  return isOwn || (useOf(connection) === "branch" && !turns.has(connection));
+  return isOwn || (useOf(connection) === "branch" && !lines.has(connection));
 }
 
-function refuse(transaction: Transaction, reason: string): Error {
-  return transaction.isWorking ? transaction.fail(new RefusedError(reason)) : endedError();
+function refuse(turn: Turn, reason: string): Error {
+  return turn.isWorking ? turn.fail(new RefusedError(reason)) : endedError();
 }
 
-async function judgeStranger(driver: Driver, connection: object, text: string, transaction: Transaction) {
+async function judgeStranger(driver: Driver, connection: object, text: string, turn: Turn) {
   const identity = identities.getOrInsertComputed(connection, () => unguarded(() => identify(driver, connection)));
   const rm = await nameOfDatabase(driver, await identity, text);
   const reason =
     `this connection leads to ${rm}, but not through its joining pool, so its write would commit by itself: use the ` +
     "joining pool, or start the write in alone()";
-  return rm === undefined ? undefined : () => refuse(transaction, reason);
+  return rm === undefined ? undefined : () => refuse(turn, reason);
 }
 
 /** Returns undefined if the connection may commit whatever it likes in the present scope. */
 function judgeOf(driver: Driver, connection: object, text: string): Judge | undefined {
   const scope = currentScope();
-  const { transaction } = scope;
+  const { turn } = scope;
   const use = useOf(connection);
   if (use) return use === "branch" || mayCommitAlone(scope) ? undefined : () => judgeAlone(scope);
 
   // A lasting job can have inherited the scope of the transaction that has started it.
-  const isConcerned = transaction && (transaction.isWorking || transaction.failure);
-  return isConcerned ? () => judgeStranger(driver, connection, text, transaction) : undefined;
+  const isConcerned = turn && (turn.isWorking || turn.failure);
+  return isConcerned ? () => judgeStranger(driver, connection, text, turn) : undefined;
 }
 
 /** With an objection, the statement runs read-only, and the server's error becomes that objection. */
@@ -116,10 +116,10 @@ async function sendIfHarmless(driver: Driver, connection: object, statement: Sta
 
 /** Returns a function that takes the statement with this text over, or undefined if it may go to the driver at once. */
 export function intercept(driver: Driver, connection: object, text: string) {
-  const { transaction } = currentScope();
-  if (transaction && text && useOf(connection) === "outside") {
+  const { turn } = currentScope();
+  if (turn && text && useOf(connection) === "outside") {
     const error = refuse(
-      transaction,
+      turn,
       "this connection was taken outside of the transaction, and would commit by itself: take it inside, or use it " +
         "in alone()",
     );
@@ -127,13 +127,13 @@ export function intercept(driver: Driver, connection: object, text: string) {
   }
 
   const judge = text ? judgeOf(driver, connection, text) : undefined;
-  const earlier = turns.get(connection);
+  const earlier = lines.get(connection);
   if (!judge && !earlier) return undefined;
   return (statement: Statement) => {
-    const turn = Promise.resolve(earlier)
+    const line = Promise.resolve(earlier)
       .then(() => sendIfHarmless(driver, connection, statement, judge))
       .catch((error: Error) => statement.fail(error))
-      .finally(() => turns.get(connection) === turn && turns.delete(connection));
-    turns.set(connection, turn);
+      .finally(() => lines.get(connection) === line && lines.delete(connection));
+    lines.set(connection, line);
   };
 }

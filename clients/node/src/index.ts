@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commits work on several pools of pg and mysql2 atomically.  The guide is doc/guide/node.md of txcoord.
+export type { Attempt } from "./attempt.ts";
 export {
   CallError,
   type ErrorDetails,
@@ -12,9 +13,11 @@ export {
 } from "./errors.ts";
 export { fetchFor } from "./fetch.ts";
 export { joining } from "./joining.ts";
+export { batchCounts } from "./kinds.ts";
 export { join, mayJoin, type Middleware } from "./middleware.ts";
 export type { Isolation, Options } from "./options.ts";
-export { resolve, run, type Attempt } from "./run.ts";
+export type { BatchCounts } from "./queue.ts";
+export { resolve, run } from "./run.ts";
 export { alone, bind } from "./scope.ts";
 
 // A process can load this package twice: as a dependency of two packages, or when a framework reloads its modules and

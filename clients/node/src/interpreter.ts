@@ -12,14 +12,19 @@ import { textOf } from "./protocol.ts";
 import { type Entry, Savepoints, type SavepointSession } from "./savepoints.ts";
 import { Settings, withoutLocals } from "./settings.ts";
 import { type Meaning, meaningOf, type Modes, type SavepointCommand } from "./sql.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 // The error numbers of MariaDB and MySQL.
 const CHANGED_ROW = 1020;
 const LOCK_TIME_OUT = 1205;
 const DEADLOCK = 1213;
+const FAILED_CHECK = 3819;
 
 const SERIALIZATION_FAILURE = "40001";
+const DEADLOCK_STATE = "40P01";
+
+/** Each guarded turn of a batch sets this savepoint, which hides that of the turn before. */
+const TURN = "txcoord_turn";
 
 const SHOW_LEVEL = {
   postgresql: "SHOW transaction_isolation",
@@ -32,29 +37,38 @@ interface Failure {
   error: unknown;
 }
 
+/** True if the server has rejected the data of a statement.  txgate never takes such an error for a temporary one. */
+function isRejection(error: unknown): boolean {
+  const { sqlState, code, errno } = error as { sqlState?: string; code?: string; errno?: number };
+  return /^(?:21|22|23|44|45|P0)/.test(sqlState ?? code!) || errno === FAILED_CHECK;
+}
+
 export class Interpreter {
   readonly settings: Settings;
 
   readonly #branch: Branch;
-  readonly #transaction: Transaction;
+  readonly #turn: Turn;
   readonly #session: SavepointSession;
   readonly #savepoints: Savepoints;
   readonly #leftovers = new Leftovers();
   #failure: Failure | undefined;
   #level: string | undefined;
+  #work: "none" | "guarded" | "unguarded" = "none"; // what the turn has sent
 
-  constructor(branch: Branch, transaction: Transaction) {
+  /** `former` is the interpreter of an earlier turn of the same batch. */
+  constructor(branch: Branch, turn: Turn, former?: Interpreter) {
+    const { transaction } = turn;
     this.#branch = branch;
-    this.#transaction = transaction;
-    this.#level = transaction.isolation;
+    this.#turn = turn;
+    this.#level = (former && former.#level) ?? transaction.isolation;
     this.#session = {
       dialect: branch.dialect,
       run: (sql) => (this.#leftovers.noteOwnStatement(), branch.run(sql)),
       announce: (sql, rollsBack) => transaction.calls.noteSavepoints(branch.pool.rm, sql, rollsBack),
-      refuse: (reason) => transaction.fail(new RefusedError(reason)),
+      refuse: (reason) => turn.fail(new RefusedError(reason)),
     };
     this.#savepoints = new Savepoints(this.#session);
-    this.settings = new Settings(this.#session);
+    this.settings = new Settings(this.#session, former?.settings);
   }
 
   /** Returns the lease for whose transaction the others wait. */
@@ -87,12 +101,33 @@ export class Interpreter {
     const meaning = meaningOf(job.statement.text, this.#branch.dialect);
     let tag;
     try {
+      if (this.#work === "none") this.#work = this.#turn.seat?.isGuarded ? await this.#guard() : "unguarded";
       tag = await (this.#failure ? this.#afterFailure(job, meaning, this.#failure) : this.#dispatch(job, meaning));
     } catch (error) {
       await this.#noteError(job.lease, error); // A statement of this package has failed, or the program's is refused.
       throw error;
     }
     return tag === undefined ? () => job.deliver?.() : () => job.statement.succeed(tag);
+  }
+
+  async #guard(): Promise<"guarded"> {
+    try {
+      await this.#session.run(`SAVEPOINT ${TURN}`);
+    } catch (error) {
+      throw this.#turn.transaction.fail(error as Error);
+    }
+    if (this.#turn.failure) throw this.#turn.failure;
+    return "guarded";
+  }
+
+  /** Returns true if the branch has nothing of this turn any more. */
+  async undo(): Promise<boolean> {
+    if (this.#work !== "guarded") return this.#work === "none";
+    this.settings.forget();
+    return this.#session.run(`ROLLBACK TO SAVEPOINT ${TURN}`).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Returns the tag of a statement that it has imitated, or undefined if the server has run the statement. */
@@ -126,7 +161,7 @@ export class Interpreter {
     const rollsBack = (meaning.kind === "work" ? meaning.savepoints[0] : meaning)?.kind === "ROLLBACK TO";
 
     if (isOwn && (rollsBack || meaning.kind === "refused")) return this.#dispatch(job, meaning);
-    if (failure.lease !== lease) throw this.#transaction.fail(this.#failureError(failure));
+    if (failure.lease !== lease) throw this.#turn.fail(this.#failureError(failure));
     if (meaning.kind === "COMMIT" || meaning.kind === "ROLLBACK") return this.#dispatch(job, { kind: "ROLLBACK" });
     return void (await this.#send(job)); // The server refuses it.
   }
@@ -138,12 +173,12 @@ export class Interpreter {
     const error = await new Promise((resolve) => {
       job.statement.send((result, deliver) => {
         [job.deliver, job.isAnswered] = [deliver, !deliver];
-        if (result) this.#transaction.lastError = this.#branch.note(result);
+        if (result) this.#turn.lastError = this.#branch.note(result);
         resolve(result);
       });
       job.isSent = true;
-      if (!this.#transaction.isWorking || job.lease.isDiscarded) job.statement.readAhead?.();
-      else this.#branch.share.next();
+      if (!this.#turn.isWorking || job.lease.isDiscarded) job.statement.readAhead?.();
+      else this.#branch.shareOf(this.#turn).next();
     });
 
     this.#leftovers.note(job.lease.leftovers, job.use);
@@ -154,9 +189,12 @@ export class Interpreter {
 
   async #noteError(lease: Lease, error: unknown): Promise<void> {
     const { driver } = this.#branch.pool;
-    if (driver.isTimeout(error)) return this.#branch.discard(this.#transaction.fail(error as Error));
+    if (driver.isTimeout(error)) return this.#branch.discard(this.#turn.fail(error as Error));
 
     const { sqlstate, number } = driver.codesOf(error) ?? {};
+    if (sqlstate ?? number) this.#turn.hasMetTrouble ||= !isRejection(error);
+    // In a batch, the circle may go through the locks of earlier turns.
+    if (sqlstate === DEADLOCK_STATE && this.#turn.seat) this.#turn.hasDeadlocked = true;
     if (sqlstate && !this.#failure) {
       this.#failure = { lease: this.#savepoints.hasEntryOf(lease) ? lease : undefined, error };
       if (lease.transaction) lease.transaction.isPassed = false; // Its rollback will probably follow at once.
@@ -168,7 +206,7 @@ export class Interpreter {
       hasEnded ||
       (number === LOCK_TIME_OUT && (await this.#ask("SELECT @@innodb_rollback_on_timeout + 0")) !== "0")
     ) {
-      this.#transaction.fail(error as Error);
+      this.#turn.transaction.fail(error as Error);
     }
   }
 
@@ -187,7 +225,7 @@ export class Interpreter {
           "once, or use a transaction",
       );
     }
-    if (!this.#transaction.sessionLocks.admit(statement.text, this.#branch.dialect)) {
+    if (!this.#turn.sessionLocks.admit(statement.text, this.#branch.dialect)) {
       throw this.#session.refuse(
         "a session lock would be freed before the writes under it commit: use pg_advisory_xact_lock or a row lock, " +
           "or hold the lock around run()",
@@ -278,7 +316,7 @@ export class Interpreter {
     try {
       await this.#savepoints.rollBack(entry, this.#failure !== undefined);
     } catch (error) {
-      throw this.#transaction.fail(error as Error); // The work that the program has given up must not commit.
+      throw this.#turn.fail(error as Error); // The work that the program has given up must not commit.
     }
     this.#failure = undefined;
     if (this.#branch.dialect !== "postgresql") return;
@@ -358,7 +396,7 @@ export class Interpreter {
       if (kind === "ROLLBACK") await this.#rollBack(lease, entry);
       await this.#savepoints.release(entry);
     } catch (error) {
-      throw this.#transaction.fail(error as Error);
+      throw this.#turn.fail(error as Error);
     } finally {
       lease.transaction = undefined;
       lease.view = withoutLocals(lease.view);

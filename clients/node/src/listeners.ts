@@ -14,11 +14,11 @@ const wrappers = new WeakSet<Listener>();
 let isFollowing = false;
 
 /** A lasting listener on a shared emitter also serves other work, and outlives the transaction that has added it. */
-function takesOver({ transaction }: Scope, emitter: EventEmitter, isOnce: boolean): boolean {
+function takesOver({ turn }: Scope, emitter: EventEmitter, isOnce: boolean): boolean {
   if (emitter instanceof IncomingMessage || emitter instanceof Http2ServerRequest) return true;
   const present = currentScope();
-  if (isOnce) return !present.isAlone && (transaction!.isWorking || transaction!.failure !== undefined);
-  return transaction!.isWorking && !present.isAlone && !present.transaction?.isWorking;
+  if (isOnce) return !present.isAlone && (turn!.isWorking || turn!.failure !== undefined);
+  return turn!.isWorking && !present.isAlone && !present.turn?.isWorking;
 }
 
 function wrap(event: string | symbol, listener: Listener, scope: Scope): Listener {
@@ -43,7 +43,7 @@ export function followListeners(): void {
     const add = methods[name]!;
     methods[name] = function (event, listener) {
       const scope = currentScope();
-      const isCarried = scope.transaction?.isWorking && typeof listener === "function" && !wrappers.has(listener);
+      const isCarried = scope.turn?.isWorking && typeof listener === "function" && !wrappers.has(listener);
       return add.call(this, event, isCarried ? wrap(event, listener, scope) : listener);
     };
   }

@@ -14,6 +14,7 @@ import { busyParts, checkIsolation } from "./run.ts";
 import { carryScope, within } from "./scope.ts";
 import { followRequests, noteCall } from "./serving.ts";
 import { Transaction } from "./transaction.ts";
+import { Turn } from "./turn.ts";
 
 const UNAVAILABLE = 503;
 const LINGER = 10_000;
@@ -24,7 +25,7 @@ export type Middleware = (request: IncomingMessage, response: ServerResponse, ne
 type JoinOptions = Pick<Options, "url" | "key" | "timeout" | "isolation" | "readOnly">;
 
 /** A ticket has only one receipt, so a request that passes a second middleware stays in its part. */
-const parts = new WeakMap<IncomingMessage, Transaction>();
+const parts = new WeakMap<IncomingMessage, Turn>();
 
 /**
  * Serves each request in the transaction of its caller, and answers a request without a ticket with the status 400.
@@ -86,9 +87,10 @@ async function serve(
     );
   }
 
-  parts.set(request, part);
+  const turn = new Turn(part, limit);
+  parts.set(request, turn);
   const held = new HeldResponse(response);
-  const { answer, reason } = await handle(part, request, response, held, next);
+  const { answer, reason } = await handle(turn, request, response, held, next);
 
   const ending = answer instanceof Silence ? undefined : answer;
   const headers = new Map(ending?.receipt ? [[RECEIPT_HEADER, ending.receipt]] : []);
@@ -99,18 +101,19 @@ async function serve(
 
 /** Runs the handler, and then prepares its part or rolls it back. */
 async function handle(
-  part: Transaction,
+  turn: Turn,
   request: IncomingMessage,
   response: ServerResponse,
   held: HeldResponse,
   next: () => unknown,
 ): Promise<{ answer: Answer | Silence; reason: string }> {
   const endCall = noteCall();
-  const result = await part.perform(async () => {
+  const part = turn.transaction;
+  const result = await turn.perform(async () => {
     carryScope(request); // A parser of bodies would otherwise go on in the context of the socket.
     carryScope(response);
     await Promise.race([held.ended, Promise.try(next).then(() => held.ended)]);
-    if (busyParts.has(part)) throw new RefusedError("the handler has answered while its run() was at work");
+    if (busyParts.has(turn)) throw new RefusedError("the handler has answered while its run() was at work");
   });
 
   // An interrupted handler may still be at work, unless it has failed, for which Express closes the socket.
@@ -122,9 +125,9 @@ async function handle(
   const facts = { method: request.method, status: held.hasEnded ? held.status : 500 };
   if ("error" in result) return { answer: await requestRollback(part, facts), reason: textOf(result.error) };
 
-  const explanation = part.lastError && {
-    error: `it has answered with the status ${held.status}, after this error: ${textOf(part.lastError)}`,
-    ...codesOf(part.lastError),
+  const explanation = turn.lastError && {
+    error: `it has answered with the status ${held.status}, after this error: ${textOf(turn.lastError)}`,
+    ...codesOf(turn.lastError),
   };
   const answer = await prepare(part, { ...facts, last_error: explanation });
   return { answer, reason: reasonOf(answer) };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The options of a transaction.
+import { TimeoutError } from "./errors.ts";
 import type { Dialect } from "./tokens.ts";
 
 export type Isolation = "read committed" | "repeatable read" | "serializable";
@@ -25,6 +26,11 @@ export interface Options {
   recorded?: boolean | undefined;
   /** Promises that no called service needs to see the work of another one, or of the caller. */
   independentCalls?: boolean | undefined;
+  /**
+   * Lets concurrent runs with the same `name` and options share one transaction, and so the cost of its commit.  They
+   * then also share their locks, and a function can run again because another one has failed.
+   */
+  batch?: boolean | undefined;
 }
 
 const NAMES = new Set<string>([
@@ -38,6 +44,7 @@ const NAMES = new Set<string>([
   "readOnly",
   "recorded",
   "independentCalls",
+  "batch",
 ] satisfies (keyof Options)[]);
 const LEVELS = ["read uncommitted", "read committed", "repeatable read", "serializable"];
 const DEFAULT_TIMEOUT = 60_000;
@@ -62,6 +69,13 @@ export function timeoutOf(options: Options): number {
   return options.timeout ?? DEFAULT_TIMEOUT;
 }
 
+export function timeoutError(options: Options, detail?: string): TimeoutError {
+  const text = "the transaction is rolled back, because it has taken longer than its timeout";
+  return new TimeoutError(`${text} of ${timeoutOf(options)} ms${detail ? `.  ${detail}` : ""}`, {
+    code: "TXC_ETIMEDOUT",
+  });
+}
+
 /** Throws a TypeError for an option that would otherwise be ignored or misread. */
 export function checkOptions(options: Options): void {
   for (const name in options) {
@@ -74,5 +88,8 @@ export function checkOptions(options: Options): void {
   }
   if (options.isolation !== undefined && LEVELS.indexOf(options.isolation) < 1) {
     throw new TypeError('txcoord: the option isolation must be "read committed", "repeatable read" or "serializable"');
+  }
+  if (options.batch !== undefined && typeof options.batch !== "boolean") {
+    throw new TypeError("txcoord: the option batch must be true or false: separate batches by the option name");
   }
 }

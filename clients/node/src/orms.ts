@@ -59,7 +59,7 @@ function avoidTemporaryFunctions(sequelize: Sequelize): void {
   const queries = sequelize.getQueryInterface();
   const insert = queries.insert.bind(queries);
   queries.insert = (instance, table, values, options) => {
-    if (!options?.exception || !currentScope().transaction) return insert(instance, table, values, options);
+    if (!options?.exception || !currentScope().turn) return insert(instance, table, values, options);
     return sequelize.transaction({ transaction: options.transaction }, (transaction) =>
       insert(instance, table, values, { ...options, transaction, exception: false }),
     );

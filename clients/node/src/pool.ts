@@ -77,9 +77,7 @@ export class JoiningPool {
 
   /** Returns a stand-in for the connection of the present transaction, or undefined if the context has none. */
   lease(): Promise<object> | undefined {
-    return currentScope()
-      .transaction?.branchIn(this)
-      .then((branch) => branch.newHandle());
+    return currentScope().turn?.connect(this);
   }
 
   /** Prepares a connection for a user outside of any transaction, who must not take it into one. */

@@ -1,47 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the program's work in global transactions, until one commits or fails for good.
+import { attemptOf, conclude, EarlyId, type Outcome, perform, type Work } from "./attempt.ts";
+import { tryInBatch } from "./batch.ts";
 import { Cluster } from "./cluster.ts";
-import { commit, errorOf, rollBack } from "./ending.ts";
-import { MixedError, RefusedError, RolledBackError } from "./errors.ts";
+import { errorOf } from "./ending.ts";
+import { RefusedError, RolledBackError } from "./errors.ts";
 import { pathOf, pause } from "./gateway.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, strengthOf, timeoutOf } from "./options.ts";
 import { isError } from "./protocol.ts";
-import { Quota } from "./quota.ts";
 import { currentScope, endedError } from "./scope.ts";
 import { judgeAlone, mayCommitAlone } from "./serving.ts";
 import { type Setting, Transaction } from "./transaction.ts";
+import { Turn } from "./turn.ts";
 
 const MAX_ATTEMPTS = 10;
 
-/** One try of a global transaction. */
-export interface Attempt {
-  /** The id of the transaction.  Each try has a new one. */
-  readonly id: string;
-  /** Is aborted when this try can only roll back, so that other work of the program can stop, too. */
-  readonly signal: AbortSignal;
-}
-
-type Work<Value> = (attempt: Attempt) => Value | PromiseLike<Value>;
-type Outcome<Value> = { value: Value } | { error: unknown; retryable: boolean; pause?: number | undefined };
-
 /** These parts of called services have a run() at work. */
-export const busyParts = new WeakSet<Transaction>();
-
-/** The function has read the id of a try that has not begun, and must start again. */
-class EarlyId extends RolledBackError {}
-
-function attemptOf(transaction: Transaction): Attempt {
-  return {
-    get id() {
-      if (transaction.conversation) return transaction.id;
-      throw transaction.fail(new EarlyId("this try has no id yet, so run() calls its function again"));
-    },
-    get signal() {
-      return transaction.signal;
-    },
-  };
-}
+export const busyParts = new WeakSet<Turn>();
 
 /**
  * Calls `work` in a global transaction, and commits it.  All statements on joining pools that `work` starts belong to
@@ -57,7 +33,7 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
   if (typeof work !== "function") throw new TypeError("txcoord: run() needs a function, such as async () => { ... }");
   checkOptions(options);
   const scope = currentScope();
-  if (scope.transaction) return runInside(scope.transaction, work, options);
+  if (scope.turn) return runInside(scope.turn, work, options);
 
   const cluster = Cluster.of(options);
   const limit = { until: performance.now() + timeoutOf(options), signal: options.signal };
@@ -66,10 +42,13 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
   if (objection) throw objection();
 
   let needsId = work.length > 0;
-  for (let attempt = 1; ;) {
+  let mayShare = options.batch && !options.recorded && !scope.parent?.isWorking;
+  for (let attempt = 1; ; mayShare = false) {
     options.signal?.throwIfAborted();
-    const parent = scope.parent?.isWorking ? scope.parent : undefined;
-    const outcome = await tryOnce({ cluster, options, limit, attempt, rank, parent }, work, needsId);
+    const parent = scope.parent?.isWorking ? scope.parent.transaction : undefined;
+    const setting = { cluster, options, limit, attempt, rank, parent };
+    const outcome = await (mayShare ? tryInBatch : tryAlone)(setting, work, needsId);
+    if (!outcome) continue;
     if ("value" in outcome) return outcome.value;
     if (outcome.error instanceof EarlyId) {
       needsId = true;
@@ -84,43 +63,15 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
   }
 }
 
-async function tryOnce<Value>(setting: Setting, work: Work<Value>, needsId: boolean): Promise<Outcome<Value>> {
-  const transaction = new Transaction(setting);
-  // In a crowd, the try will probably wait for a connection, which is free only if it has not begun.
-  const beginsFirst = needsId || !(Quota.isContested || setting.cluster.entrance.isFull);
-  const call = () => work(attemptOf(transaction));
-  const outcome = await conduct(transaction, beginsFirst ? () => transaction.begin().then(call) : call);
-
-  // Only the transaction's own gateway knows of its calls, and that gateway may have failed or restarted.
-  if ("error" in outcome && transaction.calls.hasHazard && !(outcome.error instanceof MixedError)) {
-    throw new MixedError(transaction.id, "a called service has reported success without a receipt", "TXC_HAZARD");
-  }
-  if (transaction.failure instanceof EarlyId) return { error: transaction.failure, retryable: true };
-  return { ...outcome, pause: transaction.conversation?.pause ?? transaction.begun?.pause_ms };
-}
-
-async function conduct<Value>(
-  transaction: Transaction,
-  work: () => Value | PromiseLike<Value>,
-): Promise<Outcome<Value>> {
-  const result = await transaction.perform(work);
-  if ("error" in result) {
-    const retryable = await rollBack(transaction);
-    return { error: result.error, retryable: retryable && !result.isInterruption };
-  }
-
-  try {
-    await commit(transaction);
-    return result;
-  } catch (error) {
-    return { error, retryable: error instanceof RolledBackError && error.retryable };
-  }
+async function tryAlone<Value>(setting: Setting, work: Work<Value>, needsId: boolean): Promise<Outcome<Value>> {
+  const turn = new Turn(new Transaction(setting), setting.limit);
+  return conclude(turn.transaction, await perform(turn, work, needsId));
 }
 
 /** Only a called service may call run() in a transaction.  It does not repeat the work, because its caller does. */
-async function runInside<Value>(part: Transaction, work: Work<Value>, options: Options): Promise<Value> {
+async function runInside<Value>(part: Turn, work: Work<Value>, options: Options): Promise<Value> {
   if (!part.isWorking) throw endedError();
-  if (!part.isPart || busyParts.has(part)) {
+  if (!part.transaction.isPart || busyParts.has(part)) {
     throw part.fail(
       new RefusedError(
         "run() was called while another one is at work: call the function directly, or " +
@@ -147,8 +98,8 @@ async function runInside<Value>(part: Transaction, work: Work<Value>, options: O
   }
 }
 
-export function checkIsolation(part: Transaction, { isolation }: Options): void {
-  if (strengthOf(isolation) <= strengthOf(part.isolation)) return;
+export function checkIsolation(part: Turn, { isolation }: Options): void {
+  if (strengthOf(isolation) <= strengthOf(part.transaction.isolation)) return;
   throw part.fail(new RefusedError(`a request has one isolation level: ask for "${isolation}" in its first join()`));
 }
 

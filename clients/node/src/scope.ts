@@ -3,13 +3,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import { RefusedError } from "./errors.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 export interface Scope {
-  /** Statements on joining pools, and calls of other services, belong to this transaction. */
-  transaction?: Transaction;
-  /** This transaction may wait for those that begin in the scope. */
-  parent?: Transaction | undefined;
+  /** Statements on joining pools, and calls of other services, belong to this turn. */
+  turn?: Turn;
+  /** This turn may wait for the transactions that begin in the scope. */
+  parent?: Turn | undefined;
   /** The program has said that this work commits by itself. */
   isAlone?: true;
   /** The work serves a request of HTTP that has not joined a transaction. */
@@ -36,8 +36,8 @@ export function enter(scope: Scope): void {
   storage.enterWith(scope);
 }
 
-export function within<T>(transaction: Transaction, work: () => T): T {
-  return storage.run({ transaction, parent: transaction }, work);
+export function within<T>(turn: Turn, work: () => T): T {
+  return storage.run({ turn, parent: turn }, work);
 }
 
 /** Calls work without a scope.  A socket or a timer would otherwise keep the scope in which it was made. */
@@ -58,7 +58,9 @@ type Started<T> = T extends PromiseLike<infer Value> ? Promise<Value> : T;
  * rolls back, as an audit row must.  They do not see the transaction's changes, and must not need its rows.
  */
 export function alone<T>(work: () => T): Started<T> {
-  return storage.run({ parent: currentScope().parent, isAlone: true }, () => started(work()));
+  const { turn, parent } = currentScope();
+  if (turn?.isWorking) turn.claim(); // The work could wait for the locks of a batch, and would be repeated with it.
+  return storage.run({ parent, isAlone: true }, () => started(work()));
 }
 
 /**

@@ -63,14 +63,19 @@ export class Settings {
   hasChangedSession = false;
 
   readonly #session: Session;
-  readonly #original = new Map<string, string | null>(); // of each setting that the program has changed
-  readonly #current = new Map<string, string | null>();
+  readonly #original: Map<string, string | null>; // of each setting that the program has changed
+  readonly #current: Map<string, string | null>;
   #left = NONE;
   #isStale = false;
   #unknowns = 0;
 
-  constructor(session: Session) {
+  /** With the settings of an earlier turn, the leases of this one get the values from before that turn. */
+  constructor(session: Session, former?: Settings) {
     this.#session = session;
+    this.#original = former ? former.#original : new Map();
+    this.#current = former ? former.#current : new Map();
+    this.#isStale = former ? former.#isStale : false;
+    this.#unknowns = former ? former.#unknowns : 0;
   }
 
   get areTracked(): boolean {

@@ -11,7 +11,7 @@ import { useOf } from "./leftovers.ts";
 import { Line } from "./line.ts";
 import { currentScope, endedError } from "./scope.ts";
 import { meaningOf } from "./sql.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Turn } from "./turn.ts";
 
 const PATIENCE = 1000;
 const DATA_PATIENCE = 5000; // with a stream that has the connection, and gives it no data
@@ -20,8 +20,9 @@ const DATA_PATIENCE = 5000; // with a stream that has the connection, and gives 
 const LAST_ROLLBACK: Statement = { text: "ROLLBACK", send() {}, fail() {}, succeed() {} };
 
 export class Share {
-  readonly #branch: Branch;
-  readonly #transaction: Transaction;
+  readonly branch: Branch;
+  readonly turn: Turn;
+
   readonly #interpreter: Interpreter;
   readonly #leases = new Set<Lease>(); // that have not left
   readonly #line = new Line<Lease>(); // The first job of each wants the connection.
@@ -30,22 +31,22 @@ export class Share {
   #idle: Promise<void> | undefined; // ends with the running job
   #favourite: Lease | undefined; // It may ask for the values that its last statement has left.
   #patience: NodeJS.Timeout | undefined;
-  #hasDiscard = false;
 
-  constructor(branch: Branch, transaction: Transaction) {
-    this.#branch = branch;
-    this.#transaction = transaction;
-    this.#interpreter = new Interpreter(branch, transaction);
+  /** `former` is the share of an earlier turn of the same batch. */
+  constructor(branch: Branch, turn: Turn, former?: Share) {
+    this.branch = branch;
+    this.turn = turn;
+    this.#interpreter = new Interpreter(branch, turn, former && former.#interpreter);
   }
 
-  /** True if the session must not return to its pool.  A failure may have kept the program from resetting it. */
-  get isSpoiled(): boolean {
-    const isUnfinished = (this.#transaction.failure ?? this.checkEnd()) !== undefined || this.#leases.size > 0;
-    return this.#hasDiscard || (isUnfinished && this.#interpreter.settings.hasChangedSession);
+  /** True if a failure may have kept the program from resetting the session. */
+  get leavesTraces(): boolean {
+    const isUnfinished = (this.turn.failure ?? this.checkEnd()) !== undefined || this.#leases.size > 0;
+    return isUnfinished && this.#interpreter.settings.hasChangedSession;
   }
 
   refuse(reason: string): Error {
-    return this.#transaction.fail(new RefusedError(reason));
+    return this.turn.fail(new RefusedError(reason));
   }
 
   // --- leases
@@ -57,9 +58,9 @@ export class Share {
   }
 
   submit(lease: Lease, statement: Statement): void {
-    const { transaction } = currentScope();
-    if (transaction && transaction !== this.#transaction) {
-      const error = transaction.fail(
+    const { turn } = currentScope();
+    if (turn && turn !== this.turn) {
+      const error = turn.fail(
         new RefusedError(
           "this connection belongs to another transaction, or to an " +
             "earlier try: take it inside of the function that run() calls",
@@ -67,7 +68,7 @@ export class Share {
       );
       return queueMicrotask(() => statement.fail(error));
     }
-    if (!this.#transaction.isWorking) return queueMicrotask(() => this.#turnDown(statement, endedError()));
+    if (!this.turn.isWorking) return queueMicrotask(() => this.#turnDown(statement, endedError()));
 
     this.#leases.add(lease); // The drivers let a program go on with a connection that it has released.
     this.#add(lease, statement);
@@ -75,7 +76,7 @@ export class Share {
   }
 
   #add(lease: Lease, statement: Statement): void {
-    const use = useOf(statement.text, this.#branch.dialect);
+    const use = useOf(statement.text, this.branch.dialect);
     lease.jobs.push({ lease, statement, use, rank: ++this.#jobs, isAnswered: statement === LAST_ROLLBACK });
     this.#lineUp(lease);
   }
@@ -87,7 +88,7 @@ export class Share {
   release(lease: Lease, discards: boolean): void {
     lease.isReleased = true;
     lease.isDiscarded ||= discards;
-    this.#hasDiscard ||= discards;
+    this.branch.isSpoiled ||= discards;
     if (discards && this.#running?.lease === lease) this.readAhead();
     this.#settle(lease);
   }
@@ -96,14 +97,14 @@ export class Share {
   #settle(lease: Lease): void {
     if (!lease.isReleased || lease.jobs.length > 0 || this.#running?.lease === lease) return;
 
-    if (!lease.transaction || this.#transaction.failure) {
+    if (!lease.transaction || this.turn.failure) {
       if (this.#leases.delete(lease)) this.#interpreter.dismiss(lease);
     } else if (!lease.isDiscarded) {
       this.refuse(
         "a connection was released with an open transaction: send BEGIN and COMMIT on one connection, " +
           "and not on the pool",
       );
-    } else if (this.#transaction.isWorking || this.#idle) {
+    } else if (this.turn.isWorking || this.#idle) {
       this.#add(lease, LAST_ROLLBACK);
     }
   }
@@ -133,6 +134,11 @@ export class Share {
   /** Returns an error if the branch cannot commit, although the connection is free. */
   checkEnd(): Error | undefined {
     return this.#interpreter.checkEnd();
+  }
+
+  /** Takes the turn's statements back.  The connection must be free.  Returns false if it cannot. */
+  undo(): Promise<boolean> {
+    return this.#interpreter.undo();
   }
 
   /** Returns undefined if the connection is free. */
@@ -168,7 +174,7 @@ export class Share {
     if (this.#line.size === 0) return;
     if (this.#running) return this.#hurry(this.#running);
 
-    const holder = this.#transaction.isWorking && !this.#transaction.failure ? this.#interpreter.holder : undefined;
+    const holder = this.turn.isWorking && !this.turn.failure ? this.#interpreter.holder : undefined;
     const isFollowedUp = this.#readyJobOf(this.#favourite)?.use.reads.length;
     const job = this.#readyJobOf(holder ?? (isFollowedUp ? this.#favourite : this.#line.first));
     if (!job) return this.#afterPatience(() => (holder!.transaction!.isPassed = true));
@@ -187,7 +193,7 @@ export class Share {
     this.#afterPatience(() => {
       if (input.idleTime() < DATA_PATIENCE) return;
       const reason = "COPY FROM waits for data, while another statement waits for its connection: read the data first";
-      this.#branch.discard(this.refuse(reason));
+      this.branch.discard(this.refuse(reason));
     });
   }
 
@@ -208,7 +214,7 @@ export class Share {
     const { lease, statement } = job;
     let answer: () => void;
     try {
-      const { failure } = this.#transaction;
+      const { failure } = this.turn;
       if (failure) answer = await Promise.resolve(() => this.#turnDown(statement, failure));
       else answer = await this.#interpreter.perform(job);
     } catch (error) {
@@ -224,15 +230,15 @@ export class Share {
 
     // The lease gets a moment to ask for the values that its statement has left.
     this.#favourite = job.use.reads.length === 0 && !lease.isReleased ? lease : undefined;
-    const hasRival = this.#line.size > 0 && lease.jobs.length === 0 && this.#transaction.isWorking;
+    const hasRival = this.#line.size > 0 && lease.jobs.length === 0 && this.turn.isWorking;
     if (this.#favourite && hasRival) setImmediate(() => this.next());
     else this.next();
   }
 
   /** A ROLLBACK succeeds in a transaction that rolls back.  Otherwise its error would hide the first one. */
   #turnDown(statement: Statement, error: Error): void {
-    const isRollback = meaningOf(statement.text, this.#branch.dialect).kind === "ROLLBACK";
-    if (isRollback && this.#transaction.failure) statement.succeed("ROLLBACK");
+    const isRollback = meaningOf(statement.text, this.branch.dialect).kind === "ROLLBACK";
+    if (isRollback && this.turn.failure) statement.succeed("ROLLBACK");
     else statement.fail(error);
   }
 }

@@ -1,22 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// One try of a global transaction, or the part of a called service, from its begin to the end of the program's work.
-import { setTimeout as sleep } from "node:timers/promises";
-
+// One try of a global transaction, or the part of a called service, from its begin to the end of its last turn.
 import { Branch, NO_CONNECTION } from "./branch.ts";
 import { Calls } from "./calls.ts";
 import { type Cluster, reasonOf } from "./cluster.ts";
 import { Conversation } from "./conversation.ts";
-import { RefusedError, RolledBackError, TimeoutError } from "./errors.ts";
+import { RefusedError, RolledBackError, type TimeoutError } from "./errors.ts";
 import type { Limit } from "./gateway.ts";
 import { Silence } from "./link.ts";
-import { SessionLocks } from "./locks.ts";
-import { type Options, timeoutOf } from "./options.ts";
+import { type Options, timeoutError } from "./options.ts";
 import type { JoiningPool } from "./pool.ts";
 import { type Answer, causesOf, detailsOf, isError, noteCodes } from "./protocol.ts";
 import { type Claim, type Holder, Quota } from "./quota.ts";
-import { endedError, started, within } from "./scope.ts";
-
-const GRACE = 100; // for a running statement of failed work, before its connection is closed
+import { endedError } from "./scope.ts";
+import type { Turn } from "./turn.ts";
 
 const UNREACHABLE = /^(?:ECONN|ENET|EHOST|ENOENT|EPIPE|ETIMEDOUT|EAI_AGAIN|PROTOCOL_CONNECTION_LOST)/;
 
@@ -29,9 +25,6 @@ export interface Setting {
   rank: number;
   parent: Transaction | undefined;
 }
-
-/** Tells how the program's work has ended.  After an interruption, the work may still be running. */
-export type Result<Value> = { value: Value } | { error: unknown; isInterruption?: boolean };
 
 /** Lets txgate judge why a pool has given no connection.  pg has no code for a connection that just ends. */
 function noteConnectError(pool: JoiningPool, error: unknown): void {
@@ -52,7 +45,6 @@ export class Transaction implements Holder {
   readonly isPart: boolean;
   readonly calls = new Calls(this);
   readonly branches = new Map<string, Branch>();
-  readonly sessionLocks = new SessionLocks();
   readonly quotas = new Set<Quota>();
   readonly claims = new Set<Claim>();
 
@@ -60,19 +52,16 @@ export class Transaction implements Holder {
   conversation: Conversation | undefined;
   /** txgate's answer to the begin. */
   begun: Answer | undefined;
+  /** The present turn, or the last one. */
+  turn: Turn | undefined;
   isWorking = true;
-  /** After this error, the transaction can only roll back. */
-  failure: Error | undefined;
-  /** The latest error of a statement, which may explain the status of a called service. */
-  lastError: unknown;
+  /** After this error, the transaction can only roll back, with the work of all its turns. */
+  doom: Error | undefined;
 
   readonly #ticket: string | undefined;
   readonly #enlistments = new Map<string, { pool: JoiningPool; branch: Promise<Branch> }>();
   readonly #workEnded = Promise.withResolvers<void>();
   #beginning: Promise<Conversation> | undefined;
-  #waiting = 0; // requests for a connection, and calls
-  #isSealed = false; // No statement of the program runs any more, so nothing can change the result.
-  #controller: AbortController | undefined;
 
   /** With a ticket, it is a part of another transaction. */
   constructor(setting: Setting, ticket?: string) {
@@ -106,20 +95,29 @@ export class Transaction implements Holder {
     return !this.isPart;
   }
 
-  /** Is aborted when the transaction can only roll back. */
-  get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (this.failure) this.#controller.abort(this.failure);
-    return this.#controller.signal;
+  get failure(): Error | undefined {
+    return this.turn?.failure ?? this.doom;
+  }
+
+  /** True if each branch has begun and is still there, so that the transaction can outlast the failure of a turn. */
+  get isIntact(): boolean {
+    const isWhole = this.branches.values().every((branch) => branch.hasBegun && !branch.isGone);
+    return isWhole && !this.doom && this.#enlistments.size === this.branches.size;
+  }
+
+  /** True if the program has ended a branch by itself, so that its work may be committed. */
+  get hasLeft(): boolean {
+    return this.branches.values().some((branch) => branch.hasLeft);
+  }
+
+  get #limit(): Limit {
+    return this.turn?.limit ?? this.setting.limit;
   }
 
   /** Returns the error, and leaves an open transaction only a rollback. */
   fail<Failure extends Error>(error: Failure): Failure {
-    if (this.failure || this.#isSealed) return error;
-    this.failure = error;
-    this.#controller?.abort(error);
-    for (const branch of this.branches.values()) branch.share.next();
-    return error;
+    if (this.isWorking) this.doom ??= error;
+    return this.turn?.fail(error) ?? error;
   }
 
   /** Returns the error for a transaction that its gateway has lost, and that cannot commit. */
@@ -151,7 +149,7 @@ export class Transaction implements Holder {
 
   async #sendBegin(): Promise<Conversation> {
     this.#checkOpen();
-    const { cluster, options, attempt, limit } = this.setting;
+    const { cluster, options, attempt } = this.setting;
     const kinds = new Map(cluster.kinds);
     const shared = {
       isolation: options.isolation,
@@ -166,7 +164,7 @@ export class Transaction implements Holder {
           independent_calls: options.independentCalls,
           plans: cluster.wishes(options.readOnly),
         };
-    const begun = await cluster.begin({ ...shared, ...own }, attempt, limit).catch((error: Error) => {
+    const begun = await cluster.begin({ ...shared, ...own }, attempt, this.#limit).catch((error: Error) => {
       throw this.fail(error);
     });
     this.begun = begun.answer;
@@ -185,20 +183,10 @@ export class Transaction implements Holder {
   async put(path: string, body: object, mayGoOn = false): Promise<Answer> {
     this.#checkOpen();
     const conversation = this.conversation ?? (await this.begin());
-    const answer = await conversation.operate("PUT", path, body, this.setting.limit);
+    const answer = await conversation.operate("PUT", path, body, this.#limit);
     if (answer instanceof Silence) throw this.fail(this.lossError());
     if (!isError(answer) || (mayGoOn && answer.state === "active")) return answer;
     throw this.fail(new RolledBackError(answer.detail!, detailsOf(answer)));
-  }
-
-  /** Makes the transaction roll back if its work ends before this promise. */
-  async expect<Value>(pending: Promise<Value>): Promise<Value> {
-    this.#waiting++;
-    try {
-      return await pending;
-    } finally {
-      this.#waiting--;
-    }
   }
 
   // --- branches
@@ -208,11 +196,11 @@ export class Transaction implements Holder {
     this.#checkOpen();
     const enlistment = this.#enlistments.getOrInsertComputed(pool.rm, () => ({ pool, branch: this.#enlist(pool) }));
     if (enlistment.pool !== pool) {
-      throw this.fail(new RefusedError(`the transaction already uses ${pool.rm} through another pool`));
+      throw this.turn!.fail(new RefusedError(`the transaction already uses ${pool.rm} through another pool`));
     }
 
     try {
-      return await this.expect(enlistment.branch);
+      return await enlistment.branch;
     } catch (error) {
       throw this.fail(error as Error);
     }
@@ -257,89 +245,21 @@ export class Transaction implements Holder {
     }
   }
 
-  // --- the work
+  // --- the end
 
-  /** Calls work in the transaction, and takes the connections back.  Only a result with a value may commit. */
-  async perform<Value>(work: () => Value | PromiseLike<Value>): Promise<Result<Value>> {
-    const { signal, until } = this.setting.limit;
-    const { promise, resolve } = Promise.withResolvers<Result<Value>>();
-    const abort = () => resolve({ error: signal?.reason, isInterruption: true });
-    const timer = setTimeout(
-      () => resolve({ error: this.#timeoutError(), isInterruption: true }),
-      until - performance.now(),
-    );
-    signal?.addEventListener("abort", abort);
-
-    if (signal?.aborted) abort();
-    else {
-      within(this, () => Promise.try(() => started(work()) as Promise<Value>)).then(
-        (value) => resolve({ value }),
-        (error: unknown) => resolve({ error }),
-      );
-    }
-    let result = await promise;
-    if (performance.now() >= until) result = { error: this.#timeoutError(), isInterruption: true };
-    clearTimeout(timer);
-    signal?.removeEventListener("abort", abort);
-
-    // Work that nobody awaits may be some promises away from its statement.  It must be seen, and not just left out.
-    if ("value" in result) await new Promise((done) => process.nextTick(done));
-    const unfinished = this.#closeShares();
-    if ("value" in result && (this.failure ?? unfinished)) result = { error: this.failure ?? unfinished };
-    if ("error" in result) await this.#stopStatements(result.error);
-    else result = (await this.#finishStreams()) ?? result;
-    this.#isSealed = true;
-    return result;
-  }
-
-  #timeoutError(): TimeoutError {
+  timeoutError(): TimeoutError {
     const { silence } = this.setting.cluster;
-    let wait =
-      this.#enlistments.size > this.branches.size ? ".  It was still waiting for a connection of its pool" : "";
-    if (!this.conversation && silence) wait = `.  No gateway has begun the transaction: ${silence}`;
-    return new TimeoutError(
-      `the transaction is rolled back, because it has taken longer than its timeout of ` +
-        `${timeoutOf(this.options)} ms${wait}`,
-      { code: "TXC_ETIMEDOUT" },
-    );
+    if (!this.conversation && silence) {
+      return timeoutError(this.options, `No gateway has begun the transaction: ${silence}`);
+    }
+    const isWaiting = this.#enlistments.size > this.branches.size;
+    return timeoutError(this.options, isWaiting ? "It was still waiting for a connection of its pool" : undefined);
   }
 
-  /** Returns an error if some work is unfinished. */
-  #closeShares(): Error | undefined {
+  /** Refuses further branches and requests of the work. */
+  close(): void {
     this.isWorking = false;
     this.#workEnded.resolve();
-    let unfinished: Error | undefined;
-    if (this.#waiting > 0) {
-      unfinished = new RefusedError("a statement or a call was still waiting: await it, or start it in alone()");
-    }
-    for (const branch of this.branches.values()) unfinished = branch.share.close() ?? unfinished;
-    return unfinished;
-  }
-
-  async #stopStatements(error: unknown): Promise<void> {
-    const reason = (this.failure ??= Error.isError(error) ? error : new Error("the work has failed", { cause: error }));
-    this.#controller?.abort(reason);
-    for (const branch of this.branches.values()) {
-      const idle = branch.share.whenIdle();
-      if (idle && (await Promise.race([idle, sleep(GRACE, true)]))) branch.discard(reason);
-    }
-  }
-
-  /** Reads open streams to their ends, and lets the checks after the last statement finish. */
-  async #finishStreams(): Promise<Result<never> | undefined> {
-    for (const { share } of this.branches.values()) {
-      share.readAhead();
-      const idle = share.whenIdle();
-      if (!idle) continue;
-      const timer = setTimeout(
-        () => this.discardAll(this.#timeoutError()),
-        this.setting.limit.until - performance.now(),
-      );
-      await idle;
-      clearTimeout(timer);
-    }
-    for (const { share } of this.branches.values()) this.failure ??= share.checkEnd();
-    return this.failure && { error: this.failure };
   }
 
   /** Returns the connections that txgate's last answer lists to their pools, and discards the others. */
