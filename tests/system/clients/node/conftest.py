@@ -15,9 +15,11 @@ def project(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def cluster():
+def cluster(request):
+    """A module can ask for several coordinators with REPLICAS."""
+    replicas = getattr(request.module, "REPLICAS", 1)
     settings = {"lease": "8s", "postgres": ["max_connections=300"], "mariadb": ["--max-connections=300"]}
-    with jdbc_cluster(rows=100, agents=("both",), settings=settings) as cluster:
+    with jdbc_cluster(rows=100, agents=("both",), settings=settings, replicas=replicas) as cluster:
         table = "CREATE TABLE work (id {} PRIMARY KEY, job varchar(40), step int); CREATE INDEX work_job ON work (job)"
         cluster.postgres.psql("-c", f"{table.format('serial')}; GRANT ALL ON work, work_id_seq TO app")
         cluster.mariadb.sql(table.format("int AUTO_INCREMENT"))

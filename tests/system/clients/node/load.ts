@@ -1,22 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // Books numbered orders in both databases through an ORM, until its standard input ends.
 //
-// usage: node load.ts ORM JOB LOG       LOG gets a line for each order: its number, and how run() has ended.
+// usage: node load.ts ORM JOB LOG [batch]
+//
+// LOG gets a line for each order: its number, and how run() has ended.  Some orders are rejected after their writes.
 import { appendFileSync } from "node:fs";
 
-import { MixedError, run, UnknownError } from "txcoord";
+import { batchCounts, MixedError, run, UnknownError } from "txcoord";
 
 import { ORMS } from "./orms.ts";
 
-const CLIENTS = 8;
+const [name, job, log, mode] = process.argv.slice(2) as [string, string, string, string?];
+const batch = mode === "batch";
 
-const [name, job, log] = process.argv.slice(2) as [string, string, string];
+class Rejection extends Error {
+  step = 0;
+}
+
 const stores = [await ORMS[name]!("pg"), await ORMS[name]!("my")];
 let isStopped = false;
 let orders = 0;
 process.stdin.on("end", () => (isStopped = true)).resume();
 
-function endOf(error: unknown): string {
+function endOf(step: number, error: unknown): string {
+  if (error instanceof Rejection) return error.step === step ? "rejected" : "confused";
   console.error(String(error));
   return error instanceof UnknownError ? "unknown" : error instanceof MixedError ? "mixed" : "rolled_back";
 }
@@ -25,14 +32,20 @@ async function book(step: number): Promise<void> {
   const [first, second] = step % 2 ? stores : stores.toReversed();
   await first!.insert({ job, step });
   await second!.transaction((inner) => inner.insert({ job, step }));
+  if (step % 11 === 0) throw Object.assign(new Rejection(), { step });
 }
 
 await Promise.all(
-  Array.from({ length: CLIENTS }, async () => {
+  Array.from({ length: batch ? 48 : 8 }, async () => {
     while (!isStopped) {
       const step = ++orders;
-      appendFileSync(log, `${step} ${await run(() => book(step)).then(() => "committed", endOf)}\n`);
+      const end = await run(() => book(step).then(() => step), { batch }).then(
+        (value) => (value === step ? "committed" : "confused"),
+        (error: unknown) => endOf(step, error),
+      );
+      appendFileSync(log, `${step} ${end}\n`);
     }
   }),
 );
 await Promise.all(stores.map((store) => store.end()));
+console.log(JSON.stringify(batchCounts()));

@@ -8,6 +8,7 @@ import { alone, joining, run } from "txcoord";
 
 import { closedAtTheEnd, ignore, isPlanned, Job, newPools, pgSettings, planned, until, admin } from "./bank.ts";
 import { ORMS, type Writer } from "./orms.ts";
+import { together } from "./together.ts";
 
 for (const [name, open] of Object.entries(ORMS)) {
   describe(name, async () => {
@@ -54,6 +55,21 @@ for (const [name, open] of Object.entries(ORMS)) {
         ),
       );
       await job.has([2, 4]);
+    });
+
+    test("shares a batch, in which a rejected call and a rolled-back transaction leave nothing", async () => {
+      const { job, answers } = await together(({ id: job }) =>
+        [1, 2, 3].map((step) => async () => {
+          await inBoth(async (store) => {
+            await store.transaction((inner) => inner.insert({ job, step }));
+            const fails = (inner: Writer) => inner.insert({ job, step: 9 }).then(() => Promise.reject(planned));
+            await store.transaction(fails).catch(ignore);
+          });
+          if (step === 2) throw planned;
+        }),
+      );
+      assert.deepEqual(answers, [undefined, planned, undefined]);
+      await job.has([1, 3]);
     });
 
     test("runs a query that is only returned in the right scope", async () => {
