@@ -26,8 +26,7 @@ class Shared {
     const outcome = (this.outcome = await (this.#ending ??= conclude(this.transaction, result)));
     if ("value" in outcome) return "committed";
     const isOwn = "error" in result && outcome.error === result.error;
-    if (!isOwn && !(outcome.error instanceof RolledBackError)) return "in_doubt";
-    return outcome.retryable ? "conflicted" : "rolled_back";
+    return isOwn || outcome.error instanceof RolledBackError ? "rolled_back" : "in_doubt";
   }
 
   /** A fault can have come after the last turn. */

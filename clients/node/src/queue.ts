@@ -4,17 +4,18 @@
 // This is a port of src/core/client/batching/function_queue.c of txcoord, which gives the reason for each rule.
 // src/include/txcoord/txc_batcher.h explains the events and the orders.
 import { Line } from "./line.ts";
-import { Tuner } from "./tuner.ts";
+import { BATCH_CALLS, Tuner } from "./tuner.ts";
 
-const BATCH_CALLS = 32;
 const LINGER = 2;
 const PATIENCE = 50;
 const RUN_TIME = 100;
 const HOLD_TIME = 200;
 const GUARDED_CALLS = 256;
+const WASTED_BATCHES = 4;
+const PAUSE = 1000;
 
 export type EndOfTurn = "succeeded" | "undone" | "withdrawn" | "spoiled";
-export type EndOfBatch = "committed" | "rolled_back" | "conflicted" | "in_doubt";
+export type EndOfBatch = "committed" | "rolled_back" | "in_doubt";
 export type Event = "arrives" | "leaves" | "claims" | EndOfTurn | EndOfBatch;
 
 type Start = "begin" | "run" | "run_guarded";
@@ -68,7 +69,7 @@ function holdsCalls(batch: Batch): boolean {
 
 function answerOf({ state }: Call, batch: Batch, end: EndOfBatch): Final {
   if (batch.turns === 1) return "outcome";
-  if (end === "rolled_back" || end === "conflicted") return "alone";
+  if (end === "rolled_back") return "alone";
   if (state === "succeeded" || state === "spoiled") return "outcome";
   return state === "undone" && end === "committed" ? "own_error" : "alone";
 }
@@ -88,6 +89,8 @@ export class Queue {
   #expected = 0; // callers that have got their answers, and have not called again
   #expectedUntil = 0;
   #guarded = GUARDED_CALLS; // So many further calls must succeed before the savepoints are left out.
+  #wasted = 0; // the batches in a row that had to repeat most of their calls
+  #pauseEnd = 0; // Until then, all calls run alone.
 
   constructor(counts: BatchCounts, now: number) {
     this.#counts = counts;
@@ -141,7 +144,8 @@ export class Queue {
   }
 
   #orderFinally(verb: Final, call: Call): void {
-    if (call.state !== "seated" && (verb === "alone" || verb === "break")) this.#counts.repeated++;
+    const hasRun = call.state !== "waiting" && call.state !== "seated";
+    if (hasRun && (verb === "alone" || verb === "break")) this.#counts.repeated++;
     this.present--;
     call.owner.obey(verb);
   }
@@ -199,6 +203,7 @@ export class Queue {
     this.#unseat(batch, false);
     this.#orderFinally("granted", call);
     this.#close(batch);
+    this.#tuner.noteAnswers(1, this.now);
   }
 
   // --- the end of a batch
@@ -210,6 +215,11 @@ export class Queue {
     this.#batches.delete(batch);
   }
 
+  #noteWaste(isWasted: boolean): void {
+    this.#wasted = isWasted ? this.#wasted + 1 : 0;
+    if (this.#wasted >= WASTED_BATCHES) this.#pauseEnd = this.now + PAUSE;
+  }
+
   #endBatch(batch: Batch, end: EndOfBatch): void {
     let answers = 0;
     for (const call of [...batch.finished, batch.current]) {
@@ -217,9 +227,9 @@ export class Queue {
       if (verb !== "alone") answers++;
       this.#orderFinally(verb, call);
     }
+    if (batch.turns > 1) this.#noteWaste(2 * answers < batch.turns);
     this.#close(batch);
 
-    if (end === "conflicted" && this.#batches.size > 0) this.#tuner.noteConflict(this.now);
     this.#tuner.noteAnswers(answers, this.now);
     if (this.#expected === 0) this.#expectedUntil = this.now + LINGER;
     this.#expected += answers;
@@ -228,20 +238,15 @@ export class Queue {
   // --- time
 
   #expire(): void {
-    let stuck = 0;
-    let hasBroken = false;
     for (const batch of this.#batches) {
       if (this.now < batch.since + PATIENCE) continue;
-      stuck++;
       batch.hasLane = false;
       this.#unseat(batch, true);
       if (!holdsCalls(batch) || this.now < batch.began + HOLD_TIME) continue;
 
       batch.phase = "broken";
-      hasBroken = true;
       for (const [at, call] of batch.finished.splice(0).entries()) this.#orderFinally(at ? "alone" : "break", call);
     }
-    if (hasBroken && stuck > 1) this.#tuner.noteConflict(this.now);
   }
 
   // --- forming batches
@@ -255,6 +260,11 @@ export class Queue {
   /** Each lane gets an equal share of the callers. */
   #startBatches(): void {
     const waiting = this.#waiting;
+    for (let call; this.now < this.#pauseEnd && (call = waiting.first);) {
+      waiting.delete(call);
+      this.#orderFinally("alone", call);
+    }
+
     const share = Math.min(Math.ceil((this.present + this.#expected) / this.#tuner.lanes), BATCH_CALLS);
     while (waiting.size > 0 && (waiting.size >= share || this.#expected === 0) && this.#hasFreeLane()) {
       this.#startBatch(share);

@@ -3,12 +3,15 @@
 //
 // This is a port of src/core/client/batching/tuner.c of txcoord, which gives the reason for each rule.
 
+export const BATCH_CALLS = 32;
+
 const MOST_LANES = 64;
 const WINDOW_TIME = 100;
 const WINDOW_ANSWERS = 64;
 const WINDOW_ANSWERS_PER_CALLER = 3;
 const REST_WINDOWS = 6;
-const REST_AFTER_CONFLICT = 4000;
+const LONG_REST_WINDOWS = 24;
+const LONGEST_REST = 4000;
 const MARGIN = 1.1;
 
 function newWindow() {
@@ -32,11 +35,12 @@ export class Tuner {
     window.peak = Math.max(window.peak, present);
   }
 
-  /** A batch has given so many calls their answers.  This can change the lanes. */
+  /** So many calls have got their answers, or a transaction of their own.  This can change the lanes. */
   noteAnswers(count: number, now: number): void {
     const answers = (this.#window.answers += count);
     const { busyTime, callTime, peak } = this.#window;
-    const hasAnswers = answers >= WINDOW_ANSWERS && answers >= WINDOW_ANSWERS_PER_CALLER * peak;
+    const callers = Math.min(peak, this.lanes * BATCH_CALLS);
+    const hasAnswers = answers >= WINDOW_ANSWERS && answers >= WINDOW_ANSWERS_PER_CALLER * callers;
     if (now < this.#restEnd || busyTime < WINDOW_TIME || !hasAnswers) return;
 
     const power = (answers * answers) / (busyTime * callTime);
@@ -49,19 +53,10 @@ export class Tuner {
     } else if (power > this.#bestPower * MARGIN) {
       this.#bestLanes = this.lanes;
       this.#bestPower = power;
-      if (!this.#beginTrial()) this.#rest(now);
+      if (!this.#beginTrial()) this.#rest(REST_WINDOWS, now);
     } else {
-      this.#rest(now);
+      this.#rest(power < this.#bestPower / 2 ? LONG_REST_WINDOWS : REST_WINDOWS, now);
     }
-    this.#window = newWindow();
-  }
-
-  /** Two batches have probably met on a row.  This halves the lanes, and delays the next trial. */
-  noteConflict(now: number): void {
-    this.lanes = this.#bestLanes = Math.ceil(this.lanes / 2);
-    this.#bestPower = 0;
-    this.#goesUp = false;
-    this.#restEnd = now + REST_AFTER_CONFLICT;
     this.#window = newWindow();
   }
 
@@ -74,9 +69,9 @@ export class Tuner {
     return this.lanes !== this.#bestLanes;
   }
 
-  #rest(now: number): void {
+  #rest(windows: number, now: number): void {
     this.lanes = this.#bestLanes;
     this.#goesUp = !this.#goesUp;
-    this.#restEnd = now + REST_WINDOWS * this.#window.busyTime;
+    this.#restEnd = now + Math.min(windows * this.#window.busyTime, LONGEST_REST);
   }
 }
