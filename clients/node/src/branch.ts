@@ -8,6 +8,7 @@ import { RefusedError } from "./errors.ts";
 import type { JoiningPool, Loan } from "./pool.ts";
 import { noteCodes, type Reply, textOf } from "./protocol.ts";
 import { Share } from "./share.ts";
+import { Snapshot } from "./snapshots.ts";
 import type { Dialect } from "./tokens.ts";
 import type { Transaction } from "./transaction.ts";
 import type { Turn } from "./turn.ts";
@@ -34,6 +35,7 @@ function ignore(): void {}
 
 export class Branch {
   readonly pool: JoiningPool;
+  readonly snapshot = new Snapshot();
   hasRunStep = false;
   hasBegun = false;
   /** The program has ended the branch in a way that this package could not prevent. */
@@ -196,6 +198,8 @@ export class Branch {
     this.#loan = undefined;
     this.#loss = reason;
     this.#interrupt?.(reason);
+    // The other calls of a batch will need its locks at once, and a busy server does not look at its socket.
+    if (this.#share?.turn.seat && this.#share.isBusy) this.pool.stop(loan.connection);
     this.#share?.interrupt(reason);
     this.pool.discard(loan);
   }

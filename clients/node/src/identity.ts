@@ -14,6 +14,7 @@ const IDENTITIES: Record<Dialect, string> = {
 
 const pools = new Set<WeakRef<JoiningPool>>();
 const identities = new WeakMap<JoiningPool, Promise<string | undefined>>();
+const identitiesOfConnections = new WeakMap<object, Promise<string | undefined>>();
 
 /** Returns undefined if the server does not tell. */
 export function identify(driver: Driver, connection: object): Promise<string | undefined> {
@@ -28,7 +29,14 @@ export function notePool(pool: JoiningPool): void {
 export function noteConnection(pool: JoiningPool, connection: object): Promise<unknown> {
   const identity = identify(pool.driver, connection);
   identities.set(pool, identity);
+  identitiesOfConnections.set(connection, identity);
   return identity;
+}
+
+/** True if two connections that branches have used lead to the same server and database. */
+export async function isSameDatabase(one: object, other: object): Promise<boolean> {
+  const identity = await identitiesOfConnections.get(one);
+  return identity !== undefined && identity === (await identitiesOfConnections.get(other));
 }
 
 /** A pool that no transaction has used yet must lend a connection for the question. */

@@ -7,7 +7,7 @@ import { RefusedError, RolledBackError } from "./errors.ts";
 import type { Job, Lease, Statement } from "./lease.ts";
 import { Leftovers } from "./leftovers.ts";
 import { leavesState, lockedKeysOf } from "./locks.ts";
-import { includesLevel } from "./options.ts";
+import { includesLevel, strengthOf } from "./options.ts";
 import { textOf } from "./protocol.ts";
 import { type Entry, Savepoints, type SavepointSession } from "./savepoints.ts";
 import { Settings, withoutLocals } from "./settings.ts";
@@ -230,6 +230,10 @@ export class Interpreter {
         "a session lock would be freed before the writes under it commit: use pg_advisory_xact_lock or a row lock, " +
           "or hold the lock around run()",
       );
+    }
+    if (this.#turn.seat && this.#branch.snapshot.isTooOldFor(this.#turn, statement.text, this.#branch.dialect)) {
+      await this.#checkLevel(undefined);
+      if (!this.#level || strengthOf(this.#level) === strengthOf("repeatable read")) throw this.#turn.withdraw();
     }
     this.settings.hasChangedSession ||= leavesState(statement.text, this.#branch.dialect);
     if (!this.#savepoints.isEmpty) this.#checkLocks(lease, statement);

@@ -10,6 +10,7 @@ import type { Socket } from "node:net";
 
 import { intercept, isExempt, patchClass } from "./guard.ts";
 import { leaseOf, standIn } from "./handle.ts";
+import { kill } from "./kill.ts";
 import type { Deliver, Lease, Statement } from "./lease.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
 import { bindEvents, unscoped } from "./scope.ts";
@@ -33,6 +34,7 @@ interface Connection extends EventEmitter {
   destroy(): void;
   stream: Socket;
   serverStatus: number;
+  threadId: number;
 }
 
 export interface MysqlPool extends EventEmitter {
@@ -203,6 +205,7 @@ export const mysql: Driver<Connection> = {
   pidOf: () => undefined,
   isInTransaction: (connection) => (connection.serverStatus & IN_TRANSACTION) !== 0,
   cut: (connection) => void connection.stream.destroy(),
+  stop: (connection, pool) => kill(pool, connection, (one) => (one as Connection).threadId),
   handle,
 
   guard({ connection, pool }) {

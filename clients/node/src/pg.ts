@@ -2,7 +2,7 @@
 // The driver pg.  The package does not import it, and describes the parts that it uses.
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
-import type { Socket } from "node:net";
+import { connect as connectSocket, type Socket } from "node:net";
 import { Readable, Writable } from "node:stream";
 
 import { intercept, isExempt, patchClass } from "./guard.ts";
@@ -18,6 +18,9 @@ interface Client extends EventEmitter {
   release(discard?: boolean): void;
   getTransactionStatus(): string | null;
   processID: number | null;
+  secretKey: number | null;
+  host: string;
+  port: number;
   connection: { stream: Socket };
 }
 
@@ -46,6 +49,9 @@ interface Config {
   values?: unknown[];
   callback?: Callback;
 }
+
+const CANCEL_REQUEST = 80877102;
+const CANCEL_TIME = 5000;
 
 /** The program's parsers for types must not change what txgate reads. */
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
@@ -191,6 +197,20 @@ function statementOf(client: Client, [config, second, third]: unknown[]): [State
   return [statement, result?.promise];
 }
 
+/** Sends PostgreSQL's CancelRequest, which also a pooler understands.  Its key keeps it from any other session. */
+function cancel({ host, port, processID, secretKey, connection }: Client): void {
+  const request = Buffer.alloc(16);
+  for (const [at, word] of [request.length, CANCEL_REQUEST, processID!, secretKey!].entries()) {
+    request.writeInt32BE(word, 4 * at);
+  }
+  const socket = host.startsWith("/")
+    ? connectSocket(`${host}/.s.PGSQL.${port}`)
+    : connectSocket(port, connection.stream.remoteAddress ?? host);
+  socket.on("error", () => {}).unref();
+  socket.setTimeout(CANCEL_TIME, () => socket.destroy()).resume();
+  socket.write(request);
+}
+
 export const pg: Driver<Client> = {
   dialect: "postgresql",
 
@@ -214,6 +234,7 @@ export const pg: Driver<Client> = {
   pidOf: (client) => client.processID ?? undefined,
   isInTransaction: (client) => client.getTransactionStatus() !== "I",
   cut: (client) => void client.connection.stream.destroy(),
+  stop: async (client) => cancel(client),
 
   handle: (client, lease) =>
     standIn(client, lease, {

@@ -24,6 +24,8 @@ export interface Driver<Connection extends object = object> {
   isInTransaction(connection: Connection): boolean;
   /** Closes the socket, even if a statement is running. */
   cut(connection: Connection): void;
+  /** Makes the server stop the connection's statement.  The connection is then closed. */
+  stop(connection: Connection, pool: JoiningPool): Promise<void>;
   /** Returns a stand-in for the connection, whose statements go to the lease. */
   handle(connection: Connection, lease: Lease): Connection;
   /** Puts the guard into the classes of these objects or prototypes, and lets their callbacks keep their context. */
@@ -117,6 +119,11 @@ export class JoiningPool {
   discard(loan: Loan): void {
     unscoped(() => loan.discard());
     this.driver.cut(loan.connection);
+  }
+
+  /** After a failure, the statement keeps its locks until it ends by itself. */
+  stop(connection: object): void {
+    unscoped(() => this.driver.stop(connection, this)).catch(() => {});
   }
 
   /** Keeps later branches from the connections of earlier ones, which may lead to a former primary. */

@@ -45,6 +45,11 @@ export class Share {
     return isUnfinished && this.#interpreter.settings.hasChangedSession;
   }
 
+  /** True while the server may be working on a statement of the program. */
+  get isBusy(): boolean {
+    return this.#running?.isSent ?? false;
+  }
+
   refuse(reason: string): Error {
     return this.turn.fail(new RefusedError(reason));
   }

@@ -38,6 +38,8 @@ export class Turn {
   /** A statement has failed for a reason that another try, or a transaction without other calls, might not have. */
   hasMetTrouble = false;
   hasDeadlocked = false;
+  /** A statement may have locked or written something.  Only a turn in a batch keeps track of this. */
+  mayHaveLocked = false;
 
   readonly #shares = new Set<Share>();
   #waiting = 0; // requests for a connection, and calls
@@ -79,8 +81,13 @@ export class Turn {
     if (!this.seat) return;
     if (!this.isWorking) throw endedError();
     if (this.seat.claim()) return void (this.seat = undefined);
+    throw this.withdraw();
+  }
+
+  /** Returns the error that ends a function which must run again without its batch. */
+  withdraw(): Error {
     this.hasMetTrouble = true;
-    throw this.fail(new RefusedError("this call cannot stay in its batch, so run() calls its function again"));
+    return this.fail(new RefusedError("this call cannot stay in its batch, so run() calls its function again"));
   }
 
   /** Makes the work fail if it ends before this promise. */

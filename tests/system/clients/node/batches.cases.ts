@@ -32,7 +32,7 @@ const rejects = (job: Job, step: number) => () => job.write(both, step).then(() 
 const transactionId = async () => (await inPg.values("SELECT txid_current()"))[0];
 
 /** Runs statements outside of any run, and without the claim that alone() makes. */
-const outside = bind(async (session: Session, ...statements: string[]) => {
+const outside = bind(async (session: Pick<Session, "query">, ...statements: string[]) => {
   for (const sql of statements) await session.query(sql);
 });
 
@@ -80,6 +80,25 @@ test("a call sees what its caller has committed while a batch was open", async (
   hasCalled.resolve();
   assert.deepEqual(await Promise.all([open, late]), [undefined, ["1"]]);
 });
+
+for (const db of both) {
+  test(`a call that reads after a lock does not get the snapshot of an earlier call in ${db.name}`, async () => {
+    const other = db === inPg ? inMy : inPg;
+    const plan = (job: Job): Work[] => [
+      () => db.values(job.select),
+      () => db.values(job.select).then(() => other.query("UPDATE acct SET bal = bal WHERE id = 13").then(ignore)),
+      async (runs) => {
+        if (runs === 1) await outside(admin[db.name], job.insert(1));
+        await other.query("SELECT bal FROM acct WHERE id = 14 FOR UPDATE");
+        return db.values(job.select);
+      },
+    ];
+    const stable = await together(plan, { repeated: 1 }, db === inPg ? { isolation: "repeatable read" } : {});
+    assert.deepEqual(stable.answers, [[], undefined, ["1"]]);
+    const fresh = await together(plan, {}, { isolation: "read committed" });
+    assert.deepEqual(fresh.answers, [[], undefined, ["1"]]);
+  });
+}
 
 describe("a call that fails", () => {
   test("leaves nothing, and the others commit", async () => {
@@ -297,21 +316,15 @@ describe("a slow call", () => {
 
   for (const db of both) {
     test(`inside of a statement in ${db.name} loses the locks of the batch`, async () => {
-      const holder = await admin[db.name].connect();
-      const blocked = "UPDATE acct SET bal = bal WHERE id = 12";
+      const endless = db.name === "pg" ? "SELECT pg_sleep(100)" : "SELECT BENCHMARK(5e8, md5('a'))";
       const { job, answers } = await together(
         (job) => [
-          async (runs) => {
-            if (runs === 1) await outside(holder, "BEGIN", blocked);
-            await db.query(locks);
-            await job.write([db], 1);
-            if (runs > 1) await outside(holder, "ROLLBACK");
-          },
-          () => db.query(blocked).then(() => job.write([db], 2)),
+          () => db.query(locks).then(() => job.write([db], 1)),
+          (runs) => (runs === 1 ? db.query(endless) : job.write([db], 2)),
         ],
         { repeated: 2 },
-        { timeout: 20_000 },
-      ).finally(() => holder.release());
+        { timeout: 15_000 },
+      );
       assert.deepEqual(answers, [undefined, undefined]);
       await job.hasIn(db, [1, 2]);
     });

@@ -6,12 +6,13 @@
 // LOG gets a line for each order: its number, and how run() has ended.  Some orders are rejected after their writes.
 import { appendFileSync } from "node:fs";
 
-import { batchCounts, MixedError, run, UnknownError } from "txcoord";
+import { batchCounts, MixedError, type Options, run, UnknownError } from "txcoord";
 
 import { ORMS } from "./orms.ts";
 
 const [name, job, log, mode] = process.argv.slice(2) as [string, string, string, string?];
 const batch = mode === "batch";
+const options: Options = batch ? { batch, isolation: "read committed" } : {};
 
 class Rejection extends Error {
   step = 0;
@@ -39,7 +40,7 @@ await Promise.all(
   Array.from({ length: batch ? 48 : 8 }, async () => {
     while (!isStopped) {
       const step = ++orders;
-      const end = await run(() => book(step).then(() => step), { batch }).then(
+      const end = await run(() => book(step).then(() => step), options).then(
         (value) => (value === step ? "committed" : "confused"),
         (error: unknown) => endOf(step, error),
       );

@@ -58,7 +58,7 @@ for (const [name, open] of Object.entries(ORMS)) {
     });
 
     test("shares a batch, in which a rejected call and a rolled-back transaction leave nothing", async () => {
-      const { job, answers } = await together(({ id: job }) =>
+      const plan = ({ id: job }: Job) =>
         [1, 2, 3].map((step) => async () => {
           await inBoth(async (store) => {
             await store.transaction((inner) => inner.insert({ job, step }));
@@ -66,8 +66,8 @@ for (const [name, open] of Object.entries(ORMS)) {
             await store.transaction(fails).catch(ignore);
           });
           if (step === 2) throw planned;
-        }),
-      );
+        });
+      const { job, answers } = await together(plan, {}, { isolation: "read committed" });
       assert.deepEqual(answers, [undefined, planned, undefined]);
       await job.has([1, 3]);
     });
