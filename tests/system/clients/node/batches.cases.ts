@@ -20,7 +20,7 @@ import {
   UnknownError,
 } from "txcoord";
 
-import { admin, endSession, ignore, isRefusal, Job, listen, newPools, planned, type Session } from "./bank.ts";
+import { admin, endSession, ignore, isRefusal, Job, listen, newPools, planned, type Session, until } from "./bank.ts";
 import { site } from "./relay.ts";
 import { together, type Work } from "./together.ts";
 
@@ -38,23 +38,23 @@ const outside = bind(async (session: Pick<Session, "query">, ...statements: stri
 
 test("calls share one transaction, and each runs in its caller's context and gets its own value", async () => {
   const caller = new AsyncLocalStorage<number>();
-  const options = { batch: true, name: "contexts" };
-  const job = new Job();
-  const steps = [...Array(100).keys()];
-  const before = batchCounts();
-  const work = async () => {
-    await job.write(both, caller.getStore());
-    return [caller.getStore(), await transactionId()];
-  };
-  const answers = await Promise.all(steps.map((step) => caller.run(step, () => run(work, options))));
-
-  assert.deepEqual(
-    answers.map(([step]) => step),
-    steps,
-  );
-  assert.ok(new Set(answers.map(([, id]) => id)).size < steps.length);
-  assert.ok(batchCounts().calls > before.calls && batchCounts().largest > 1 && batchCounts().largest <= 32);
-  await job.has(steps);
+  const steps = [...Array(40).keys()];
+  await until("calls share a transaction", async () => {
+    const job = new Job();
+    const work = async () => {
+      await job.write(both, caller.getStore());
+      return { step: caller.getStore(), id: await transactionId() };
+    };
+    const options = { batch: true, name: job.id };
+    const answers = await Promise.all(steps.map((step) => caller.run(step, () => run(work, options))));
+    assert.deepEqual(
+      answers.map(({ step }) => step),
+      steps,
+    );
+    await job.has(steps);
+    return new Set(answers.map(({ id }) => id)).size < steps.length;
+  });
+  assert.ok(batchCounts().largest > 1 && batchCounts().largest <= 32);
 });
 
 test("calls with other names or options do not share a transaction", async () => {

@@ -7,7 +7,7 @@ import { type Attempt, batchCounts, type Options, run } from "txcoord";
 
 import { ignore, Job } from "./bank.ts";
 
-const MAX_TRIES = 40;
+const MAX_TRIES = 30;
 
 /** `runs` counts the runs of this function, from 1. */
 export type Work = (runs: number, attempt: Attempt) => unknown;
