@@ -91,7 +91,19 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
-	return c.runTries(ctx, work)
+
+	var last *Tx
+	result := errPanic
+	defer func() {
+		if last != nil {
+			runHooks(last.hooks.take(), outcomeOf(result))
+		}
+	}()
+	result = c.runTries(ctx, func(tx *Tx) error {
+		last = tx
+		return work(tx)
+	})
+	return result
 }
 
 func (c Client) runTries(ctx context.Context, work func(*Tx) error) error {

@@ -30,6 +30,7 @@ type fleet struct {
 	byURL    sync.Map                // also has the gateways that a load balancer has led to
 	wishes   wishList
 	anteroom lane
+	inquirer inquirer
 }
 
 // A gateway is one txgate, or a load balancer.

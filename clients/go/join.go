@@ -69,6 +69,7 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 	response := &heldResponse{header: w.Header().Clone()}
 	err = errPanic
 	defer func() { part.trace.end(part.joined, "prepared", err) }()
+	defer func() { part.awaitOutcome(err) }()
 	err = part.do(func(*Tx) error {
 		call.label(ctx, func(ctx context.Context) { next.ServeHTTP(response, r.WithContext(ctx)) })
 		return r.Context().Err() // Nobody would get the receipt.

@@ -5,18 +5,21 @@ package txcoord
 // This file turns the transactions of the program into savepoints of a branch.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A localState describes the open transaction of a handle.
 type localState struct {
 	ctx           context.Context // Its end rolls the transaction back.
 	entry         *entry
-	isBySQL       bool // It has begun with the statement BEGIN.
-	isLate        bool // A call has begun between the program's Begin and the savepoint.
+	begun         time.Time // if the program's Begin has come before the savepoint
+	isBySQL       bool      // It has begun with the statement BEGIN.
+	isLate        bool      // A call has begun between the program's Begin and the savepoint.
 	isReadOnly    bool
 	lockedTables  []string
 	hasLockedName bool
@@ -95,6 +98,7 @@ func (h *Handle) beginLocal(local *localState, level sql.IsolationLevel, access 
 	var err error
 	if local.entry, err = h.push("", !local.isLate); err == nil {
 		h.local = local
+		local.entry.origin.at = cmp.Or(local.begun, local.entry.origin.at)
 	}
 	return err
 }

@@ -159,7 +159,7 @@ func (t *poolTx) placeOf(ctx context.Context) (place, error) {
 	}
 	lastCall := route.Tx.lastCall.Load()
 	isLate := t.conn.tx == t && lastCall != nil && !lastCall.Before(t.begun)
-	if err = h.begin(ctx, &localState{ctx: t.ctx, isLate: isLate}, t.options); err != nil {
+	if err = h.begin(ctx, &localState{ctx: t.ctx, begun: t.begun, isLate: isLate}, t.options); err != nil {
 		return nil, err
 	}
 	t.place, t.real = inBranch{h}, h

@@ -35,6 +35,7 @@ type answer struct {
 	Pause           *int `json:"pause_ms"`
 	ResponseStatus  int  `json:"response_status"` // with which a called service must answer
 	Pending         []string
+	States          []string // of receipts
 	Timings         *timings
 	Reusable        []string // nil if this txgate has not handed out the steps
 }

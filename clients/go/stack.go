@@ -17,6 +17,7 @@ type entry struct {
 	name    string    // of the program; "" for a transaction
 	command string    // SAVEPOINT with our name
 	writers []*Handle // while it was the top
+	origin  origin
 	settingsMark
 }
 
@@ -151,7 +152,7 @@ func (h *Handle) add(name string) *entry {
 			k.setOwner(older, nil)
 		}
 	}
-	e := &entry{name: name, command: k.newCommand(), settingsMark: h.markSettings()}
+	e := &entry{name: name, command: k.newCommand(), origin: originNow(), settingsMark: h.markSettings()}
 	k.entries = append(k.entries, e)
 	k.hasEntries.Store(true)
 	k.setOwner(e, h)
@@ -241,6 +242,9 @@ func (h *Handle) rollBackTo(name string) error {
 func (h *Handle) mayUndo(target *entry) (bool, error) {
 	s := h.share
 	if _, err := s.closeProbe(); err != nil {
+		return false, err
+	}
+	if err := s.loan.guard.undoHooks(target.origin); err != nil {
 		return false, err
 	}
 	own, foreign := s.stack.authorsAbove(h, target)

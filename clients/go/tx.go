@@ -35,6 +35,8 @@ type Tx struct {
 	beginError   error
 	isInAnteroom bool
 
+	hooks hookList
+
 	places []*quota // that it holds; quotaMu guards them
 
 	rejection atomic.Pointer[error]     // the error of a step that came neither from a server nor from the network
@@ -119,10 +121,14 @@ func (tx *Tx) do(work func(*Tx) error) error {
 		if tx.ended {
 			return
 		}
+		var ending error
 		if tx.endWork(); tx.batched.noteReturn() { // work has panicked
-			tx.batched.finish(tx.ctx, errPanic)
+			_, ending = tx.batched.finish(tx.ctx, errPanic)
 		} else {
-			tx.rollBack(nil, nil)
+			_, ending = tx.rollBack(nil, nil)
+		}
+		if outcomeOf(ending) == "mixed" || outcomeOf(ending) == "unknown" {
+			tx.hooks.take()
 		}
 	}()
 	err := work(tx)

@@ -9,6 +9,7 @@
 The steps are "pg SQL", "my SQL", "reject", "gate", "after ID" (waits for that call's answer), "id", "nested SQL" and
 "service", and a few of one language.  "once STEP" counts only in the first run, and "ignore STEP" hides a failure.
 The output has the lines "ID run N", "ID value TEXT", "ID returned -", "ID answer WORD GTRID TEXT" and "0 counts ...".
+Go also has "ID hook commit" and "ID hook rollback".
 """
 import dataclasses
 import functools
@@ -30,6 +31,7 @@ class Call:
     id: int
     runs: list = dataclasses.field(default_factory=list)  # the values that each run has read
     returns: list = dataclasses.field(default_factory=list)  # the positions of lines in the output
+    hooks: list = dataclasses.field(default_factory=list)
     is_open: bool = False
     answered: int = 0
     answer: str = ""
@@ -66,6 +68,8 @@ class Puppet:
                     call.runs.append([])
                 elif event == "value":
                     call.runs[-1].append(text)
+                elif event == "hook":
+                    call.hooks.append(text)
                 elif event == "returned":
                     call.returns.append(position)
                 elif event == "answer":

@@ -159,6 +159,8 @@ func (c *call) work(ctx context.Context, tx *txcoord.Tx) error {
 	}
 	fmt.Println(c.id, "run", c.runs)
 	defer fmt.Println(c.id, "returned -")
+	txcoord.AfterCommit(ctx, func(context.Context) { fmt.Println(c.id, "hook commit") })
+	txcoord.AfterRollback(ctx, func(context.Context) { fmt.Println(c.id, "hook rollback") })
 	for step := range strings.SplitSeq(c.script, "|") {
 		if err := c.step(ctx, tx, step); err != nil {
 			return err

@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A bank whose transfers share transactions, in C and Go, while the program, the leader and each database are killed.
+"""A bank whose transfers share transactions, in C and Go, while the program and each server are killed.
 
 The accounts are few and poor, so batches meet on their rows, and many transfers break a check constraint.  A transfer
 adds a receipt without a key in each database, so one that is applied twice shows.
 """
 import collections
-import itertools
 import random
 import threading
 from pathlib import Path
@@ -33,6 +32,18 @@ def judge(calls, in_postgres, in_mariadb):
     for call in calls:
         if call.answer not in ("", "unknown"):
             assert (call.answer == "committed") == (call.id in applied), f"a false answer: {call}"
+
+
+def judge_hooks(calls):
+    for call in calls:
+        expected = {"committed": ["commit"], "unknown": []}.get(call.answer, ["rollback"])
+        assert call.hooks == expected or not call.answer, f"a wrong hook: {call}"
+
+
+@pytest.mark.parametrize("answer, hooks", [("rejected", ["commit"]), ("committed", ["commit", "commit"])])
+def test_the_judge_of_hooks_finds(answer, hooks):
+    with pytest.raises(AssertionError):
+        judge_hooks([Call(1, answer=answer, hooks=hooks)])
 
 
 @pytest.mark.parametrize("answer, in_postgres, in_mariadb", [
@@ -99,12 +110,16 @@ def test_each_answer_agrees_with_the_rows(cluster, way, request):
                [golang.build(cluster.path("puppet"), HERE / "puppet.go"), way])
     loads = [Load(command, cluster, 1)]
     request.addfinalizer(lambda: (loads[-1].stop(), loads[-1].puppet.kill()))
-    for victim in itertools.chain(*[("program", "leader", "postgres", "mariadb")] * 2):
+    for victim in ("program", "leader", "postgres", "mariadb", *["txgate"] * (way != "c")) * 2:
         loads[-1].commit_more()
         if victim == "program":
             loads[-1].stop()
             loads[-1].puppet.kill()
             loads.append(Load(command, cluster, 100000 * len(loads)))
+            continue
+        if victim == "txgate":
+            cluster.gate.kill()
+            cluster.gate.start()
             continue
         name = cluster.group.name(cluster.group.leader()) if victim == "leader" else victim
         (cluster.processes.get(name) or getattr(cluster, name)).kill()
@@ -120,6 +135,8 @@ def test_each_answer_agrees_with_the_rows(cluster, way, request):
     calls = [call for load in loads for call in load.puppet.calls.values()]
     databases = cluster.postgres, cluster.mariadb
     judge(calls, *([int(n) for n, in database.rows("SELECT n FROM receipts")] for database in databases))
+    if way != "c":
+        judge_hooks(calls)
     money = sum(int(database.rows("SELECT sum(bal) FROM acct")[0][0]) for database in databases)
     assert money == 2 * ACCOUNTS * BALANCE
     answers = collections.Counter(call.answer for call in calls)
