@@ -17,7 +17,7 @@ type Judge = () => Promise<Objection | undefined>;
 
 const READ_ONLY_CODES = ["25006", 1792];
 
-const patched = new WeakSet<object>();
+const patched = new WeakMap<object, Set<string>>();
 const lines = new WeakMap<object, Promise<void>>(); // Each ends when its connection has got the statements that wait.
 const identities = new WeakMap<object, Promise<string | undefined>>();
 const readers = new WeakSet<object>(); // The guard has made their latest transaction read-only.
@@ -29,8 +29,9 @@ export function patchClass<Method>(object: object | undefined, name: string, rep
   for (let one = object as typeof owner; one; one = Object.getPrototypeOf(one) as typeof owner) {
     if (Object.hasOwn(one, name)) owner = one;
   }
-  if (!owner || patched.has(owner)) return;
-  patched.add(owner);
+  const names = owner && patched.getOrInsertComputed(owner, () => new Set());
+  if (!owner || names!.has(name)) return;
+  names!.add(name);
   owner[name] = replace(owner[name]!);
 }
 

@@ -12,6 +12,7 @@ export {
   UnknownError,
 } from "./errors.ts";
 export { fetchFor } from "./fetch.ts";
+export { afterCommit, afterRollback } from "./hooks.ts";
 export { joining } from "./joining.ts";
 export { batchCounts } from "./kinds.ts";
 export { join, mayJoin, type Middleware } from "./middleware.ts";

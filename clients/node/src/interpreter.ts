@@ -318,7 +318,7 @@ export class Interpreter {
 
   async #rollBack(lease: Lease, entry: Entry): Promise<void> {
     try {
-      await this.#savepoints.rollBack(entry, this.#failure !== undefined);
+      await this.#savepoints.rollBack(lease, entry, this.#failure !== undefined);
     } catch (error) {
       throw this.#turn.fail(error as Error); // The work that the program has given up must not commit.
     }

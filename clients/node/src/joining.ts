@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Recognises what the program wants to join.
+import { joinKnex, type KnexClient } from "./knex.ts";
 import { joinMysqlPool, type MysqlPool } from "./mysql.ts";
-import { joinKnex, joinSequelize, type KnexClient, type Sequelize } from "./orms.ts";
 import { joinPgPool, type PgPool } from "./pg.ts";
+import { joinSequelize, type Sequelize } from "./sequelize.ts";
+import { type DataSource, joinTypeorm, patchLoadedTypeorm } from "./typeorm.ts";
 
 interface PgModule {
   Pool: new (...parameters: unknown[]) => object;
@@ -39,6 +41,7 @@ function joinPgModule(rm: string, module: PgModule): object {
     constructor(...parameters: unknown[]) {
       super(...parameters);
       joining(rm, this);
+      patchLoadedTypeorm();
     }
   }
   return withMembers(module, { Pool, Client: refuseSingleConnection, native: null, default: undefined });
@@ -53,7 +56,10 @@ function joinMysqlModule(rm: string, module: MysqlModule): object {
     "createPoolClusterPromise",
     "createPoolPromise",
   ].map((name) => [name, refuseSingleConnection]);
-  const createPool = (...parameters: unknown[]) => joining(rm, module.createPool(...parameters));
+  const createPool = (...parameters: unknown[]) => {
+    patchLoadedTypeorm();
+    return joining(rm, module.createPool(...parameters));
+  };
   return withMembers(module, { ...Object.fromEntries(refused), createPool, default: undefined });
 }
 
@@ -84,6 +90,8 @@ export function joining<Pool extends object>(rm: string, pool: Pool): Pool {
     joinOnce(rm, has<{ pool: MysqlPool }>(value, "pool") ? value.pool : value, joinMysqlPool);
   } else if (has<Sequelize>(value, "connectionManager", "getDialect")) {
     joinOnce(rm, value, joinSequelize);
+  } else if (has<DataSource>(value, "createQueryRunner", "isInitialized")) {
+    joinOnce(rm, value, () => joinTypeorm(value, (module) => joining(rm, module)));
   } else if (has<{ client: unknown }>(value, "client") && has<KnexClient>(value.client, "acquireConnection")) {
     joinOnce(rm, value.client, joinKnex);
   } else {

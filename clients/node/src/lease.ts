@@ -3,6 +3,7 @@
 import type { Use } from "./leftovers.ts";
 import type { View } from "./settings.ts";
 import type { Share } from "./share.ts";
+import type { Turn } from "./turn.ts";
 
 /** Gives the program the result of a statement that has ended, or this error in its place. */
 export type Deliver = (replacement?: Error) => void;
@@ -71,6 +72,14 @@ export class Lease {
   constructor(share: Share, view: View) {
     this.#share = share;
     this.view = view;
+  }
+
+  get turn(): Turn {
+    return this.#share.turn;
+  }
+
+  get rm(): string {
+    return this.#share.branch.pool.rm;
   }
 
   /** True while a statement of this lease has the connection. */

@@ -8,7 +8,8 @@ import { prepare, requestRollback } from "./ending.ts";
 import { RefusedError } from "./errors.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, timeoutOf } from "./options.ts";
-import { type Answer, codesOf, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
+import { type Answer, codesOf, isMixed, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
+import { outcomeOfCall } from "./receipts.ts";
 import { HeldResponse, sendError } from "./response.ts";
 import { busyParts, checkIsolation } from "./run.ts";
 import { carryScope, within } from "./scope.ts";
@@ -97,6 +98,15 @@ async function serve(
   const status = ending?.response_status ?? UNAVAILABLE;
   if (held.hasEnded && status === held.status) held.send(headers);
   else held.replace(status, `the call has failed: ${reason}`, headers);
+  if (turn.hooks.count > 0) await runHooks(turn, ending);
+}
+
+/** A part can only commit through its receipt. */
+async function runHooks({ hooks, transaction }: Turn, ending: Answer | undefined): Promise<void> {
+  if (transaction.hasLeft || (ending && isMixed(ending))) return;
+  const receipt = transaction.failure ? undefined : ending?.receipt;
+  const state = receipt ? await outcomeOfCall(transaction.setting.cluster, receipt) : "rolled_back";
+  if (state !== "unknown") await hooks.run(state === "committed");
 }
 
 /** Runs the handler, and then prepares its part or rolls it back. */

@@ -45,6 +45,7 @@ export interface Answer {
   ticket?: string;
   receipt?: string;
   response_status?: number;
+  states?: string[];
 
   code?: string;
   detail?: string;

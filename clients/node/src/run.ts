@@ -4,12 +4,12 @@ import { attemptOf, conclude, EarlyId, type Outcome, perform, type Work } from "
 import { tryInBatch } from "./batch.ts";
 import { Cluster } from "./cluster.ts";
 import { errorOf } from "./ending.ts";
-import { RefusedError, RolledBackError } from "./errors.ts";
+import { MixedError, RefusedError, RolledBackError, UnknownError } from "./errors.ts";
 import { pathOf, pause } from "./gateway.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, strengthOf, timeoutOf } from "./options.ts";
 import { isError } from "./protocol.ts";
-import { currentScope, endedError } from "./scope.ts";
+import { currentScope, endedError, type Scope } from "./scope.ts";
 import { judgeAlone, mayCommitAlone } from "./serving.ts";
 import { type Setting, Transaction } from "./transaction.ts";
 import { Turn } from "./turn.ts";
@@ -35,13 +35,34 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
   const scope = currentScope();
   if (scope.turn) return runInside(scope.turn, work, options);
 
+  let latest = undefined as Turn | undefined; // Only the last try in which the function has run counts.
+  const enter: Work<Value> = (attempt) => {
+    const [former, turn] = [latest, currentScope().turn!];
+    for (const reset of former?.resets.splice(0) ?? []) reset();
+    turn.isRepetition = former !== undefined;
+    latest = turn;
+    return work(attempt);
+  };
+
+  let value;
+  try {
+    value = await repeat(enter, work.length > 0, options, scope);
+  } catch (error) {
+    const isInDoubt = error instanceof UnknownError || error instanceof MixedError;
+    if (!isInDoubt || error.id !== latest?.transaction.id) await latest?.hooks.run(false);
+    throw error;
+  }
+  if (latest?.hooks.count) await latest.hooks.run(true);
+  return value;
+}
+
+async function repeat<Value>(work: Work<Value>, needsId: boolean, options: Options, scope: Scope): Promise<Value> {
   const cluster = Cluster.of(options);
   const limit = { until: performance.now() + timeoutOf(options), signal: options.signal };
   const rank = performance.now();
   const objection = options.readOnly || mayCommitAlone(scope, true) ? undefined : await judgeAlone(scope, true);
   if (objection) throw objection();
 
-  let needsId = work.length > 0;
   let mayShare = options.batch && !options.recorded && !scope.parent?.isWorking;
   for (let attempt = 1; ; mayShare = false) {
     options.signal?.throwIfAborted();

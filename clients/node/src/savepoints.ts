@@ -17,6 +17,8 @@ export interface Entry {
   readonly sql: string;
   readonly view: View;
   readonly writers: Set<Lease>;
+  /** The number of hooks that the turn had when the savepoint was set. */
+  readonly hooks: number;
   isReleased: boolean;
 }
 
@@ -99,7 +101,7 @@ export class Savepoints {
   }
 
   /** Undoes the owner's work since the entry, which stays.  `hasFailed`: PostgreSQL takes only a real rollback. */
-  async rollBack(entry: Entry, hasFailed: boolean): Promise<void> {
+  async rollBack(lease: Lease, entry: Entry, hasFailed: boolean): Promise<void> {
     const later = this.#from(entry);
     const writers = later.flatMap((one) => [...one.writers]);
     const own = writers.filter((writer) => (entry.owner ? writer === entry.owner : !writer.transaction));
@@ -112,6 +114,7 @@ export class Savepoints {
     }
 
     await this.#session.announce(`ROLLBACK TO SAVEPOINT ${entry.sql}`, true);
+    lease.turn.hooks.undoSince(entry.hooks, lease.rm);
     const above = later.slice(1);
     if (isMixed) return this.#announceKept(above, entry); // The owner has only read, so nothing needs to be undone.
 
@@ -157,6 +160,7 @@ export class Savepoints {
         if (entry && this.#session.dialect === "mariadb") this.#remove(this.#stack.indexOf(entry), 1);
         this.#push(lease, name, sql);
       } else if (entry && hasSucceeded) {
+        if (kind === "ROLLBACK TO") lease.turn.hooks.undoSince(entry.hooks, lease.rm);
         this.#remove(this.#stack.indexOf(entry) + (kind === "RELEASE" ? 0 : 1));
       }
       this.noteWrite(lease);
@@ -174,7 +178,8 @@ export class Savepoints {
   }
 
   #push(owner: Lease, name: string | undefined, sql: string): void {
-    this.#stack.push({ owner, name, sql, view: owner.view, writers: new Set(), isReleased: false });
+    const hooks = owner.turn.hooks.count;
+    this.#stack.push({ owner, name, sql, view: owner.view, writers: new Set(), hooks, isReleased: false });
   }
 
   /** The writes above the removed entries now count for the entry below them. */

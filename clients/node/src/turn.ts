@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { RefusedError } from "./errors.ts";
 import type { Limit } from "./gateway.ts";
+import { Hooks } from "./hooks.ts";
 import { SessionLocks } from "./locks.ts";
 import type { JoiningPool } from "./pool.ts";
 import { endedError, started, within } from "./scope.ts";
@@ -23,14 +24,26 @@ export interface Seat {
   claim(): boolean;
 }
 
+/** Stands for a turn in what outlives it, such as an entity, without keeping its transaction in memory. */
+export interface Stamp {
+  /** The turns of one run have the same object here. */
+  readonly run: object;
+}
+
 export class Turn {
   readonly transaction: Transaction;
   readonly limit: Limit;
   readonly sessionLocks = new SessionLocks();
+  readonly hooks = new Hooks();
+  readonly stamp: Stamp;
+  /** These take back the turn's changes in memory, before its function runs again. */
+  readonly resets: (() => void)[] = [];
 
   /** Is undefined in an ordinary transaction. */
   seat: Seat | undefined;
   isWorking = true;
+  /** The function has run before, in a try that has rolled back. */
+  isRepetition = false;
   /** After this error, the work of this turn can only roll back. */
   failure: Error | undefined;
   /** The latest error of a statement, which may explain the status of a called service. */
@@ -51,6 +64,7 @@ export class Turn {
     this.transaction = transaction;
     this.limit = limit;
     this.seat = seat;
+    this.stamp = { run: limit };
     this.failure = transaction.doom;
     transaction.turn = this;
   }

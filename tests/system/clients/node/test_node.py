@@ -13,7 +13,7 @@ from ecosystem import call
 pytestmark = pytest.mark.damages
 
 CASES = sorted(path.name for path in nodejs.TESTS.glob("*.cases.ts"))
-IN_THE_GATE = [case for case in CASES if case not in ("gateways.cases.ts", "orms.cases.ts")]
+IN_THE_GATE = [case for case in CASES if case not in ("gateways.cases.ts", "orms.cases.ts", "entities.cases.ts")]
 
 
 @pytest.mark.parametrize("cases", slow_except(CASES, *IN_THE_GATE))
