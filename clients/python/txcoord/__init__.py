@@ -17,6 +17,7 @@ pip puts the library into the package. Without it, the system's libtxcoord.so.3 
 another file.
 """
 lazy from . import propagation  # noqa: F401  Its import wraps ThreadPoolExecutor.submit.
+from .batcher import BatchCounts
 from .client import Client, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .context import alone
@@ -31,8 +32,8 @@ from .snapshot import Snapshot
 from .statement import Results, Statement
 from .transaction import Part, Transaction
 
-__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Entries", "Entry", "Error", "Forgotten",
-           "Hazard", "Isolation", "Json", "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode",
-           "NO_ENTRY", "NoEntry", "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply",
+__all__ = ["BatchCounts", "Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Entries", "Entry", "Error",
+           "Forgotten", "Hazard", "Isolation", "Json", "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed",
+           "Mode", "NO_ENTRY", "NoEntry", "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply",
            "Result", "Results", "RolledBack", "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value",
            "Watch", "alone", "is_retryable", "run"]

@@ -15,6 +15,7 @@ import contextlib
 import functools
 import inspect
 import sys
+import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable, Sequence
 from types import TracebackType
@@ -23,7 +24,10 @@ from typing import Any, Optional, TypeVar, Union, cast
 from . import client as blocking
 from . import kv, transaction
 from . import snapshot as snapshots
-from .aio_enlist import driver_for
+from .aio_enlist import driver_for, take_loan
+from .batch import claim_transaction
+from .batcher import BatchCounts
+from .callers import Caller
 from .codes import Code, LockState
 from .kv import Acquisition, Data, Entry, Entries
 from .native import plain_error
@@ -31,6 +35,7 @@ from .parameters import Parameter
 from .result import Result, Value
 from .shared_handle import Wait
 from .statement import Results, Statements
+from .turn import Turn
 from .uninterrupted import Call, in_background
 
 __all__ = ["Client", "Lock", "Part", "Transaction", "Watch", "run"]
@@ -71,6 +76,40 @@ async def call_in_thread(function: Callable[..., Returned], *arguments: Any,
             in_background(cancel)
         raise
     return cast(Returned, call.result())
+
+
+class TaskCaller(Caller):
+    """The way in which a task waits for its batch."""
+
+    loop: asyncio.AbstractEventLoop
+
+    def __init__(self) -> None:
+        self.loop, self._thread = asyncio.get_running_loop(), threading.get_ident()
+        self._woken: asyncio.Future[None] | None = None
+
+    def _end_sleep(self) -> None:
+        if self._woken is not None and not self._woken.done():
+            self._woken.set_result(None)
+
+    def wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The event loop is closed.
+            if threading.get_ident() == self._thread:
+                self._end_sleep()
+            else:
+                self.loop.call_soon_threadsafe(self._end_sleep)
+
+    async def sleep(self, seconds: float) -> None:
+        self._woken, timer = self.loop.create_future(), self.loop.call_later(seconds, self._end_sleep)
+        try:
+            await self._woken
+        finally:
+            timer.cancel()
+
+    async def call(self, function: Callable[[], None]) -> None:
+        await call_in_thread(function)
+
+    def shield(self) -> Any:
+        return _shield()
 
 
 class Client:
@@ -143,6 +182,10 @@ class Client:
         """What became of a transaction; as txcoord.Client.outcome."""
         return await call_in_thread(opened_client(self).outcome, gtrid, timeout=timeout)
 
+    def batch_counts(self) -> BatchCounts:
+        """As txcoord.Client.batch_counts."""
+        return opened_client(self).batch_counts()
+
     async def get_entry(self, name: str, *, cached: bool = False) -> Entry:
         """Reads an entry, or raises NoEntry."""
         wait = Wait(opened_client(self).shared_handle)
@@ -150,10 +193,12 @@ class Client:
 
     async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
         """Creates or replaces an entry, and returns its version."""
+        claim_transaction()
         return await call_in_thread(opened_client(self).put_entry, name, data, expected=expected, ephemeral=ephemeral)
 
     async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes an entry."""
+        claim_transaction()
         await call_in_thread(opened_client(self).delete_entry, name, expected=expected)
 
     async def list_entries(self, prefix: str) -> Entries:
@@ -244,6 +289,7 @@ class _LockRequest:
         if self._used:
             raise plain_error(Code.EPROTO, "call Client.lock again for each acquisition")
         self._used = True
+        claim_transaction()
         client = opened_client(self._client)
         lock, wait = kv.Lock(client.shared_handle, self._name), Wait(client.shared_handle)
         try:
@@ -271,6 +317,7 @@ class Transaction:
     def __init__(self, blocked: transaction.Transaction) -> None:
         self.blocking_transaction = blocked
         self._has_statements_at_commit = False
+        self._lending = asyncio.Lock()
 
     def __repr__(self) -> str:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
@@ -304,6 +351,8 @@ class Transaction:
                         traceback: Optional[TracebackType]) -> None:
         tx = self.blocking_transaction
         tx.trace.leave()
+        if isinstance(tx, Turn):
+            await tx.end(value)
         # The waiters of a burst can fail all at once, and must not take a thread each.
         if transaction.is_closed(tx) or (kind is not None and transaction.is_postponed(tx)):
             tx.__exit__(kind, value, traceback)
@@ -380,6 +429,19 @@ class Transaction:
             await self._do(transaction.note_failure, self.blocking_transaction, error)
             raise
         await self._do(self.blocking_transaction.enlist, rm, driver)
+
+    async def connection(self, rm: str, pool: Any) -> Any:
+        """As txcoord.Transaction.connection, with a pool of asyncpg, aiomysql or psycopg, or an AsyncEngine."""
+        tx = self.blocking_transaction
+        async with self._lending:
+            with tx.lending(rm, pool) as owner:
+                if rm not in owner.loans:
+                    loan = owner.loans[rm] = await take_loan(pool)
+                    await call_in_thread(owner.enlist_loan, rm, loan, await driver_for(loan.connection),
+                                         cancel=owner.cancel)
+                connection = owner.loans[rm].connection
+            await tx.begin_use(rm)
+        return connection
 
     async def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
@@ -469,10 +531,11 @@ async def _snapshot(client: blocking.Client, rms: Sequence[str], options: dict[s
 async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 10,
               snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
     """Awaits function with a new transaction, commits it, and returns what the function gave; after an error that may
-    go away again from the start, as txcoord.run does it."""
-    retries = blocking.Retries(tries, options)
+    go away again from the start, as txcoord.run does it.  With batch=True, the tasks of one event loop share batches.
+    """
+    retries = blocking.Retries(tries, options, "" if snapshot is False else None)
     while True:
-        tx = Transaction(retries.begin(opened_client(client), snapshot))
+        tx = Transaction(await begin_try(retries, opened_client(client), snapshot))
         with retries.attempt(tx.blocking_transaction):
             async with tx:
                 await tx._take_snapshot()
@@ -486,6 +549,12 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
 
 _openings: weakref.WeakValueDictionary[tuple[Any, str | None], asyncio.Task[blocking.Client]] = \
     weakref.WeakValueDictionary()  # by their event loops and endpoints
+
+
+async def begin_try(retries: blocking.Retries, client: blocking.Client,
+                    snapshot: Union[Sequence[str], bool] = False) -> transaction.Transaction:
+    turn = await retries.wait_for_batch(client, TaskCaller()) if retries.wants_batch else None
+    return turn or retries.begin(client, snapshot)
 
 
 async def shared_client(endpoints: str | None) -> blocking.Client:

@@ -9,6 +9,7 @@ import contextlib
 import csv
 import functools
 import importlib
+import inspect
 import select
 import threading
 from collections.abc import Callable, Coroutine, Sequence
@@ -18,8 +19,10 @@ from .codes import Code, Isolation
 from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, UNREAD, Adapter, Driver, MySql, Psycopg3, Reply,
                       Sends, below_proxies, is_driver, last_reply, packages_of, refuse_closed, session_of)
 from .enlist import RefusesEnd, renew
+from .loans import Loan, Pool
 from .native import ConnectionInfo, plain_error
 from .uninterrupted import Empty, SimpleQueue
+from .watcher import Watcher
 
 Returned = TypeVar("Returned")
 
@@ -103,6 +106,12 @@ class _OnLoop(Adapter):
     def run(self, sql: str) -> Reply:
         return self.start([sql])()
 
+    async def run_here(self, sql: str) -> Reply:
+        try:
+            return await self._run_all([sql])
+        except self._losses() as error:
+            return Reply(lost=True, text=str(error) or type(error).__name__)
+
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
         doing = self._submit(self._run_all(sqls))
 
@@ -147,14 +156,21 @@ class _WatchedProtocol:
 
     # The first argument of each is the statement.
     REQUESTS = ("query", "bind", "bind_execute", "bind_execute_many", "copy_in", "copy_out")
+    WITHOUT_TEXT = ("prepare", "execute")  # These run no new statement, but only the gate of a batch may admit them.
 
-    def __init__(self, protocol: Any, run: Callable[..., Any]) -> None:
+    def __init__(self, protocol: Any, run: Callable[..., Any], watcher: Watcher) -> None:
         self.protocol: Any = protocol.protocol if isinstance(protocol, _WatchedProtocol) else protocol
-        self._run = run
+        self._run, self._watcher = run, watcher
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self.protocol, name)
+        if name in self.WITHOUT_TEXT and self._watcher.gate is not None:
+            return functools.partial(self._admit, attribute)
         return functools.partial(self._run, attribute) if name in self.REQUESTS else attribute
+
+    async def _admit(self, method: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        with self._watcher.running(None):
+            return await method(*arguments, **more)
 
 
 @functools.cache
@@ -191,7 +207,7 @@ class _Asyncpg(_OnLoop):
     def hooks(self) -> dict[str, Callable[..., Any]]:
         """The connection accepts no attributes, so its protocol is replaced."""
         _keep_savepoints_read_only(self._module.transaction.Transaction)
-        self._own._protocol = self._protocol = _WatchedProtocol(self._own._protocol, self._request)
+        self._own._protocol = self._protocol = _WatchedProtocol(self._own._protocol, self._request, self.watcher)
         return {}
 
     def unhook(self) -> None:
@@ -222,6 +238,18 @@ class _Asyncpg(_OnLoop):
 
     def is_idle(self) -> bool:
         return not (self._is_returned() or self._own.is_closed() or self._own.is_in_transaction())
+
+    def is_ready(self) -> bool:
+        return not self._is_returned() and not self._own.is_closed()
+
+    def _socket(self) -> int:
+        return int(self._own._transport.get_extra_info("socket").fileno())
+
+    def stop_statement(self, run_beside: Callable[[str], object]) -> None:
+        self._clean_up(self._cancel())
+
+    async def _cancel(self) -> None:
+        await self._own._cancel(self._loop.create_future())
 
     async def _renew_pool(self) -> None:
         if holder := getattr(self.connection, "_holder", None):
@@ -400,6 +428,9 @@ class _Aiomysql(_OnLoop, MySql):
     def _is_closed(self) -> bool:
         return False  # this driver does not tell who has closed it
 
+    def _socket(self) -> int:
+        return int(self.connection._writer.get_extra_info("socket").fileno())
+
     async def _request(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
         try:
             with self._running(arguments, more):
@@ -449,6 +480,18 @@ class _SqlAlchemy(_OnLoop):
     def unhook(self) -> None:
         self._driver.unhook()
 
+    def is_ready(self) -> bool:
+        return self._driver.is_ready()
+
+    def note_server(self) -> None:
+        self._driver.note_server()
+
+    def shut_down(self) -> None:
+        self._driver.shut_down()
+
+    def stop_statement(self, run_beside: Callable[[str], object]) -> None:
+        self._driver.stop_statement(run_beside)
+
     def is_idle(self) -> bool:
         return self._driver.is_idle()
 
@@ -496,6 +539,43 @@ async def driver_for(connection: Any) -> Driver:
         pooled = await connection.get_raw_connection()
         return _SqlAlchemy(connection, driver_below(pooled.dbapi_connection))
     return _driver_for(connection)
+
+
+def on_this_loop[**Arguments](work: Callable[Arguments, Coroutine[Any, Any, object]]) -> Callable[Arguments, object]:
+    """Returns a function with which another thread lets the caller's event loop do the work, and waits for it."""
+    loop, thread = asyncio.get_running_loop(), threading.get_ident()
+
+    def call(*arguments: Arguments.args, **more: Arguments.kwargs) -> None:
+        if not loop.is_closed():
+            errand = _Errand(loop, work(*arguments, **more))
+            if threading.get_ident() != thread:
+                errand.result()
+
+    return call
+
+
+async def _awaited(result: Any) -> Any:
+    return await result if inspect.isawaitable(result) else result
+
+
+async def take_loan(source: Any) -> Loan:
+    """Takes a connection from a pool of asyncio."""
+    async def give_back(_is_discarded: bool) -> None:
+        await _awaited(pool.give_back(connection))
+
+    async def run_beside(sql: str) -> None:
+        other = await pool.take()
+        try:
+            await cast(Adapter, await driver_for(other)).run_here(sql)
+        finally:
+            await _awaited(pool.give_back(other))
+
+    pool = Pool(source)
+    if not inspect.isawaitable(taken := pool.take()):
+        pool.give_back(taken)
+        raise TypeError("this pool blocks: use one of asyncpg, aiomysql or psycopg, or an AsyncEngine")
+    connection = await taken
+    return Loan(source, connection, on_this_loop(give_back), on_this_loop(run_beside))
 
 
 def driver_below(adapter: Any) -> _OnLoop:

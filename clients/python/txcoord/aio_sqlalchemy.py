@@ -9,10 +9,9 @@ from typing import Any, Self, TypeVar
 from sqlalchemy.ext.asyncio import AsyncSession
 
 from . import aio
-from .client import Retries
 from .context import served_call
 from .kv import Acquisition
-from .sqlalchemy import GlobalSession, SessionBlock, require_isolation
+from .sqlalchemy import GlobalSession, block_of_try, require_isolation
 
 __all__ = ["AsyncGlobalSession"]
 
@@ -43,12 +42,12 @@ class AsyncGlobalSession(AsyncSession):
                 return await function(self)
 
         session = self.sync_session
-        retries = Retries(tries, session.options_for(options))
+        retries = session.retries_for(tries, options)
         while True:
-            tx = retries.begin(await self.run_sync(lambda _: session.connected_client()))
-            block = session.must_commit(SessionBlock(tx, session, retries.options))
+            tx = await aio.begin_try(retries, await self.run_sync(lambda _: session.connected_client()))
             with retries.attempt(tx):
                 async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
+                    block = session.must_commit(block_of_try(tx, session, retries.options))
                     await self.run_sync(lambda _: block.__enter__())
                     stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))
                     return await function(self)

@@ -190,7 +190,7 @@ class Block:
         def first_use(method: str, /, *arguments: Any, **more: Any) -> Any:
             hooks.close()
             try:
-                self.tx.enlist(rm, Watched(connection))
+                self._begin_branch(rm, connection)
             except BaseException:  # the program may ignore the error, and its next statement must not commit by itself
                 hooks.callback(Replacement(connection, methods).remove)
                 raise

@@ -13,8 +13,12 @@ from ctypes import byref, c_uint64
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union
 
+from .batch import claim_transaction, present_turn
+from .batcher import BatchCounts
+from .block import open_blocks
+from .callers import Caller, blocking_caller, run_now
 from .codes import Code, CommitReturn, Isolation, Mode
-from .context import write_refusal
+from .context import served_call, write_refusal
 from .errors import Error
 from .kv import Data, Lock, Entry, Entries, Watch, acquire_with, expected_version, get_entry, put_arguments
 from .lock_blocks import LockBlock, lock_blocks
@@ -26,8 +30,9 @@ from .shared_handle import SharedHandle, Wait, check
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
 from .tracing import begin_trace
-from .transaction import Part, Transaction, guard_blocks, is_postponed, may_be_committed
-from .uninterrupted import PerProcess, RLock, sleep, uninterrupted
+from .transaction import Part, Transaction, guard_blocks, is_open, is_postponed, may_be_committed
+from .turn import Turn, timed_out
+from .uninterrupted import PerProcess, RLock, brief, sleep, uninterrupted
 
 Returned = TypeVar("Returned")
 Made = TypeVar("Made", bound=Transaction)
@@ -35,6 +40,20 @@ Made = TypeVar("Made", bound=Transaction)
 
 NESTING_MAX = 8  # The library follows no longer chain of parents.
 _begun: contextvars.ContextVar[tuple[weakref.ref[Transaction], ...]] = contextvars.ContextVar("begun", default=())
+
+
+def _options_of(*, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
+                commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
+                recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
+                parallel: bool = False, read_only: bool = False, independent_calls: bool = False,
+                unguarded: bool = False) -> TxOptions:
+    """Converts the options of Client.begin, except for batch.  The library does not know unguarded."""
+    return TxOptions(milliseconds(timeout, "timeout"),
+                     Isolation.named(isolation) if isinstance(isolation, str) else isolation, commit_return,
+                     Mode.named(mode) if isinstance(mode, str) else mode, recorded,
+                     None if name is None else encode(name, "name"),
+                     None if traceparent is None else encode(traceparent, "traceparent"),
+                     parallel=bool(parallel), read_only=bool(read_only), independent_calls=bool(independent_calls))
 
 
 class Client:
@@ -93,7 +112,7 @@ class Client:
             if not handle:
                 raise make_error(lib.txc_last_error())
             transaction = make(self.shared_handle, handle)
-            self.shared_handle.transactions[id(transaction)] = weakref.ref(transaction)
+            self.shared_handle.add(transaction)
 
             # Another thread may have closed the client meanwhile, and may have missed this transaction.
             if self.shared_handle.is_closed:
@@ -107,6 +126,7 @@ class Client:
         The library would take the latest one of the thread, which all tasks and greenlets share.  This method must
         run in the caller's own context, and so not in a worker.
         """
+        claim_transaction()
         begun = [tx for tx in (ref() for ref in _begun.get()) if tx and tx.is_open_in(self.shared_handle)]
         # A postponed transaction holds nothing that this one could wait for.
         options.parent = next((tx.gtrid.encode() for tx in reversed(begun) if not is_postponed(tx)), b"")
@@ -128,6 +148,16 @@ class Client:
         _begun.set(tuple(weakref.ref(tx) for tx in chain[-NESTING_MAX:]))
         return transaction
 
+    def _new_turn(self, caller: Caller, options: TxOptions) -> Turn:
+        """Returns the transaction for a call that is about to wait for a batch."""
+        self.shared_handle.check_open()
+        options.parent = b""
+        turn = Turn(self.shared_handle, options, caller)
+        turn.trace = begin_trace(options.name and options.name.decode())
+        options.traceparent = options.traceparent or turn.trace.traceparent
+        _begun.set((weakref.ref(turn),))
+        return turn
+
     # --- transactions
 
     def begin(self, *, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
@@ -146,21 +176,17 @@ class Client:
         read_only: the databases refuse writes.
         independent_calls: called services may work in the same database, where no call sees the changes of another
         one (doc/guide/services.md).
-        parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.
+        parallel, batch: Client.oneshot explains both.  parallel also applies to Transaction.execute_list.  With batch,
+        the transaction takes only execute_at_commit, because a block cannot run twice: for other work, use txcoord.run.
         unguarded: inside of the block of a lock, the transaction commits even if that lock is no longer held.
         """
         if not read_only and (refuse := write_refusal(None)):
             refuse()
-        if isinstance(isolation, str):
-            isolation = Isolation.named(isolation)
-        if isinstance(mode, str):
-            mode = Mode.named(mode)
+        options = _options_of(timeout=timeout, isolation=isolation, commit_return=commit_return, mode=mode,
+                              recorded=recorded, name=name, traceparent=traceparent, parallel=parallel,
+                              read_only=read_only, independent_calls=independent_calls)
         locks = guarding_locks(mode, unguarded)
-        options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
-                            None if name is None else encode(name, "name"),
-                            None if traceparent is None else encode(traceparent, "traceparent"),
-                            batch=bool(batch) and not locks, parallel=bool(parallel), read_only=bool(read_only),
-                            independent_calls=bool(independent_calls))
+        options.batch = bool(batch) and not locks
         transaction = self._begin(options, Transaction)
         try:
             guard_blocks(transaction, locks)
@@ -234,6 +260,14 @@ class Client:
             raise error
         return Code(code)
 
+    @brief
+    def batch_counts(self) -> BatchCounts:
+        """Returns the counts of the calls with the option batch, since the client was made or the process forked."""
+        with self.shared_handle.use() as handle:
+            lists, functions = lib.txc_client_batch_counts(handle), self.shared_handle.batcher.get().counts()
+        return BatchCounts(lists.batches + functions.batches, lists.calls + functions.calls,
+                           max(lists.largest, functions.largest), lists.repeated + functions.repeated)
+
     # --- entries and locks
 
     @uninterrupted
@@ -253,12 +287,14 @@ class Client:
 
         OutcomeUnknown: the change may have happened, or may yet happen.
         """
+        claim_transaction()
         version = c_uint64()
         self._call(lib.txc_entry_put, *put_arguments(name, data, expected, ephemeral), byref(version))
         return version.value
 
     def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes an entry.  Raises as put_entry does, or NoEntry."""
+        claim_transaction()
         self._call(lib.txc_entry_delete, encode(name, "name"), expected_version(expected))
 
     def list_entries(self, prefix: str) -> Entries:
@@ -275,6 +311,7 @@ class Client:
         """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared:
         other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit.
         The lock guards the transactions that begin inside of its block."""
+        claim_transaction()
         lock = Lock(self.shared_handle, name)
         acquire_with(lock, Wait(self.shared_handle), shared, timeout)
         return lock
@@ -358,15 +395,44 @@ def call_now(function: Callable[..., Returned], /, *arguments: Any, **more: Any)
 class Retries:
     """The tries of one call of run, which share one time-out."""
 
-    def __init__(self, tries: int, options: dict[str, Any]) -> None:
+    def __init__(self, tries: int, options: Mapping[str, Any], kind: str | None = "") -> None:
+        """kind: what calls must have in common to share a batch, besides their options.  None: this one runs alone."""
         if tries < 1:
             raise ValueError("tries is to be at least 1")
-        self.options = options  # for the next try
+        self.options = dict(options)  # for the next try
+        self.wants_batch = bool(self.options.pop("batch", False)) and kind is not None  # only for the first try
+        self._kind = kind
         self.pause = 0.0  # the seconds to wait before it
         self._tries, self._failures = tries, 0
         self._timeout = options.get("timeout") or DEFAULT_TIMEOUT
         self._began = time.monotonic()
         self._locks = [] if options.get("unguarded") else lock_blocks()
+
+    def _can_share(self) -> bool:
+        is_nested = open_blocks() or any((tx := begun()) and is_open(tx) for begun in _begun.get())
+        is_refused = not self.options.get("read_only") and write_refusal(None)
+        return not (is_nested or is_refused or served_call() or self._locks or self.options.get("recorded"))
+
+    async def wait_for_batch(self, client: Client, caller: Caller | None) -> Turn | None:
+        """Returns the transaction for the first try when the call has its turn, or None if it must run alone."""
+        self.wants_batch = False
+        if caller is None or not self._can_share():
+            return None
+
+        options = _options_of(**self.options)
+        kind = (id(caller.loop), self._kind, options.name, options.timeout_ms or DEFAULT_TIMEOUT * 1000,
+                options.isolation, options.commit_return, options.mode, options.parallel, options.read_only,
+                options.independent_calls)
+        turn = client._new_turn(caller, options)
+        if await turn.wait(repr(kind)):
+            return turn
+        self._go_on_alone()
+        return None
+
+    def _go_on_alone(self) -> None:
+        if (left := self._began + self._timeout - time.monotonic()) <= 0:
+            raise timed_out() from None
+        self.options["timeout"] = left
 
     def begin(self, client: Client, snapshot: Union[Sequence[str], bool] = False) -> Transaction:
         """Begins the transaction for one try.  It keeps the first try's guards, although their blocks may have ended.
@@ -383,9 +449,14 @@ class Retries:
     def attempt(self, transaction: Transaction) -> Iterator[None]:
         """Ends the block without an error if the transaction should be run again from its start."""
         transaction.trace.note("txcoord.attempt", self._failures + 1)
+        turn = transaction if isinstance(transaction, Turn) else None
         try:
-            yield
+            with contextlib.nullcontext() if turn is None else present_turn.set(turn):
+                yield
         except Exception as error:
+            if turn is not None and turn.must_run_alone:
+                self._go_on_alone()
+                return
             if may_be_committed(transaction) or not is_retryable(error):
                 raise
             self._failures += 1
@@ -403,12 +474,23 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
     Client.begin; their timeout covers all tries together.
     snapshot: the function gets a Snapshot of these databases, or with True of all; options are then those of
     Client.snapshot.
+    batch=True: the call may share one transaction with the calls that other threads make on this client at the same
+    time (doc/guide/batches.md).  The function must then get its connections from Transaction.connection, and may run
+    once more, even with one try.
 
     Never again where the transaction may have been committed: that is raised, as every other error is.
     """
-    retries = Retries(tries, options)
+    return run_tries(client, function, Retries(tries, options, "" if snapshot is False else None), snapshot)
+
+
+# --- for the other modules of this package
+
+
+def run_tries(client: Client, function: Callable[[Transaction], Returned], retries: Retries,
+              snapshot: Union[Sequence[str], bool] = False) -> Returned:
     while True:
-        transaction = retries.begin(client, snapshot)
+        turn = run_now(retries.wait_for_batch(client, blocking_caller())) if retries.wants_batch else None
+        transaction = turn or retries.begin(client, snapshot)
         with retries.attempt(transaction):
             with transaction:
                 if isinstance(transaction, Snapshot):
@@ -417,9 +499,6 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
                 returned = call_now(function, transaction)
             return returned
         sleep(retries.pause)
-
-
-# --- for the other modules of this package
 
 
 def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any, NoReturn
 
+from .batch import claim_transaction
 from .block import inherited_blocks, open_blocks, outside_of_blocks, present_task
 from .codes import Code
 from .errors import Error
@@ -111,6 +112,7 @@ def alone() -> Iterator[None]:
     Open a new session inside of it.  It does not see the changes of the transactions around it, and must not need their
     rows.  It also holds for the tasks that it creates, and for what it submits to a ThreadPoolExecutor.
     """
+    claim_transaction()
     with contextlib.ExitStack() as stack, unrestricted(), session_in_use.set(None):
         for block in open_blocks():
             stack.enter_context(block.enter_alone())

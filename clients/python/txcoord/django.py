@@ -23,11 +23,11 @@ from django.utils.module_loading import import_string  # type: ignore
 from . import errors
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, includes, open_blocks, outside_of_blocks, strength
 from .claims import Claim, take_note
-from .client import (Client, call_now, close_shared_client, default_coordinator, new_snapshot, refuse_deferred,
-                     shared_client)
-from .client import run as run_transaction
+from .client import (Client, Retries, call_now, close_shared_client, default_coordinator, new_snapshot, refuse_deferred,
+                     run_tries, shared_client)
 from .codes import Code
 from .context import begin_request, end_request, joining, scope, serving, unrestricted, write_refusal
+from .django_batches import BatchBlock, kind_of
 from .enlist import add_psycopg2_factory
 from .kv import Acquisition
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
@@ -37,6 +37,7 @@ from .served import ServedCall, status_after
 from .snapshot import Snapshot
 from .threads import watch_libraries
 from .transaction import Transaction
+from .turn import Turn
 
 __all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
 
@@ -82,13 +83,16 @@ class _Reusable(threading.local):
     As with Django's Atomic, one object can be nested in itself, and serve all threads.
     """
 
-    def __init__(self, new_block: Callable[[], Any]) -> None:
-        self._new_block = new_block
+    def __init__(self, new_block: Callable[[], Any], run: Callable[[Callable[[], Any]], Any] | None = None) -> None:
+        """new_block: its block gives the Transaction.  run: calls a decorated function, in place of a block."""
+        self._new_block, self._run = new_block, run
         self._entered: list[Any] = []
 
     def __call__(self, function: Function) -> Function:
         @functools.wraps(function)
         def in_block(*arguments: Any, **more: Any) -> Any:
+            if self._run is not None:
+                return self._run(functools.partial(function, *arguments, **more))
             with self._new_block():
                 return call_now(function, *arguments, **more)
 
@@ -96,9 +100,9 @@ class _Reusable(threading.local):
         return cast(Function, in_block)
 
     def __enter__(self) -> str:
-        block = self._new_block()
-        gtrid: str = block.__enter__()
-        self._entered.append(block)
+        with contextlib.ExitStack() as block:
+            gtrid: str = block.enter_context(self._new_block()).gtrid
+            self._entered.append(block.pop_all())
         return gtrid
 
     def __exit__(self, *error: Any) -> None:
@@ -117,21 +121,32 @@ def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acqu
     Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's
     atomic, is a savepoint.  The block must not begin inside of Django's atomic; for a view, see atomic_request.
     Inside of the block, other aliases for the same databases are refused.
+
+    With batch=True, a decorated function is called as by `run`.  A `with` block cannot run twice, and so runs alone.
     """
-    return _Reusable(lambda: _atomic(client, databases, guard, savepoint, durable, options))
+    def new_block() -> contextlib.AbstractContextManager[Transaction]:
+        return _atomic(client, databases, guard, savepoint, durable, {**options, "batch": False})
+
+    def run_in_batch(function: Callable[[], Returned]) -> Returned:
+        if _outer_block(databases) is None:
+            return run(client, databases, function, guard=guard, **options)
+        with new_block():
+            return call_now(function)
+
+    return _Reusable(new_block, run_in_batch if options.get("batch") else None)
 
 
 @contextlib.contextmanager
 def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquisition], savepoint: bool, durable: bool,
-            options: Mapping[str, Any]) -> Iterator[str]:
+            options: Mapping[str, Any]) -> Iterator[Transaction]:
     outer = _outer_block(databases)
     if outer is None:
         with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
-            yield tx.gtrid
+            yield tx
     else:
         _check_isolation(outer, databases, options)
         with _inner(outer, databases, guard, savepoint, durable):
-            yield outer.tx.gtrid
+            yield outer.tx
 
 
 def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 10,
@@ -139,16 +154,17 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
     """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again,
     as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
 
+    With batch=True, the calls of several threads may share one transaction (doc/guide/batches.md).
     Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
     """
     def once(tx: Transaction) -> Returned:
-        with _outermost(Block(tx, options), databases, guard):
+        with _outermost((BatchBlock if isinstance(tx, Turn) else Block)(tx, options), databases, guard):
             return call_now(function)
 
     if _outer_block(databases) is None:
-        return run_transaction(client, once, tries=tries, **options)
-    with atomic(client, databases, guard=guard, **options):
-        return call_now(function)
+        kind = kind_of(databases) if options.get("batch") and guard is None else None
+        return run_tries(client, once, Retries(tries, options, kind))
+    return atomic(client, databases, guard=guard, **options)(function)()
 
 
 def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> _Reusable:
@@ -162,14 +178,14 @@ def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> _R
 
 
 @contextlib.contextmanager
-def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str, Any]) -> Iterator[str]:
+def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str, Any]) -> Iterator[Transaction]:
     outer = _outer_block(databases)
     if outer is not None and isinstance(outer.tx, Snapshot):
-        yield outer.tx.gtrid
+        yield outer.tx
         return
     with new_snapshot(client, (), **options) as tx, _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
         tx.take_snapshot()
-        yield tx.gtrid
+        yield tx
 
 
 def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
@@ -221,16 +237,20 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
     if used and all(map(_is_in_test_case, used)) and not isinstance(block.tx, Snapshot):
         yield from _in_test_case(block, databases, guard)
         return
-    for connection in used:
+    own = [] if isinstance(block, BatchBlock) and not block.tx.is_first else used  # whose sessions do the work
+    for connection in own:
         _make_ready(connection)
     block.enter_alone = functools.partial(_other_connections, databases)
     hooks: dict[Any, list[Any]] = {}
     try:
-        with contextlib.ExitStack() as stack, _claiming(block) as claim, block.tx:
+        with contextlib.ExitStack() as stack, _claiming(block) as claim, block.tx, contextlib.ExitStack() as in_work:
             stack.callback(block.close)
             for connection in used:
                 with connection.wrap_database_errors:
-                    _enlist(block, databases[connection.alias], _link(connection), stack)
+                    if isinstance(block, BatchBlock):
+                        block.share(databases[connection.alias], connection, _link, stack, in_work)
+                    else:
+                        _enlist(block, databases[connection.alias], _link(connection), stack)
                 stack.enter_context(_in_atomic_block(connection, block, hooks))
             if guard is not None:
                 block.tx.guard(guard)
@@ -243,11 +263,11 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
             for connection in used:
                 _pass_on_rollback(connection, block)
     except BaseException:
-        for connection in used:
+        for connection in own:
             _close_if_broken(connection)
         raise
     if any(one.is_discarded for one in block.tx.enlisted):
-        for connection in used:
+        for connection in own:
             _close_if_broken(connection)
     for connection in used:
         connection.run_on_commit = hooks[connection]

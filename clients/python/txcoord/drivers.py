@@ -10,14 +10,15 @@ import importlib
 import inspect
 import itertools
 import select
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Optional, Protocol
 
 from .codes import Code, Isolation
 from .errors import server_number
-from .native import ConnectionInfo, plain_error
+from .native import ConnectionInfo, plain_error, shut_down_socket
 from .refusals import accepts_attributes
-from .watcher import LOCK_TIMEOUT, Watcher
+from .watcher import LOCK_TIMEOUT, Watcher, as_text
 
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
@@ -129,6 +130,7 @@ class Adapter:
     ENDS: tuple[str, ...] = ()
     NEEDS_LOOP = False  # an event loop runs the statements
     SENDS = Sends.NOTHING
+    SHOWS_STATEMENTS = True  # the watcher sees those of the program
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
@@ -154,6 +156,10 @@ class Adapter:
 
     def run(self, sql: str) -> Reply:
         return self.start([sql])()
+
+    async def run_here(self, sql: str) -> Reply:
+        """Does the same as run, in the thread or the task that runs the program's statements."""
+        return self.run(sql)
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
         """Starts a step, and returns the function that waits for its reply.
@@ -186,6 +192,24 @@ class Adapter:
     def discard(self) -> None:
         """Ends the session."""
 
+    def _socket(self) -> int:
+        return int(self.connection.fileno())
+
+    def shut_down(self) -> None:
+        """Ends the session, also while another thread uses the connection."""
+        with contextlib.suppress(Exception):  # The connection may be closed.
+            shut_down_socket(self._socket())
+
+    def is_ready(self) -> bool:
+        """False if the program has closed the connection, or has left it in the middle of a result."""
+        return True
+
+    def note_server(self) -> None:
+        """Finds out what stop_statement must know, while the connection is free."""
+
+    def stop_statement(self, run_beside: Callable[[str], object]) -> None:
+        """Stops the statement that another thread or task runs.  run_beside: runs SQL on another connection."""
+
     def end(self) -> None:
         """Restores what the adapter has changed."""
 
@@ -211,6 +235,8 @@ class Adapter:
 
 class _Foreign(Adapter):
     """A Driver of the application."""
+
+    SHOWS_STATEMENTS = False
 
     def __init__(self, driver: Any) -> None:
         super().__init__(getattr(driver, "connection", driver))
@@ -269,11 +295,18 @@ class Psycopg(Adapter):
             self._is_discarded = True
             self.connection.close()
 
+    def is_ready(self) -> bool:
+        return not self.connection.closed
+
+    def stop_statement(self, run_beside: Callable[[str], object]) -> None:
+        self.connection.cancel()
+
     def hooks(self) -> dict[str, Callable[..., Any]]:
         return {"close": functools.partial(self._close, self.connection.close)}
 
     def _close(self, close: Callable[[], Any]) -> Any:
         """A closed connection no longer tells whether it had left the branch."""
+        self.watcher.refuse_stranger()
         self.watcher.before(None, self.is_idle(), Exception)
         return close()
 
@@ -530,6 +563,9 @@ class Psycopg3(Psycopg):
         is_active = self.connection.pgconn.transaction_status == LIBPQ_ACTIVE
         return is_active and not self._is_waiting and not self._has_pipeline()
 
+    def is_ready(self) -> bool:
+        return super().is_ready() and not self._is_unread() and not self._has_pipeline()
+
     def renew_pool(self) -> None:
         if drain := getattr(getattr(self.connection, "_pool", None), "drain", None):  # since psycopg_pool 3.3
             drain()
@@ -649,6 +685,10 @@ class Psycopg3(Psycopg):
 
 # --- MariaDB and MySQL
 
+_SERVER = "HEX(CONCAT_WS(' ', @@hostname, @@port, @@datadir))"
+# For each connection that was in a batch: its session at that time, and the value of _SERVER.
+_servers: weakref.WeakKeyDictionary[Any, tuple[Optional[int], str]] = weakref.WeakKeyDictionary()
+
 
 class MySql(Adapter):
     """What the drivers of both servers have in common.
@@ -736,6 +776,20 @@ class MySql(Adapter):
         said = str(error.args[1]) if len(error.args) > 1 else str(error)
         return CLOSED if self._is_closed() else Reply(lost=not number, native=number, text=said)
 
+    def is_ready(self) -> bool:
+        return not self._is_closed() and self._begun_in is not None
+
+    def note_server(self) -> None:
+        if _servers.get(self.connection, (None, ""))[0] != self._begun_in:
+            for name in self.run(f"SELECT {_SERVER}").values:
+                _servers[self.connection] = self._begun_in, as_text(name)
+
+    def stop_statement(self, run_beside: Callable[[str], object]) -> None:
+        """The other connection may lead to another server, where the number is that of a stranger."""
+        session, server = _servers[self.connection]
+        if session == self._begun_in:
+            run_beside(f"KILL CONNECTION IF({_SERVER} = '{server}', {session}, 0)")
+
     def discard(self) -> None:
         """The connection is not closed, because the application's own close would then fail."""
         self.run("KILL CONNECTION CONNECTION_ID()")
@@ -778,6 +832,9 @@ class _PyMySql(_WithoutCursor):
 
     # After install_as_MySQLdb, an import of MySQLdb.constants replaces the driver's own module with an empty copy.
     COM_QUERY = 3
+
+    def _socket(self) -> int:
+        return int(self.connection._sock.fileno())
 
     def _send(self, sql: str) -> None:
         self.connection._execute_command(self.COM_QUERY, sql)
@@ -838,6 +895,9 @@ class _Connector(MySql):
         super().begin()
         if self.connection.unread_result:
             raise plain_error(Code.EPROTO, "the connection has a result that was not read: fetch all of its rows first")
+
+    def _socket(self) -> int:
+        return int(self.connection._socket.sock.fileno())
 
     def _session(self) -> Optional[int]:
         return self.connection.connection_id  # type: ignore[no-any-return]

@@ -5,14 +5,15 @@ import re
 from .block import Link
 from .drivers import POSTGRESQL
 
-_START = r"(?:[\s(]|--[^\n]*|/\*.*?\*/)*+"
+START = r"(?:[\s(]|--[^\n]*|/\*.*?\*/)*+"
 _CHANGE = r"(?:insert|update|delete|merge|replace|truncate)\b(?!\s*\()"
-_FLAGS = re.IGNORECASE | re.DOTALL
+FLAGS = re.IGNORECASE | re.DOTALL
 
-_WRITES = re.compile(rf"{_START}(?:{_CHANGE}|copy\s[^;]*\sfrom\s+stdin\b|with\b.*[()]\s*{_CHANGE})", _FLAGS)
-_READS = re.compile(_START + r"(?:select|with|values|table|show|describe|explain|set(?!\s+statement)|reset|use|begin|"
-                    r"start|savepoint|release|rollback|commit|listen|unlisten)\b", _FLAGS)
-_MAY_HIDE_A_WRITE = re.compile(rf"(?<!for\s)(?<!key\s)\b(?:{_CHANGE}|into\b)|;\s*\S", _FLAGS)
+_WRITES = re.compile(rf"{START}(?:{_CHANGE}|copy\s[^;]*\sfrom\s+stdin\b|with\b.*[()]\s*{_CHANGE})", FLAGS)
+_READS = re.compile(START + r"(?:select|with|values|table|show|describe|explain|set(?!\s+statement)|reset|use|begin|"
+                    r"start|savepoint|release|rollback|commit|listen|unlisten)\b", FLAGS)
+_MAY_HIDE_A_WRITE = re.compile(rf"(?<!for\s)(?<!key\s)\b(?:{_CHANGE}|into\b)|;\s*\S", FLAGS)
+_LOCKS = re.compile(r"\bfor\s+(?:update|share|no\s+key|key)\b|\block\s+in\b", FLAGS)
 _CALL = re.compile(r"(\w+)[\"`]?\s*\(")
 # These words before a parenthesis need no question to the server.
 _NO_ROUTINES = {"and", "any", "as", "avg", "cast", "coalesce", "count", "exists", "from", "in", "join", "max", "min",
@@ -25,6 +26,13 @@ _FUNCTIONS_OF_MARIADB = "SELECT 1 FROM information_schema.routines WHERE LOWER(r
 
 def plainly_writes(sql: str) -> bool:
     return bool(_WRITES.match(sql))
+
+
+def may_lock(sql: str) -> bool:
+    """False only for a read that has no clause and no function which could lock or write."""
+    if not _READS.match(sql) or _MAY_HIDE_A_WRITE.search(sql) or _LOCKS.search(sql):
+        return True
+    return any(name.lower() not in _NO_ROUTINES for name in _CALL.findall(sql))
 
 
 def plainly_reads(link: Link, sql: str) -> bool:

@@ -15,6 +15,7 @@ from .refusals import Replacement, accepts_attributes, intercept
 from .retryable import is_retryable
 from .savepoints import Savepoints
 from .uninterrupted import in_callers_hub
+from .watcher import of_library
 
 PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, "
                   "and connect with psycopg2.connect(..., connection_factory=txcoord.psycopg2.Connection).  txcoord "
@@ -256,6 +257,7 @@ class Enlisted:
         self.refusal = ""  # why the transaction must not commit: the application has tried to end the branch
         self.is_discarded = False
         self.is_misled = False  # its server is gone, or takes no branches, as a former primary
+        self.is_cut_off = False  # its session is being ended while another thread may use the driver
         self._replacements: list[Replacement] = []
         self._wait: Callable[[str], None] = lambda _method: None
 
@@ -290,6 +292,8 @@ class Enlisted:
         """Starts a step, as Adapter.start does.  If the program has ended the branch, the reply says so instead."""
         watcher = self.driver.watcher
         follows_program, watcher.refused = watcher.refused is not None, None
+        if self.is_cut_off:
+            return lambda: Reply(lost=True)
         if not follows_program or self.driver.dialect != POSTGRESQL:
             return self.driver.start(sqls)
 
@@ -326,6 +330,7 @@ class Enlisted:
         return self._refused_for(self.REFUSAL.format(method))
 
     def _refused_for(self, reason: str) -> Error:
+        self.driver.watcher.refuse_stranger()  # What an earlier call has left running must not spoil a batch.
         self.refusal = self.refusal or reason
         # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try.
         handled = sys.exc_info()[1]
@@ -341,7 +346,7 @@ class Enlisted:
         process, self._process = self._process, 0
         if not process:
             return
-        self.driver.watcher.refused = None
+        self.driver.watcher.refused = self.driver.watcher.gate = None
         is_own = process == os.getpid()  # in a forked child the session is the parent's, and nothing is sent on it
         if is_own:
             with self.kept:
@@ -368,11 +373,11 @@ def run_steps(steps: Sequence[tuple[Enlisted, Step]]) -> None:
     """Runs the steps, and fills in their replies.  The drivers that block work while the servers of the others do."""
     started = []
     for enlisted, step in sorted(steps, key=lambda pair: pair[0].driver.SENDS):
-        with enlisted.kept:
+        with enlisted.kept, of_library.set(True):
             sqls = [sql.decode() for sql in step.sqls[:step.n_sqls]]
             started.append((enlisted, step, enlisted.start(Pipeline(sqls) if step.is_pipeline else sqls)))
     for enlisted, step, finish in started:
-        with enlisted.kept:
+        with enlisted.kept, of_library.set(True):
             reply = finish()
             enlisted.driver.watcher.note_reply(reply.native, reply.sqlstate)
             _fill(step.reply, reply)

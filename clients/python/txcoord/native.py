@@ -17,6 +17,7 @@ SQL_VALUES, SQL_VALUE_SIZE = 8, 96
 ANY_VERSION, FOREVER = (1 << 64) - 1, (1 << 32) - 1
 DEFAULT_WAIT = FOREVER - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
+_SHUT_RDWR = 2
 
 
 class ClientOptions(ctypes.Structure):
@@ -103,6 +104,10 @@ class Step(ctypes.Structure):
                 ("sqls", POINTER(c_char_p)), ("rm", c_char_p), ("next", c_void_p), ("is_pipeline", c_int)]
 
 
+class BatchCountsInfo(ctypes.Structure):
+    _fields_ = [("batches", c_uint64), ("calls", c_uint64), ("largest", c_uint64), ("repeated", c_uint64)]
+
+
 # name: result, arguments
 _PUT = (c_void_p, c_char_p, c_char_p, c_size_t, c_uint64, c_uint)
 _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
@@ -110,6 +115,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_code_name": (c_char_p, (c_int,)),
     "txc_client_new_sized": (c_void_p, (c_char_p, POINTER(ClientOptions), c_size_t)),
     "txc_client_destroy": (None, (POINTER(c_void_p),)),
+    "txc_client_batch_counts": (BatchCountsInfo, (c_void_p,)),
     "txc_last_error": (ErrorInfo, ()),
     "txc_error_is_retryable": (c_int, (POINTER(ErrorInfo),)),
     "txc_tx_begin_sized": (c_void_p, (c_void_p, POINTER(TxOptions), c_size_t)),
@@ -186,18 +192,27 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_put_entry": (c_int, _PUT),
     "txc_tx_delete_entry": (c_int, (c_void_p, c_char_p, c_uint64)),
 }
+# These never wait.  They keep the interpreter's lock, because their caller holds a lock that all threads need.
+_QUICK_FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
+    "txc_batcher_new": (c_void_p, ()),
+    "txc_batcher_destroy": (None, (POINTER(c_void_p),)),
+    "txc_batcher_step": (c_int, (c_void_p, c_int, c_uint64, c_char_p, c_uint64)),
+    "txc_batcher_orders": (POINTER(c_uint64), (c_void_p,)),  # three numbers for each order
+    "txc_batcher_wake_ms": (c_uint64, (c_void_p,)),
+    "txc_batcher_counts": (BatchCountsInfo, (c_void_p,)),
+}
 
 
-def _load() -> ctypes.CDLL:
+def _load(kind: type[ctypes.CDLL], functions: dict[str, tuple[Any, tuple[Any, ...]]]) -> ctypes.CDLL:
     in_wheel = os.path.join(os.path.dirname(__file__), "lib", SONAME)
     name = os.environ.get("TXCOORD_LIBRARY") or (in_wheel if os.path.exists(in_wheel) else SONAME)
     try:
-        library = ctypes.CDLL(name)
+        library = kind(name)
     except OSError as failure:
         raise ImportError(f"cannot load {name}: {failure}; let TXCOORD_LIBRARY name the file, or run "
                           '"pip install ./clients/python" in a checkout, without TXCOORD_SYSTEM.  '
                           "txcoord supports Linux with 64 bits") from failure
-    for function, (result, arguments) in _FUNCTIONS.items():
+    for function, (result, arguments) in functions.items():
         try:
             entry = getattr(library, function)
         except AttributeError:
@@ -207,7 +222,8 @@ def _load() -> ctypes.CDLL:
     return library
 
 
-lib = _load()
+lib = _load(ctypes.CDLL, _FUNCTIONS)
+quick = _load(ctypes.PyDLL, _QUICK_FUNCTIONS)
 
 
 def _sized(function: Any, structure: Any) -> Callable[..., Any]:
@@ -232,6 +248,11 @@ _libc.pthread_self.restype = c_ulong
 def this_thread() -> int:
     """Returns the pthread_t of the calling thread.  threading.get_ident does not, once gevent has replaced it."""
     return int(_libc.pthread_self())
+
+
+def shut_down_socket(descriptor: int) -> None:
+    """Ends a connection, and leaves the descriptor to its owner."""
+    _libc.shutdown(descriptor, _SHUT_RDWR)
 
 
 def text(value: Optional[bytes]) -> str:

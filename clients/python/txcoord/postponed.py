@@ -25,7 +25,7 @@ class PostponedBegin:
 
     def __init__(self, shared: SharedHandle, options: TxOptions) -> None:
         self._shared, self._options, self._pid = shared, options, os.getpid()
-        self._deadline = time.monotonic() + (options.timeout_ms / 1000 or DEFAULT_TIMEOUT)
+        self.deadline = time.monotonic() + (options.timeout_ms / 1000 or DEFAULT_TIMEOUT)
         self._failure: Error | None = None
         self.rollback_reason = b""  # of a set_rollback_only that came first
 
@@ -35,7 +35,7 @@ class PostponedBegin:
         if os.getpid() != self._pid:
             raise plain_error(Code.EFORKED, "the transaction belongs to the parent process")
 
-        left_ms = int((self._deadline - time.monotonic()) * 1000)
+        left_ms = int((self.deadline - time.monotonic()) * 1000)
         if self._failure is None and left_ms <= 0:
             self._failure = Error(Code.ETIMEDOUT, _TOO_LATE)
         if self._failure is None:

@@ -11,6 +11,38 @@ OF_SESSION = "SAVEPOINT txcoord_session"  # A session in a called service report
 
 # This only spares the library most texts.  It reads the others itself.
 _MAY_MATTER = re.compile("savepoint|release|rollback", re.IGNORECASE)
+_COMMAND = re.compile(r"""(?:^|;)(?:\s|--[^\n]*|/\*.*?\*/)*+
+                          (savepoint|release|rollback(?=\s+(?:work\s+|transaction\s+)?to\b))
+                          (?:\s+(?:work|transaction|to|savepoint)\b)*\s*["`]?([^\s;"`]+)""",
+                      re.IGNORECASE | re.DOTALL | re.VERBOSE)
+
+
+class OwnSavepoints:
+    """The savepoints that one call of a batch has in one database.  Earlier calls may have left the same names."""
+
+    def __init__(self) -> None:
+        self._names: list[str] = []
+
+    def _after(self, sql: str) -> list[str] | None:
+        """Returns the names that the text would leave, or None if it uses another one."""
+        names = self._names
+        for command, name in _COMMAND.findall(sql.lower()):
+            if command == "savepoint":
+                names = [*names, name]
+            elif name in names:
+                latest = len(names) - 1 - names[::-1].index(name)
+                names = names[:latest + (command == "rollback")]
+            else:
+                return None
+        return names
+
+    def has_all_of(self, sql: str) -> bool:
+        """False if the text releases a savepoint that the call has not set, or rolls back to one."""
+        return self._after(sql) is not None
+
+    def note(self, sql: str) -> None:
+        """The text has run."""
+        self._names = self._after(sql) or []
 
 
 class Savepoints:

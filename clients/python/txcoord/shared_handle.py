@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from ctypes import byref, c_void_p
 from typing import Any, Optional
 
+from .batcher import Batcher
 from .codes import Code
 from .errors import Error
 from .native import ClientOptions, TxOptions, client_new, lib, make_error, plain_error, text, this_thread, tx_begin
@@ -32,6 +33,7 @@ class SharedHandle:
         self.is_closed = False
         self._cluster = ""
         self._calls: PerProcess[set[Wait]] = PerProcess(set)
+        self.batcher = PerProcess(Batcher)
         self._open_session(endpoints, options)
 
     @uninterrupted
@@ -87,6 +89,10 @@ class SharedHandle:
         except IndexError:
             return
         lib.txc_client_destroy(byref(handle))
+
+    def add(self, transaction: object) -> None:
+        """Notes a transaction that the client must close before its handle is freed."""
+        self.transactions[id(transaction)] = weakref.ref(transaction)
 
     def leave(self, transaction: object) -> None:
         """Notes that a transaction of this client is closed.  May be called again."""

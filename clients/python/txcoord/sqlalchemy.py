@@ -7,7 +7,7 @@ import itertools
 import re
 import sys
 import weakref
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, NoReturn, Optional, Self, TypeVar, Union, cast
 
@@ -23,9 +23,10 @@ from . import aio
 from .aio_enlist import driver_below
 from .block import (DIALECTS, SNAPSHOT_OPTIONS, Block, Branch, Link, Origin, Place, includes, notes, open_blocks,
                     outside_of_blocks, strength)
+from .callers import run_now
 from .claims import Claim, Holder, take_note
-from .client import Client, call_now, default_coordinator, guarding_locks, new_snapshot, shared_client
-from .client import run as run_transaction
+from .client import (Client, Retries, call_now, default_coordinator, guarding_locks, new_snapshot, run_tries,
+                     shared_client)
 from .codes import Code
 from .context import Refusal, present_worker, served_call, session_in_use, write_refusal
 from .drivers import POSTGRESQL, Rows
@@ -41,9 +42,11 @@ from .savepoints import OF_SESSION
 from .served import ENDED, ServedCall
 from .snapshot import Snapshot
 from .sqlalchemy_claims import SessionClaim, link_of, place_of
+from .sqlalchemy_loans import borrow, copy_for_call, detach
 from .threads import carry_transactions, watch_libraries
 from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, is_postponed,
                           may_be_committed, note_failure, roll_back_quietly)
+from .turn import State, Turn
 
 __all__ = ["GlobalSession"]
 
@@ -142,18 +145,19 @@ class GlobalSession(Session):
         """Calls function with this session in a block of begin, and returns its result.  After an error that may go
         away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back.
 
+        With batch=True, the sessions that run at the same time may share one transaction (doc/guide/batches.md).
         In a called service it calls function only once, because only the first caller can try again."""
         def once(tx: Transaction) -> Returned:
             tx.is_in_work = False  # The session commits at the end of its block, and refuses work after that.
-            with self.must_commit(SessionBlock(tx, self, options)):
+            with self.must_commit(block_of_try(tx, self, retries.options)):
                 return call_now(function, self)
 
         if call := served_call():
             require_isolation(call, self, options)
             with self.begin():
                 return call_now(function, self)
-        options = self.options_for(options)
-        return run_transaction(self.connected_client(), once, tries=tries, **options)
+        retries = self.retries_for(tries, options)
+        return run_tries(self.connected_client(), once, retries)
 
     @contextlib.contextmanager
     def snapshot(self, **options: Any) -> Iterator[str]:
@@ -195,6 +199,20 @@ class GlobalSession(Session):
     def options_for(self, options: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the options of the next transaction, which only reads if it must not commit by itself."""
         return {**self.default_options, **options, **({"read_only": True} if self.write_refusal() else {})}
+
+    def retries_for(self, tries: int, options: Mapping[str, Any]) -> Retries:
+        """Sessions share a batch if they have the same engines.  One with a Connection of its own runs alone."""
+        options = self.options_for(options)
+        if not options.get("batch"):
+            return Retries(tries, options)
+        binds = {*self._engines, *self._all_binds()}
+        kind = f"SQLAlchemy {[(id(engine), rm) for engine, rm in self._engines.items()]} {sorted(map(id, binds))}"
+        return Retries(tries, options, None if any(isinstance(bind, Connection) for bind in binds) else kind)
+
+    def _all_binds(self) -> list[Any]:
+        # The attribute binds is public since SQLAlchemy 2.1.
+        by_mapper = getattr(self, "binds", None) or getattr(self, "_Session__binds", {})
+        return [bind for bind in (self.bind, *by_mapper.values()) if bind is not None]
 
     def write_refusal(self) -> Optional[Refusal]:
         return next(filter(None, (write_refusal(engine.engine.pool) for engine in self._engines)), None)
@@ -248,7 +266,7 @@ class GlobalSession(Session):
                 self._attach(block := _CallBlock(call, self))
             else:
                 client = self.connected_client()
-                options = self.options_for({})
+                options = self.options_for({"batch": False})  # Only a function of run can run twice.
                 self._attach(block := SessionBlock(client.begin(**options), self, options))
         return block
 
@@ -381,10 +399,7 @@ class SessionBlock(Block):
 
         The copies of Engine.execution_options share the pool of their engine.
         """
-        # The attribute binds is public since SQLAlchemy 2.1.
-        by_mapper = getattr(self._session, "binds", None) or getattr(self._session, "_Session__binds", {})
-        return [bind for bind in (self._session.bind, *by_mapper.values()) if bind is not None and
-                bind.engine.pool is pool]
+        return [bind for bind in self._session._all_binds() if bind.engine.pool is pool]
 
     def _bind_for(self, engine: Any) -> Any:
         """Of the engine and its copies in the session, the one with the strongest isolation level gives the
@@ -660,6 +675,85 @@ class _SnapshotBlock(SessionBlock):
     def _refuse_end(self, method: str) -> None:
         self.refuse(f"the program called {method} on a session that reads a snapshot: "
                     "leave the snapshot's block instead")
+
+
+class _BatchBlock(SessionBlock):
+    """The transaction of a session in a batch.  Its commit and its rollback end the call's turn, and wait for the end
+    of the batch.  So the session keeps or forgets its changes only then, and its listeners run only then."""
+
+    tx: Turn
+
+    def __init__(self, tx: Turn, session: Any, options: Mapping[str, Any]) -> None:
+        super().__init__(tx, session, options)
+        self._copies: list[Any] = []  # of the batch's connections
+
+    def _await(self, work: Coroutine[Any, Any, None]) -> None:
+        if self._session._is_async:
+            await_only(work)
+        else:
+            run_now(work)
+
+    def _enlist_named(self, named: _Named, level: Optional[str] = None) -> None:
+        if strength(level):
+            self.tx.claim()
+        if self.tx.state is State.OWN and named.rm not in self.tx.loans:
+            super()._enlist_named(named, level)
+            return
+
+        try:
+            with self.tx.lending(named.rm, named.bind) as owner:
+                if named.rm not in owner.loans:
+                    borrow(owner, named.rm, named.bind)
+                shared, branch = owner.loans[named.rm].connection
+            self._await(self.tx.begin_use(named.rm))
+        except BaseException as error:  # The program may ignore it, and go on without this database.
+            note_failure(self.tx, error)
+            raise
+
+        connection = self._connections[named.bind.pool] = copy_for_call(shared, self._end_copy)
+        self._copies.append(connection)
+        self.branches.append(branch)
+        self._waiting.remove(named)
+        self._session._claim.own(*branch)
+        self._session._plain_connection(connection)
+
+    def _bind_of(self, connection: Any) -> Any:
+        return connection if connection in self._copies else connection.engine
+
+    def _end_copy(self, name: str) -> None:
+        """The listeners of the connections run first, because the batch then goes on with other calls."""
+        if not self.has_ended:
+            for connection in self._copies:
+                getattr(connection.dispatch, name)(connection)
+            self._end(f"_{name}_impl")
+        elif name == "commit":  # A commit after a failure must not seem to succeed.
+            self.raise_unless_committed()
+
+    def _end(self, method: str) -> None:
+        for connection in self._copies:
+            detach(connection)
+        super()._end(method)
+
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        self._await(self.tx.end(error, commits=False))
+        if self.tx.state is State.OWN:
+            super()._roll_back(error)
+
+    def _commit(self) -> None:
+        self._handled = sys.exc_info()[1]
+        self._await(self.tx.end(None))
+        if self.tx.state is State.OWN:
+            super()._commit()
+            return
+        try:
+            self.tx.raise_failure()
+        except Exception as error:
+            self.failure = error
+            raise
+
+
+def block_of_try(tx: Transaction, session: GlobalSession, options: Mapping[str, Any]) -> SessionBlock:
+    return _BatchBlock(tx, session, options) if isinstance(tx, Turn) else SessionBlock(tx, session, options)
 
 
 # --- the sessions of a called service

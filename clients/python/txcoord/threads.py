@@ -15,14 +15,15 @@ from collections.abc import Callable, Iterator, Sequence
 from contextvars import Context, ContextVar
 from typing import Any
 
+from .batch import present_turn
 from .block import entered_blocks, notes, present_task
 from .claims import Note, acting_as, live_notes
 from .context import births, jobs, scope, served_call, session_in_use
 from .driver_guard import guard_drivers
 from .refusals import Replacement
 
-_VARIABLES: tuple[ContextVar[Any], ...] = scope, session_in_use, entered_blocks, notes
-_NOTHING = [None, None, (), ()]  # their defaults
+_VARIABLES: tuple[ContextVar[Any], ...] = scope, session_in_use, entered_blocks, notes, present_turn
+_NOTHING = [None, None, (), (), None]  # their defaults
 
 
 @contextlib.contextmanager

@@ -77,7 +77,14 @@ class NoTrace:
         """Ends the transaction's span.  May be called again."""
 
 
-NO_TRACE = NoTrace()
+class _Untraced(NoTrace):
+    """Stands in for the Trace of a transaction that has no span, in a program that may have tracing."""
+
+    def untraced(self) -> Any:
+        return without_spans()
+
+
+NO_TRACE, UNTRACED = NoTrace(), _Untraced()
 
 
 class Trace(NoTrace):

@@ -3,16 +3,19 @@
 import contextlib
 import functools
 import itertools
+import logging
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from ctypes import byref, c_void_p
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union, cast
 
+from .callers import run_now
 from .codes import Code, Isolation
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, server_number, with_causes
 from .kv import Acquisition, Data, expected_version, number, put_arguments
+from .loans import Loan, take_loan
 from .lock_blocks import LockBlock, State
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
                      milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_at_commit, tx_exec_list)
@@ -114,6 +117,7 @@ class Transaction:
         self._locks = PerProcess(RLock)
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while the handle is made or freed
         self.enlisted: list[Enlisted] = []
+        self.loans: dict[str, Loan] = {}  # the connections that the transaction has taken from pools
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
         self.rollback_reason = ""  # why only a rollback was left, when it was rolled back
         self.mixed_error: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
@@ -296,7 +300,17 @@ class Transaction:
                 lib.txc_tx_destroy(byref(handle))
             if was_open and os.getpid() == self._pid:
                 self.trace.end(self.gtrid, self.outcome)
+            self._end_loans()
         self._shared.leave(self)
+
+    def _end_loans(self) -> None:
+        """The failure of a pool must not hide the outcome."""
+        while self.loans and os.getpid() == self._pid:
+            rm, loan = self.loans.popitem()
+            try:
+                loan.give_back(any(one.is_discarded for one in self.enlisted if one.rm == rm))
+            except Exception:
+                logging.getLogger("txcoord").exception("the connection to '%s' could not return to its pool", rm)
 
     def is_open_in(self, client: SharedHandle) -> bool:
         """True if this client has begun the transaction, which has not ended, and is no part of a batch."""
@@ -573,6 +587,51 @@ class Transaction:
                 self._release([enlisted])
                 raise self._error()
             enlisted.hand_over(self.savepoints)
+
+    def connection(self, rm: str, pool: Any) -> Any:
+        """Returns the transaction's connection to a resource manager.  The first call takes it from the pool, and
+        enlists it.  It returns to the pool when the transaction is closed, so do not close or keep it.
+
+        pool: of psycopg, psycopg2 or mysql-connector-python, an engine or a pool of SQLAlchemy, or any object with
+        getconn() and putconn(connection).  Only with this method can a function of txcoord.run share a batch.
+        """
+        with self.lending(rm, pool) as owner:
+            if rm not in owner.loans:
+                owner.enlist_loan(rm, take_loan(pool))
+            connection = owner.loans[rm].connection
+        run_now(self.begin_use(rm))
+        return connection
+
+    @contextlib.contextmanager
+    def lending(self, rm: str, source: object) -> Iterator[Transaction]:
+        """A block that finds or adds a loan.  It gives the transaction that keeps the loans, which can be a batch."""
+        self._refuse_forked()
+        if not is_open(self):
+            raise plain_error(Code.EPROTO, "the transaction is over", self._gtrid)
+        if (loan := self.loans.get(rm)) is not None and loan.source is not source:
+            raise plain_error(Code.EPROTO, f"the connection to '{rm}' is from another pool: always pass the same one")
+        try:
+            yield self
+            if not self.loans[rm].is_enlisted:
+                raise plain_error(Code.EBRANCH, f"the connection to '{rm}' could not be enlisted", self._gtrid)
+        finally:
+            if is_closed(self):  # while the pool was making the caller wait
+                self._end_loans()
+
+    def enlist_loan(self, rm: str, loan: Loan, connection: Any = None) -> None:
+        """The loan lasts until the close, also after a failure.  connection: stands for that of the loan."""
+        if self.loans.setdefault(rm, loan) is not loan:
+            loan.give_back(False)
+            raise plain_error(Code.EPROTO, f"two threads have asked for the connection to '{rm}' at the same time")
+        self.enlist(rm, loan.connection if connection is None else connection)
+        loan.is_enlisted = True
+
+    async def begin_use(self, rm: str) -> None:
+        """The program is about to use the loan.  A call of a batch may set its savepoint now."""
+
+    def claim(self) -> None:
+        """The caller is about to do what a batch cannot.  In a batch with others this raises, and the call runs
+        alone."""
 
     def _refuse_forked(self) -> None:
         """In a forked child, a statement on the program's connection would disturb the parent's session."""
@@ -884,6 +943,10 @@ def roll_back_quietly(tx: Transaction, error: Optional[BaseException]) -> None:
 def is_closed(tx: Transaction) -> bool:
     """True once the handle of the transaction is freed."""
     return tx._postponed is None and not tx._handle.value
+
+
+def is_open(tx: Transaction) -> bool:
+    return not tx._over and not is_closed(tx)
 
 
 def is_postponed(tx: Transaction) -> bool:

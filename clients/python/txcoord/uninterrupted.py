@@ -39,8 +39,9 @@ else:
     from _queue import Empty, SimpleQueue
     from _thread import RLock
 
-__all__ = ["Call", "Empty", "PerProcess", "RLock", "SimpleQueue", "brief", "finalize", "finalize_in_background",
-           "in_background", "in_callers_hub", "interruptible", "sleep", "uninterrupted"]
+__all__ = ["Call", "Empty", "PerProcess", "RLock", "SimpleQueue", "brief", "current_hub", "finalize",
+           "finalize_in_background", "in_background", "in_callers_hub", "interruptible", "is_main_thread", "sleep",
+           "start_in_background", "uninterrupted"]
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Value = TypeVar("Value")
@@ -181,9 +182,14 @@ def _serve(inbox: SimpleQueue[_Job]) -> None:
 
 def in_background(function: Callable[[], object]) -> None:
     """Runs a function in a worker, without waiting for it.  Its exceptions are dropped."""
-    job = _Job(function, hub=_current_hub())
+    job = _Job(function, hub=current_hub())
     if sys.is_finalizing() or not job.start():
         job.run_here()
+
+
+def start_in_background(function: Callable[[], object]) -> bool:
+    """The same, but returns False if there is no worker, and does not run the function then."""
+    return not sys.is_finalizing() and _Job(function).start()
 
 
 class Call:
@@ -268,13 +274,17 @@ class _GreenletCall(Call):
 _Waitable = Union[_ThreadCall, _GreenletCall]
 
 
-def _current_hub() -> Any:
+def current_hub() -> Any:
     """Returns gevent's event loop of this thread, or None.  gevent.get_hub would create one."""
     find = getattr(sys.modules.get("gevent._hub_local"), "get_hub_if_exists", None)
     return None if find is None else find()
 
 
-def _refuse_eventlet() -> None:
+def is_main_thread() -> bool:
+    return _thread.get_native_id() == os.getpid()  # gevent and forks confuse threading.main_thread
+
+
+def refuse_eventlet() -> None:
     if "eventlet.greenthread" not in sys.modules:
         return
     eventlet = sys.modules["eventlet"]
@@ -288,11 +298,10 @@ def _new_call(function: Callable[[], Any], cancel: Optional[Callable[[], None]],
     """Returns the call that suits the caller, or None if the caller can run the function itself."""
     if _is_worker.get() or sys.is_finalizing():
         return None
-    _refuse_eventlet()
-    hub = None if is_brief else _current_hub()
+    refuse_eventlet()
+    hub = None if is_brief else current_hub()
     if hub is None:
-        is_main_thread = _thread.get_native_id() == os.getpid()  # gevent and forks confuse threading.main_thread
-        return _ThreadCall(function, cancel) if is_main_thread else None
+        return _ThreadCall(function, cancel) if is_main_thread() else None
     if sys.modules["gevent"].getcurrent() is hub:
         raise Error(Code.EPROTO,
                     "this call waits, which a signal handler or a callback in gevent's event loop must not do: "
@@ -371,7 +380,7 @@ def brief(method: Method) -> Method:
 def finalize(function: Callable[[], object]) -> None:
     """Runs the work of a __del__.  A greenlet leaves it to a worker and does not wait, because __del__ would swallow
     its interrupts.  Every other thread does the work itself, because it may hold locks that a driver needs."""
-    if sys.is_finalizing() or _current_hub() is None:
+    if sys.is_finalizing() or current_hub() is None:
         function()
     else:
         in_background(function)
@@ -394,7 +403,7 @@ def finalize_in_background(function: Callable[[], object], announce: Callable[[C
         if pid == os.getpid() and _thread.get_native_id() not in workers:
             running.put(running.get())
 
-    if _current_hub() is None:  # with gevent the work needs the caller's thread, which therefore must not block
+    if current_hub() is None:  # with gevent the work needs the caller's thread, which therefore must not block
         announce(wait)
     in_background(work)
 
@@ -422,7 +431,7 @@ def in_callers_hub(method: Method) -> Method:
 
 def sleep(seconds: float) -> None:
     """Does the same as time.sleep, and lets other greenlets run even if gevent has not patched that function."""
-    if _current_hub() is None:
+    if current_hub() is None:
         time.sleep(seconds)
     else:
         sys.modules["gevent"].sleep(seconds)

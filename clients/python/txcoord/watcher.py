@@ -9,6 +9,7 @@ import functools
 import re
 import sys
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Any, Optional
 
 from .codes import Code
@@ -32,6 +33,9 @@ _LEVEL_REMEDY = "txcoord has already begun this transaction: pass the level as i
 # Most texts are one statement with another first word, and need no call of the library.
 _CANNOT_END = re.compile(r"\s*[bdf-oqs-z(]", re.IGNORECASE | re.ASCII)
 _ROLLS_BACK_TO = re.compile(r"(?:\s|/\*.*?\*/)*+ROLLBACK\s+(?:WORK\s+)?TO\b", re.IGNORECASE | re.DOTALL)
+
+# This is set while the library or this package runs its own statements, which pass the gate of a batch.
+of_library: ContextVar[bool] = ContextVar("txcoord.of_library", default=False)
 
 
 def ending_command(sql: str, has_old_strings: Callable[[], bool] = bool) -> str:
@@ -78,6 +82,8 @@ class Watcher:
         # reason why the transaction must not commit, and returns the error for it.
         self.refused: Optional[Callable[[str], Error]] = None
         self.branch: Optional[tuple[str, Savepoints]] = None  # the resource manager, and those of its transaction
+        # A batch sets this.  It gets the text of a statement, and returns the block in which that runs, or raises.
+        self.gate: Optional[Callable[[Any], contextlib.AbstractContextManager[None]]] = None
         self.has_left_branch = False  # by a statement that the adapter could not see
         self.is_rolled_back = False  # by a reset that it has seen, so nothing has committed
         self.abort: Optional[BaseException] = None  # with which MariaDB or MySQL has rolled the whole branch back
@@ -100,6 +106,11 @@ class Watcher:
             raise _for_driver(RolledBack(Code.ROLLED_BACK, error.text, retryable=error.retryable, cause=error.code),
                               driver_error)
 
+    def refuse_stranger(self) -> None:
+        """Raises if the connection belongs to a batch, and the caller does not have the turn."""
+        if (gate := self.gate) is not None and not of_library.get():
+            gate(None)
+
     def refuse_after_abort(self) -> None:
         """Raises the error with which MariaDB or MySQL has rolled the branch back, in place of a further statement.
 
@@ -110,6 +121,8 @@ class Watcher:
 
     def running(self, sql: Any) -> contextlib.AbstractContextManager[None]:
         """Returns the block in which the driver must run this text, because it may concern a savepoint."""
+        if (gate := self.gate) is not None and not of_library.get():
+            return gate(sql)
         if self.refused is None or self.branch is None or not self.branch[1].has_called:
             return contextlib.nullcontext()
         rm, savepoints = self.branch
