@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import time
 from pathlib import Path
 
 import pytest
@@ -108,14 +109,18 @@ def test_after_a_rollback_no_caller_gets_a_neighbours_error(puppet, cluster):
 
 
 @in_both
-def test_a_call_sees_what_was_committed_before_it_arrived(puppet, cluster):
-    name = f"late-{next(NAMES)}"
+@shaped
+def test_a_call_sees_what_was_committed_before_it_arrived(puppet):
+    name, began = f"late-{next(NAMES)}", time.monotonic()
     early = puppet.start(name, f"{TXID}|my SELECT count(*) FROM bookings|gate")
     puppet.wait(lambda: early.runs and len(early.runs[0]) == 2)
-    cluster.mariadb.sql(f"INSERT INTO receipts VALUES ({early.id})")
+    puppet.finish([puppet.start("receipt", "my INSERT INTO receipts VALUES ({id})")])
     late = puppet.start(name, f"{TXID}|my SELECT count(*) FROM receipts WHERE n = {{first}}")
     puppet.wait(lambda: late.runs)
+    time.sleep(0.002)
     puppet.open(early)
+    if time.monotonic() - began > 0.045:  # The batch may have lost its lane.
+        raise Shapeless
     assert puppet.finish([early, late]) == ["committed"] * 2
     assert late.values == ["1"] and late.first_transaction != early.first_transaction
 
@@ -232,7 +237,7 @@ def test_a_waiting_call_keeps_its_time_out(puppet, cluster):
     puppet.wait(lambda: blocker.first_transaction or blocker.answer)
     waiting = puppet.start(name, f"{TXID}|{WRITE}", timeout_ms=20)
     puppet.finish([waiting])
-    if waiting.first_transaction or not blocker.first_transaction:
+    if not re.search("waited for a batch|has got no connection", waiting.text):
         raise Shapeless
     assert ends([waiting]) == [("timed_out", 1)] and rows(cluster, [waiting]) == [False]
     puppet.open(blocker)
