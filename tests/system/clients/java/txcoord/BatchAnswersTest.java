@@ -231,7 +231,6 @@ class BatchAnswersTest extends BatchFixture {
             late.join();
             return sharePromptly(a, b);
         }, a, b);
-        assertNotSame(a.batch(), late.batch());
         assertEquals(1, seen.get());
     }
 

@@ -2,6 +2,7 @@
 package txcoord;
 
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import java.util.regex.Pattern;
 
@@ -16,6 +17,8 @@ final class OwnSavepoints {
             ROLLS_BACK = Pattern.compile("(?i)\\bROLLBACK\\b[^;']{0,40}?\\bTO\\b"),
             RELEASES = Pattern.compile("(?i)(?:^|;|\\*/|\\n)\\s*+RELEASE\\b");
 
+    private static final List<String> PLAIN_VERBS = List.of("SELECT", "INSERT", "UPDATE", "DELETE", "WITH");
+
     enum Use { NONE, SET, ROLLBACK, RELEASE }
 
     /** JDBC's objects, or the texts of statements. */
@@ -28,11 +31,19 @@ final class OwnSavepoints {
             case "setSavepoint" -> Use.SET;
             case "rollback" -> Use.ROLLBACK;
             case "releaseSavepoint" -> Use.RELEASE;
-            case String _ when sql == null -> Use.NONE;
+            case String _ when sql == null || isPlain(sql) -> Use.NONE;
             case String _ when ROLLS_BACK.matcher(sql).find() -> Use.ROLLBACK;
             case String _ when SETS.matcher(sql).find() -> Use.SET;
             default -> RELEASES.matcher(sql).find() ? Use.RELEASE : Use.NONE;
         };
+    }
+
+    /** Most texts are one statement whose first word shows that it has no savepoint. The patterns are slow. */
+    private static boolean isPlain(String sql) {
+        for (String verb : PLAIN_VERBS) {
+            if (sql.regionMatches(true, 0, verb, 0, verb.length())) return sql.indexOf(';') < 0;
+        }
+        return false;
     }
 
     void add(Object savepoint) {
