@@ -2,7 +2,8 @@
 EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/go.mod tests/go.sum tests/lint/eslint.json
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go ts cpp pml)))
-EXTRA_DIST += tests/system/clients/node/package.json tests/system/clients/node/package-lock.json
+EXTRA_DIST += tests/system/clients/node/package.json tests/system/clients/node/package-lock.json \
+	tests/system/clients/node/bank_pg.prisma tests/system/clients/node/bank_my.prisma
 EXTRA_DIST += tests/system/clients/tracing/requirements.txt tests/system/clients/tracing/shipping
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \

@@ -14,6 +14,9 @@ from programs import downloads
 PACKAGE, TESTS = Path(TOP, "clients/node"), Path(TOP, "tests/system/clients/node")
 MANIFEST = Path(TOP, "package.json")  # npm installs from a git URL only what is at the top of the repository.
 
+# Prisma would otherwise look for updates, and download the program for migrations.
+OFFLINE = {"CHECKPOINT_DISABLE": "1", "PRISMA_SCHEMA_ENGINE_BINARY": "/bin/false"}
+
 
 def _made_once(name: str, sources: Iterable[Path], make: Callable[[Path], None]) -> Path:
     """Returns a directory among the downloads, which `make` fills once for each content of the sources."""
@@ -32,13 +35,18 @@ def _made_once(name: str, sources: Iterable[Path], make: Callable[[Path], None])
 
 @functools.cache
 def libraries() -> Path:
-    """Returns a directory node_modules."""
-    files = TESTS / "package.json", TESTS / "package-lock.json"
+    """Returns a directory node_modules.  It has a client for each schema of Prisma, with the schema's name."""
+    schemas = sorted(TESTS.glob("*.prisma"))
+    files = TESTS / "package.json", TESTS / "package-lock.json", *schemas
 
     def install(directory: Path) -> None:
         for file in files:
             shutil.copy(file, directory)
         call("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", cwd=directory)
+        for schema in schemas:
+            call(directory / "node_modules/.bin/prisma", "generate", "--schema", schema.name, cwd=directory, **OFFLINE)
+            # Node.js runs TypeScript only if its real path is outside of node_modules.
+            (directory / "node_modules" / schema.stem).symlink_to(f"../{schema.stem}")
 
     return _made_once("libraries", files, install) / "node_modules"
 
@@ -71,7 +79,7 @@ def project(directory: Path, *sources: Path, top: Path = Path(TOP)) -> Path:
     return home
 
 
-def command(directory: Path, source: Path, top: Path = Path(TOP)) -> list[str]:
-    """Returns the command that runs a program of one file.  It also works with another PATH."""
+def command(directory: Path, source: Path, top: Path = Path(TOP), modules: Iterable[Path] = ()) -> list[str]:
+    """Returns the command that runs a program, which imports these modules.  It also works with another PATH."""
     return [call("node", "--print", "process.execPath").strip(),
-            str(project(directory, source, top=top) / source.name)]
+            str(project(directory, source, *modules, top=top) / source.name)]

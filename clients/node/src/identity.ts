@@ -68,7 +68,7 @@ export async function nameOfDatabase(
   for (const reference of pools) {
     const pool = reference.deref();
     if (!pool) pools.delete(reference);
-    else if (pool.driver === driver && identity) candidates.push(pool);
+    else if (pool.driver.dialect === driver.dialect && identity) candidates.push(pool);
   }
   const known = await Promise.all(candidates.map(identityOf));
   const isReached = (other: string | undefined) =>

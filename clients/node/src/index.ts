@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commits work on several pools of pg and mysql2 atomically.  The guide is doc/guide/node.md of txcoord.
+// Commits work on several pools of pg, mysql2 and mariadb atomically.  The guide is doc/guide/node.md of txcoord.
 export type { Attempt } from "./attempt.ts";
 export {
   CallError,

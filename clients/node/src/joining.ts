@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Recognises what the program wants to join.
 import { joinKnex, type KnexClient } from "./knex.ts";
+import { joinMariadbPool, type MariadbPool } from "./mariadb.ts";
+import { joinMikroOrm, type MikroOrm } from "./mikroorm.ts";
 import { joinMysqlPool, type MysqlPool } from "./mysql.ts";
 import { joinPgPool, type PgPool } from "./pg.ts";
+import type { JoiningPool } from "./pool.ts";
+import { engineOf, joinPrisma, type PrismaClient } from "./prisma.ts";
 import { joinSequelize, type Sequelize } from "./sequelize.ts";
 import { type DataSource, joinTypeorm, patchLoadedTypeorm } from "./typeorm.ts";
 
@@ -14,7 +18,7 @@ interface MysqlModule {
   createPool(...parameters: unknown[]): object;
 }
 
-const names = new WeakMap<object, string>();
+const joins = new WeakMap<object, { rm: string; result: unknown }>();
 
 function has<Kind>(value: unknown, ...members: (keyof Kind & string)[]): value is Kind {
   return Object(value) === value && members.every((member) => member in (value as object));
@@ -63,41 +67,52 @@ function joinMysqlModule(rm: string, module: MysqlModule): object {
   return withMembers(module, { ...Object.fromEntries(refused), createPool, default: undefined });
 }
 
-function joinOnce<Pool extends object>(rm: string, pool: Pool, join: (rm: string, pool: Pool) => void): void {
-  const earlier = names.get(pool);
-  if (earlier === undefined) join(rm, pool);
-  else if (earlier !== rm) throw new TypeError(`txcoord: this pool has already joined as ${JSON.stringify(earlier)}`);
-  names.set(pool, rm);
+/** Returns what `join` has returned the first time. */
+function joinOnce<Value extends object, Result>(rm: string, value: Value, join: (rm: string, value: Value) => Result) {
+  const earlier = joins.getOrInsertComputed(value, () => ({ rm, result: join(rm, value) }));
+  if (earlier.rm !== rm) throw new TypeError(`txcoord: this pool has already joined as ${JSON.stringify(earlier.rm)}`);
+  return earlier.result as Result;
+}
+
+function joinPool(rm: string, pool: unknown): JoiningPool {
+  if (has<PgPool>(pool, "connect", "totalCount")) return joinOnce(rm, pool, joinPgPool);
+  if (has<MariadbPool>(pool, "getConnection", "taskQueueSize")) return joinOnce(rm, pool, joinMariadbPool);
+  if (has<MysqlPool>(pool, "getConnection", "releaseConnection")) {
+    return joinOnce(rm, has<{ pool: MysqlPool }>(pool, "pool") ? pool.pool : pool, joinMysqlPool);
+  }
+  throw new TypeError(
+    "txcoord: joining() needs a pool of pg, mysql2 or mariadb, one of these modules, or an instance of Prisma, " +
+      "MikroORM, TypeORM, Sequelize or Knex",
+  );
 }
 
 /**
  * Makes the statements of `pool` run in the transaction of their asynchronous context, and returns `pool`.  Outside of
  * a transaction, it works as before.  `rm` is txcoord's name for the database.
  *
- * `pool` is a pool of pg or mysql2, or an instance of Sequelize or Knex.  It can also be the module pg or mysql2.  The
- * result is then a copy of that module whose pools join, for an option such as TypeORM's `driver`.
+ * `pool` is a pool of pg, mysql2 or mariadb, a PrismaClient, a DataSource of TypeORM, or an instance of MikroORM,
+ * Sequelize or Knex.  It can also be the module of a driver.  The result is then a copy of it whose pools join.
  */
 export function joining<Pool extends object>(rm: string, pool: Pool): Pool {
   if (typeof rm !== "string" || !rm) throw new TypeError("txcoord: joining() needs the name of a database first");
   const value: unknown = pool;
+  const joinItsPool = (inner: object) => joinPool(rm, inner);
 
   if (has<MysqlModule>(value, "createPool")) return joinMysqlModule(rm, value) as Pool;
   if (has<PgModule>(value, "Pool")) return joinPgModule(rm, value) as Pool;
 
-  if (has<PgPool>(value, "connect", "totalCount")) {
-    joinOnce(rm, value, joinPgPool);
-  } else if (has<MysqlPool>(value, "getConnection", "releaseConnection")) {
-    joinOnce(rm, has<{ pool: MysqlPool }>(value, "pool") ? value.pool : value, joinMysqlPool);
-  } else if (has<Sequelize>(value, "connectionManager", "getDialect")) {
-    joinOnce(rm, value, joinSequelize);
+  if (has<PrismaClient>(value, "$transaction")) {
+    joinOnce(rm, engineOf(value), () => joinPrisma(value, joinItsPool));
+  } else if (has<MikroOrm>(value, "em", "config", "driver")) {
+    joinOnce(rm, value, () => joinMikroOrm(rm, value, joinItsPool));
   } else if (has<DataSource>(value, "createQueryRunner", "isInitialized")) {
     joinOnce(rm, value, () => joinTypeorm(value, (module) => joining(rm, module)));
+  } else if (has<Sequelize>(value, "connectionManager", "getDialect")) {
+    joinOnce(rm, value, joinSequelize);
   } else if (has<{ client: unknown }>(value, "client") && has<KnexClient>(value.client, "acquireConnection")) {
     joinOnce(rm, value.client, joinKnex);
   } else {
-    throw new TypeError(
-      "txcoord: joining() needs a pool of pg or mysql2, one of these modules, or an instance of " + "Sequelize or Knex",
-    );
+    joinPool(rm, value);
   }
   return pool;
 }

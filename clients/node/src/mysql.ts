@@ -240,7 +240,7 @@ function connectionClassOf(pool: MysqlPool): { prototype: object } | undefined {
 }
 
 /** Changes a pool in place.  Its methods `query` and `execute` call `getConnection`, and so need no change. */
-export function joinMysqlPool(rm: string, pool: MysqlPool): void {
+export function joinMysqlPool(rm: string, pool: MysqlPool): JoiningPool {
   mysql.guard({ pool, connection: connectionClassOf(pool)?.prototype });
   const getConnection = pool.getConnection.bind(pool);
   const take = () =>
@@ -275,4 +275,5 @@ export function joinMysqlPool(rm: string, pool: MysqlPool): void {
       (error: Error) => queueMicrotask(() => callback(error)),
     );
   };
+  return joining;
 }

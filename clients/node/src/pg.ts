@@ -9,6 +9,7 @@ import { intercept, isExempt, patchClass } from "./guard.ts";
 import { standIn } from "./handle.ts";
 import type { Deliver, Input, Statement } from "./lease.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
+import { refuseBareListener } from "./prisma.ts";
 import { bindEvents, unscoped } from "./scope.ts";
 
 type Callback<Value = unknown> = (error: Error | null | undefined, value?: Value, release?: () => void) => void;
@@ -277,7 +278,9 @@ function bindCallback(parameter: unknown): unknown {
 }
 
 /** Changes a pool in place.  Its method `query` calls `connect`, and so needs no change. */
-export function joinPgPool(rm: string, pool: PgPool): void {
+export function joinPgPool(rm: string, pool: PgPool): JoiningPool {
+  for (const listener of pool.listeners("error")) refuseBareListener(pool, listener);
+  pool.on("newListener", (event, listener) => event === "error" && refuseBareListener(pool, listener));
   pg.guard({ connection: pool.Client.prototype, pool });
   const connect = pool.connect.bind(pool);
   const joining = new JoiningPool(rm, pg, {
@@ -301,4 +304,5 @@ export function joinPgPool(rm: string, pool: PgPool): void {
     );
     return undefined;
   };
+  return joining;
 }

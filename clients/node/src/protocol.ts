@@ -90,12 +90,21 @@ export function noteCodes(error: unknown, found: Codes): void {
   if (isObject(error)) codes.set(error, found);
 }
 
+const origins = new WeakMap<object, unknown>();
+
+/** Notes that an ORM has made `error` from another one, to which it does not refer.  Returns `error`. */
+export function noteOrigin(error: unknown, origin: unknown): unknown {
+  if (isObject(error) && error !== origin) origins.set(error, origin);
+  return error;
+}
+
 /** Returns the error and all that it wraps.  Each ORM has its own name for the driver's error. */
 export function causesOf(error: unknown): object[] {
   const found = new Set<object>(isObject(error) ? [error] : []);
   for (const outer of found) {
-    const { cause, driverError, original, errors, suppressed } = outer as Record<string, unknown>;
-    for (const inner of [cause, driverError, original, suppressed, errors].flat()) {
+    const { cause, driverError, original, errors, suppressed, meta } = outer as Record<string, unknown>;
+    const ofPrisma = (meta as { driverAdapterError?: unknown } | undefined)?.driverAdapterError;
+    for (const inner of [cause, driverError, original, suppressed, errors, ofPrisma, origins.get(outer)].flat()) {
       if (isObject(inner) && found.size < MAX_CAUSES) found.add(inner);
     }
   }

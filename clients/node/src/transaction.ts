@@ -14,7 +14,8 @@ import { type Claim, type Holder, Quota } from "./quota.ts";
 import { endedError } from "./scope.ts";
 import type { Turn } from "./turn.ts";
 
-const UNREACHABLE = /^(?:ECONN|ENET|EHOST|ENOENT|EPIPE|ETIMEDOUT|EAI_AGAIN|PROTOCOL_CONNECTION_LOST)/;
+const UNREACHABLE =
+  /^(?:ECONN|ENET|EHOST|ENOENT|EPIPE|ETIMEDOUT|EAI_AGAIN|PROTOCOL_CONNECTION_LOST|ER_SOCKET|ER_GET_CONNECTION_TIMEOUT)/;
 
 export interface Setting {
   cluster: Cluster;

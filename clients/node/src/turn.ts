@@ -30,7 +30,14 @@ export interface Stamp {
   readonly run: object;
 }
 
+/** An ORM that has work to do, or to check, when a function has returned. */
+export interface Finisher {
+  finish(turn: Turn): Promise<void>;
+}
+
 export class Turn {
+  static readonly finishers = new Set<WeakRef<Finisher>>();
+
   readonly transaction: Transaction;
   readonly limit: Limit;
   readonly sessionLocks = new SessionLocks();
@@ -152,7 +159,7 @@ export class Turn {
     const abort = () => resolve(aborted());
     const timer = setTimeout(() => resolve(late()), until - performance.now());
     signal?.addEventListener("abort", abort);
-    within(this, () => Promise.try(() => started(work()) as Promise<Value>)).then(
+    within(this, () => this.#call(work)).then(
       (value) => resolve({ value }),
       (error: unknown) => resolve({ error }),
     );
@@ -161,6 +168,16 @@ export class Turn {
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);
     return performance.now() >= until ? late() : result;
+  }
+
+  async #call<Value>(work: () => Value | PromiseLike<Value>): Promise<Value> {
+    const value = await started(work());
+    for (const reference of Turn.finishers) {
+      const finisher = reference.deref();
+      if (!finisher) Turn.finishers.delete(reference);
+      else if (this.isWorking && !this.failure) await finisher.finish(this);
+    }
+    return value as Value;
   }
 
   /** Returns an error if some work is unfinished. */

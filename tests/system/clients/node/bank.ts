@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import mysql from "mysql2/promise";
 import pg from "pg";
-import { joining, RefusedError } from "txcoord";
+import { joining, RefusedError, run } from "txcoord";
 
 const account = { host: "127.0.0.1", user: "app", database: "bank" };
 export const pgSettings = { ...account, port: Number(process.env.PG_PORT) };
@@ -86,6 +86,17 @@ export function isRefusal(pattern: RegExp): (error: unknown) => boolean {
 export const planned = new Error("planned failure");
 export const isPlanned = (error: unknown) => error === planned;
 export const ignore = () => {};
+
+export const CONFLICT = "DO $$ BEGIN RAISE serialization_failure; END $$";
+
+/** Runs work twice, because the first try ends with a conflict.  `query` goes to PostgreSQL. */
+export function twice(query: (sql: string) => PromiseLike<unknown>, work: () => Promise<unknown>): Promise<void> {
+  let tries = 0;
+  return run(async () => {
+    await work();
+    if (++tries === 1) await query(CONFLICT);
+  });
+}
 
 let jobs = 0;
 

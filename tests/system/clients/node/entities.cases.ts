@@ -8,18 +8,7 @@ import { DataTypes, type Model, Sequelize } from "sequelize";
 import { joining, run } from "txcoord";
 import { DataSource, type EntitySubscriberInterface, EntitySchema } from "typeorm";
 
-import { closedAtTheEnd, ignore, isPlanned, isRefusal, Job, mySettings, pgSettings, planned } from "./bank.ts";
-
-const CONFLICT = "DO $$ BEGIN RAISE serialization_failure; END $$";
-
-/** Runs work twice, because the first try ends with a conflict. */
-function twice(query: (sql: string) => Promise<unknown>, work: () => Promise<unknown>): Promise<void> {
-  let tries = 0;
-  return run(async () => {
-    await work();
-    if (++tries === 1) await query(CONFLICT);
-  });
-}
+import { closedAtTheEnd, ignore, isPlanned, isRefusal, Job, mySettings, pgSettings, planned, twice } from "./bank.ts";
 
 describe("TypeORM", async () => {
   const Work = new EntitySchema<{ id: number; job: string; step: number }>({

@@ -7,13 +7,12 @@ import { describe, test, type TestContext } from "node:test";
 
 import { afterCommit, afterRollback, bind, fetchFor, join, run, TimeoutError, UnknownError } from "txcoord";
 
-import { ignore, isPlanned, isRefusal, Job, listen, newPools, planned, until } from "./bank.ts";
+import { CONFLICT, ignore, isPlanned, isRefusal, Job, listen, newPools, planned, until } from "./bank.ts";
 import { onceAt, site } from "./relay.ts";
 import { together } from "./together.ts";
 
 const { both } = newPools();
 const [inPg, inMy] = both;
-const CONFLICT = "DO $$ BEGIN RAISE serialization_failure; END $$";
 
 /** Adds both hooks, which write into the list. */
 function watch(events: string[], name: unknown): void {

@@ -4,15 +4,19 @@
 // usage: node load.ts ORM JOB LOG [batch]
 //
 // LOG gets a line for each order: its number, and how run() has ended.  Some orders are rejected after their writes.
+// LOG.hooks gets a line for each hook that runs.
 import { appendFileSync } from "node:fs";
 
-import { batchCounts, MixedError, type Options, run, UnknownError } from "txcoord";
+import { afterCommit, afterRollback, batchCounts, MixedError, type Options, run, UnknownError } from "txcoord";
 
 import { ORMS } from "./orms.ts";
 
 const [name, job, log, mode] = process.argv.slice(2) as [string, string, string, string?];
 const batch = mode === "batch";
 const options: Options = batch ? { batch, isolation: "read committed" } : {};
+
+/** Two neighbouring orders lock the same rows in opposite orders, and sometimes deadlock. */
+const TOUCH = "UPDATE acct SET bal = bal WHERE id =";
 
 class Rejection extends Error {
   step = 0;
@@ -30,9 +34,12 @@ function endOf(step: number, error: unknown): string {
 }
 
 async function book(step: number): Promise<void> {
+  afterCommit(() => appendFileSync(`${log}.hooks`, `${step} committed\n`));
+  afterRollback(() => appendFileSync(`${log}.hooks`, `${step} rolled_back\n`));
   const [first, second] = step % 2 ? stores : stores.toReversed();
   await first!.insert({ job, step });
   await second!.transaction((inner) => inner.insert({ job, step }));
+  if (step % 50 < 2) for (const id of step % 2 ? [21, 22] : [22, 21]) await stores[1]!.raw(`${TOUCH} ${id}`);
   if (step % 11 === 0) throw Object.assign(new Rejection(), { step });
 }
 

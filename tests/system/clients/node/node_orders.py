@@ -45,3 +45,13 @@ def check_orders(cluster, load):
     assert in_pg == in_my and len(booked) == len(in_pg), "an order is torn or doubled"
     for step, end in load.ends().items():
         assert end in (("committed",) if step in booked else ("rolled_back", "rejected")), "a false answer"
+
+
+def check_hooks(cluster, load):
+    """Each answer has had its hook.  A killed program may lack both, or only the answer."""
+    booked = {row[0] for row in cluster.postgres.rows(f"SELECT step FROM work WHERE job = '{load.job}'")}
+    hooks = [line.split() for line in Path(f"{load.log}.hooks").read_text("ascii").splitlines()]
+    assert len(dict(hooks)) == len(hooks), "a hook has run twice"
+    assert all((end == "committed") == (step in booked) for step, end in hooks), "a false hook"
+    answered = {step for step, end in load.ends().items() if end in ("committed", "rejected")}
+    assert answered <= dict(hooks).keys(), "a hook is missing"

@@ -1,5 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Each ORM with its default settings, set up as doc/guide/node.md says.
+import { EntitySchema as MikroSchema } from "@mikro-orm/core";
+import { MikroORM as MikroMariadb } from "@mikro-orm/mariadb";
+import { MikroORM as MikroMysql } from "@mikro-orm/mysql";
+import { type EntityManager, MikroORM as MikroPostgres } from "@mikro-orm/postgresql";
+import { PrismaMariaDb } from "@prisma/adapter-mariadb";
+import { PrismaPg } from "@prisma/adapter-pg";
+import { PrismaClient as PrismaOfMy } from "bank_my/client.ts";
+import { type Prisma, PrismaClient as PrismaOfPg } from "bank_pg/client.ts";
 import { sql as drizzleSql } from "drizzle-orm";
 import * as myCore from "drizzle-orm/mysql-core";
 import { drizzle as drizzleMy } from "drizzle-orm/mysql2";
@@ -43,11 +51,8 @@ async function typeorm(db: Db): Promise<Store> {
     columns: { id: { type: "int", primary: true, generated: true }, job: { type: "varchar" }, step: { type: "int" } },
   });
   const shared = { url: urlOf(db), entities: [entity] };
-  const source = await new DataSource(
-    db === "pg"
-      ? { ...shared, type: "postgres", driver: joining("bank_pg", pg) }
-      : { ...shared, type: "mysql", driver: joining("bank_my", mysql) },
-  ).initialize();
+  const source = joining(`bank_${db}`, new DataSource({ ...shared, type: db === "pg" ? "postgres" : "mysql" }));
+  await source.initialize();
   const writerOf = (manager: DataSource["manager"]): Writer => ({
     insert: (row) => manager.save(entity, { ...row }),
     raw: (sql) => manager.query(sql),
@@ -124,6 +129,50 @@ async function drizzle(db: Db): Promise<Store> {
   };
 }
 
+/** Both clients have the same models, so one type serves for both. */
+export function newPrisma(db: Db): PrismaOfPg {
+  if (db === "pg") return new PrismaOfPg({ adapter: new PrismaPg(urlOf(db)) });
+  const adapter = new PrismaMariaDb(settingsOf(db));
+  return new PrismaOfMy({ adapter }) as unknown as PrismaOfPg;
+}
+
+async function prisma(db: Db): Promise<Store> {
+  const client = joining(`bank_${db}`, newPrisma(db));
+  const writerOf = (on: Prisma.TransactionClient): Writer => ({
+    insert: (data) => on.work.create({ data }),
+    raw: (sql) => on.$executeRawUnsafe(sql),
+    transaction: (work) => on.$transaction((inner) => work(writerOf(inner))),
+  });
+  return { ...writerOf(client), end: () => client.$disconnect() };
+}
+
+export class Work implements Row {
+  id!: number;
+  job = "";
+  step = 0;
+}
+
+const workSchema = new MikroSchema({
+  class: Work,
+  properties: { id: { type: "number", primary: true }, job: { type: "string" }, step: { type: "number" } },
+});
+
+export function newMikroOrm(db: Db, options: object = {}): Promise<MikroPostgres> {
+  const kind = db === "pg" ? MikroPostgres : process.env.MY_SERVER === "mysql" ? MikroMysql : MikroMariadb;
+  const settings = { clientUrl: urlOf(db), entities: [workSchema], contextName: db, ...options };
+  return (kind as typeof MikroPostgres).init(settings);
+}
+
+async function mikroOrm(db: Db): Promise<Store> {
+  const orm = joining(`bank_${db}`, await newMikroOrm(db));
+  const writerOf = (managerOf: () => EntityManager): Writer => ({
+    insert: (row) => managerOf().persist(Object.assign(new Work(), row)).flush(),
+    raw: (sql) => managerOf().execute(sql),
+    transaction: (work) => managerOf().transactional((inner) => work(writerOf(() => inner))),
+  });
+  return { ...writerOf(() => orm.em.fork()), end: () => orm.close() };
+}
+
 export const ORMS: Record<string, (db: Db) => Promise<Store>> = {
   typeorm,
   sequelize,
@@ -131,4 +180,6 @@ export const ORMS: Record<string, (db: Db) => Promise<Store>> = {
   knexOnPool,
   kysely,
   drizzle,
+  prisma,
+  mikroOrm,
 };

@@ -13,7 +13,8 @@ from ecosystem import call
 pytestmark = pytest.mark.damages
 
 CASES = sorted(path.name for path in nodejs.TESTS.glob("*.cases.ts"))
-IN_THE_GATE = [case for case in CASES if case not in ("gateways.cases.ts", "orms.cases.ts", "entities.cases.ts")]
+SLOW = "gateways", "orms", "entities", "prisma", "mikroorm"
+IN_THE_GATE = [case for case in CASES if case.removesuffix(".cases.ts") not in SLOW]
 
 
 @pytest.mark.parametrize("cases", slow_except(CASES, *IN_THE_GATE))

@@ -6,14 +6,14 @@ import json
 import pytest
 
 from cluster import poll
-from node_orders import Load, check_orders, prepared
+from node_orders import Load, check_hooks, check_orders, prepared
 
 pytestmark = [pytest.mark.damages, pytest.mark.slow]
 
 REPLICAS = 3
 
 
-@pytest.mark.parametrize("orm", ["knexOnPool"])
+@pytest.mark.parametrize("orm", ["knexOnPool", "prisma", "mikroOrm"])
 def test_each_answer_agrees_with_the_rows_and_no_call_is_applied_twice(cluster, project, orm, request):
     def start(number):
         load = Load(cluster, project, orm, f"{orm}-{number}", "batch")
@@ -47,6 +47,7 @@ def test_each_answer_agrees_with_the_rows_and_no_call_is_applied_twice(cluster, 
     poll(lambda: prepared(cluster) == 0, 120, "nothing is prepared")
     for one in killed, load:
         check_orders(cluster, one)
+        check_hooks(cluster, one)
 
     # The checker must notice a rejected order that is booked, and an order that is booked twice.
     step = next(step for step, end in ends.items() if end == "rejected")

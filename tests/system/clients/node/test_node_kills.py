@@ -7,11 +7,11 @@ import time
 import pytest
 
 from cluster import balances, poll
-from node_orders import Load, check_orders, prepared
+from node_orders import Load, check_hooks, check_orders, prepared
 
 pytestmark = pytest.mark.damages
 
-ORMS = ["typeorm", "sequelize", "knex", "kysely", "drizzle"]
+ORMS = ["typeorm", "sequelize", "knex", "kysely", "drizzle", "prisma", "mikroOrm"]
 
 
 def test_the_rows_of_a_killed_program_are_free_before_its_gateway_would_miss_it(cluster, project):
@@ -59,7 +59,11 @@ def test_an_orm_with_its_default_settings_is_atomic_through_kills(cluster, proje
     poll(lambda: prepared(cluster) == 0, 120, "nothing is prepared")
     for one in killed, load:
         check_orders(cluster, one)
+        check_hooks(cluster, one)
     print(f"\n    {dict(collections.Counter(load.ends().values()))}")
 
     cluster.mariadb.sql(f"DELETE FROM work WHERE job = '{load.job}' AND step = 1")  # The checker must notice this.
     pytest.raises(AssertionError, check_orders, cluster, load).match("torn")
+    with open(f"{load.log}.hooks", "a", encoding="ascii") as hooks:
+        print("0 committed", file=hooks)
+    pytest.raises(AssertionError, check_hooks, cluster, load).match("false hook")

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the programs of contract.py on pools of pg and mysql2.
+// Runs the programs of contract.py on pools of pg and mysql2, or on those of another module.
+//
+// usage: node adapter.ts [WAY]       WAY is a key of `WAYS` in ways.ts.
 import { createInterface } from "node:readline";
-import type { Readable } from "node:stream";
 
-import mysql from "mysql2";
-import pg from "pg";
-import QueryStream from "pg-query-stream";
-import { alone, joining, RefusedError, RolledBackError, run, TimeoutError, type Isolation } from "txcoord";
+import { alone, RefusedError, RolledBackError, run, TimeoutError, type Isolation } from "txcoord";
 
-type Db = "pg" | "my";
+import { type Connection, type Db, drivers, type Pool, type Runner } from "./drivers.ts";
+
 type Step = [handle: string, operation: string, argument: string] | ["", "together", Step[][]];
 
 interface Request {
@@ -20,88 +19,22 @@ interface Request {
   steps: Step[];
 }
 
-interface Runner {
-  /** Returns the rows, or the number of changed rows. */
-  sql(text: string): Promise<unknown[][] | number>;
-}
-
-interface Connection extends Runner {
-  begin(modes: string): Promise<unknown>;
-  stream(text: string): Readable;
-  release(): void;
-  discard(): void;
-}
-
-interface Pool extends Runner {
-  take(): Promise<Connection>;
-}
-
-const account = { host: "127.0.0.1", user: "app", database: "bank" };
-const modesOf = (modes: string) => (modes === "read only" ? modes : modes && `ISOLATION LEVEL ${modes}`);
-
-function pgPool(joins: boolean): Pool {
-  const pool = new pg.Pool({ ...account, port: Number(process.env.PG_PORT), max: 4, idleTimeoutMillis: 0 });
-  if (joins) joining("bank_pg", pool);
-  const sqlOn = (runner: pg.Pool | pg.PoolClient) => async (text: string) => {
-    const result = await runner.query({ text, rowMode: "array" });
-    return result.fields.length > 0 ? result.rows : (result.rowCount ?? 0);
-  };
-  return {
-    sql: sqlOn(pool),
-    async take() {
-      const client = await pool.connect();
-      return {
-        sql: sqlOn(client),
-        begin: (modes) => client.query(`BEGIN ${modesOf(modes)}`),
-        stream: (text) => client.query(new QueryStream(text, [], { rowMode: "array", highWaterMark: 1 })),
-        release: () => client.release(),
-        discard: () => client.release(true),
-      };
-    },
-  };
-}
-
-function myPool(joins: boolean): Pool {
-  const pool = mysql.createPool({ ...account, port: Number(process.env.MY_PORT), connectionLimit: 4 });
-  if (joins) joining("bank_my", pool);
-  const sqlOn = (runner: mysql.Pool | mysql.PoolConnection) => (sql: string) =>
-    new Promise<unknown[][] | number>((resolve, reject) =>
-      runner.query({ sql, rowsAsArray: true }, (error, result) => {
-        if (error) reject(error);
-        else resolve(Array.isArray(result) ? (result as unknown[][]) : result.affectedRows);
-      }),
-    );
-  return {
-    sql: sqlOn(pool),
-    async take() {
-      const connection = await new Promise<mysql.PoolConnection>((resolve, reject) =>
-        pool.getConnection((error, taken) => (error ? reject(error) : resolve(taken))),
-      );
-      const sql = sqlOn(connection);
-      return {
-        sql,
-        async begin(modes) {
-          if (modes) await sql(`SET TRANSACTION ${modesOf(modes)}`);
-          await sql("START TRANSACTION");
-        },
-        stream: (text) => connection.query({ sql: text, rowsAsArray: true }).stream({ highWaterMark: 1 }),
-        release: () => connection.release(),
-        discard: () => connection.destroy(),
-      };
-    },
-  };
-}
-
+const way = process.argv[2];
+const open = way ? (await import("./ways.ts")).WAYS[way]! : drivers;
 const pools = new Map<string, Pool>();
 
 function poolOf(lane: number, db: Db, joins: boolean): Pool {
-  return pools.getOrInsertComputed(`${lane} ${db} ${joins}`, () => (db === "pg" ? pgPool : myPool)(joins));
+  return pools.getOrInsertComputed(`${lane} ${db} ${joins}`, () => open(db, joins));
 }
 
 function describe(error: unknown): string {
-  const { message, severity, code, errno, sqlState } = error as Record<string, unknown>;
+  const { message, severity, code, errno, sqlState, meta } = error as Record<string, unknown>;
+  const ofPrisma = (meta as { driverAdapterError?: { cause: { originalCode?: string } } })?.driverAdapterError;
+  if (ofPrisma) return `error ${ofPrisma.cause.originalCode}`;
   if (error instanceof TimeoutError) return `failed: ${message}`;
   if (error instanceof RefusedError || error instanceof RolledBackError) return `refused: ${message}`;
+  if (String(message).includes("txcoord: ")) return `refused: ${message}`; // An ORM has copied the error.
+  if (message === "Transaction was aborted") return "error 25P02"; // MikroORM notices a COMMIT that rolls back.
   return severity ? `error ${code}` : sqlState ? `error ${errno}` : `failed: ${message}`;
 }
 

@@ -2,6 +2,7 @@
 """The pools of Node.js keep the contract, and serve a burst.  --rounds says how many random programs run."""
 import itertools
 import json
+import re
 import subprocess
 from pathlib import Path
 
@@ -18,8 +19,13 @@ HERE = Path(__file__).parent
 
 
 @pytest.fixture(scope="module")
-def adapter(cluster, tmp_path_factory):
-    command = nodejs.command(tmp_path_factory.mktemp("node"), HERE / "adapter.ts")
+def command(tmp_path_factory):
+    return nodejs.command(tmp_path_factory.mktemp("node"), HERE / "adapter.ts",
+                          modules=[HERE / "drivers.ts", HERE / "ways.ts"])
+
+
+@pytest.fixture(scope="module")
+def adapter(cluster, command):
     with Adapter(cluster, command, shares=True) as adapter:
         yield adapter
 
@@ -41,6 +47,21 @@ def test_the_scanner_passes_the_table_of_texts(tmp_path):
 
 def test_the_table_of_cases(adapter):
     adapter.check(itertools.chain(*CASES.values()))
+
+
+def needs_no_session(program):
+    """An ORM lends a connection only for a transaction, so its other statements have no session of their own."""
+    return not re.search(r"\b(set|tenant|discard|stream|sql)\b", program.text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["mariadb", "prisma", "mikroorm"])
+def test_the_table_of_cases_through_another_library(cluster, command, way):
+    programs = list(itertools.chain(*CASES.values()))
+    chosen = [one for one in programs if (one.db == "my" if way == "mariadb" else needs_no_session(one))]
+    with Adapter(cluster, [*command, way], shares=True, lanes=6) as adapter:
+        adapter.check(chosen)
+    print(f"\n    {len(chosen)} of {len(programs)} programs")
 
 
 @pytest.mark.hunt(minutes=4, rounds=5000)
