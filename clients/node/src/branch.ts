@@ -31,8 +31,6 @@ interface Session {
 
 const sessions = new WeakMap<object, Session>();
 
-function ignore(): void {}
-
 export class Branch {
   readonly pool: JoiningPool;
   readonly snapshot = new Snapshot();
@@ -139,7 +137,6 @@ export class Branch {
 
     const { driver } = this.pool;
     const loan = await this.pool.borrow();
-    (loan.connection as EventEmitter).on("error", ignore);
     try {
       // XA RECOVER needs a privilege in MySQL.  XA START needs none, and fails while a branch has the same name.
       const isPostgres = driver.dialect === "postgresql";

@@ -3,10 +3,12 @@
 //
 // Its pool wraps a connection anew for each use.  The first wrapper of a connection stands for it in this package.
 import { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 
 import { intercept, isExempt, patchClass } from "./guard.ts";
 import { standIn } from "./handle.ts";
+import { kill } from "./kill.ts";
 import type { Deliver, Lease, Statement } from "./lease.ts";
 import { type Driver, JoiningPool } from "./pool.ts";
 import { refuseBareStatement } from "./prisma.ts";
@@ -24,6 +26,8 @@ interface Prepared {
 
 interface Connection extends EventEmitter, Record<keyof typeof TEXTS, Send> {
   info: { status: number };
+  threadId: number;
+  __tests?: { getSocket(): Socket | undefined };
   queryStream(...parameters: unknown[]): Stream;
   prepare(sql: Sql): Promise<Prepared>;
   pause(): void;
@@ -281,10 +285,8 @@ export const mariadb: Driver<Connection> = {
   isTimeout: () => false, // The driver lets the server stop a statement, or closes the connection.
   pidOf: () => undefined,
   isInTransaction: (connection) => (connection.info.status & IN_TRANSACTION) !== 0,
-
-  // The driver's method destroy does both.
   cut: ignore,
-  stop: async () => {},
+  stop: (connection, pool) => kill(pool, connection, (one) => (one as Connection).threadId),
   handle,
 
   guard({ connection, pool }) {
@@ -292,6 +294,16 @@ export const mariadb: Driver<Connection> = {
     guardPools(pool);
   },
 };
+
+/**
+ * Closes the socket first.  During a statement, the driver's method destroy would send KILL to whichever server now has
+ * the address.  In release 3.5.4, which Prisma uses, an error of that KILL also ends the process.
+ */
+function discard(connection: Connection): void {
+  const socket = connection.__tests?.getSocket();
+  if (!socket || socket.closed) return connection.destroy();
+  socket.once("close", () => connection.destroy()).destroy(new Error("txcoord has closed the connection"));
+}
 
 /** Changes a pool in place. */
 export function joinMariadbPool(rm: string, pool: MariadbPool): JoiningPool {
@@ -306,7 +318,7 @@ export function joinMariadbPool(rm: string, pool: MariadbPool): JoiningPool {
     size: () => Number(size),
     async borrow() {
       const taken = await getConnection();
-      return { connection: stable(taken), release: () => void taken.release(), discard: () => taken.destroy() };
+      return { connection: stable(taken), release: () => void taken.release(), discard: () => discard(taken) };
     },
   });
 

@@ -50,6 +50,8 @@ export interface Source {
 
 const uses = new WeakMap<object, "branch" | "outside">();
 
+function ignore(): void {}
+
 /** Tells for what a joining pool has last given out this connection. */
 export function useOf(connection: object): "branch" | "outside" | undefined {
   return uses.get(connection);
@@ -93,25 +95,19 @@ export class JoiningPool {
     for (;;) {
       const loan = await unscoped(() => this.#source.borrow());
       const { connection } = loan;
+      (connection as EventEmitter).on("error", ignore); // The next statement tells of the loss.
       uses.set(connection, "branch");
       if (!this.#generations.has(connection)) {
         this.#generations.set(connection, this.#generation);
-        await this.#greet(connection as EventEmitter);
+        await noteConnection(this, connection);
       }
       if (this.#generations.get(connection) === this.#generation) return loan;
       this.discard(loan);
     }
   }
 
-  /** A connection that is lost here fails the branch's first step, too. */
-  async #greet(connection: EventEmitter): Promise<void> {
-    const ignore = () => {};
-    connection.on("error", ignore);
-    await noteConnection(this, connection);
-    connection.off("error", ignore);
-  }
-
   release(loan: Loan): void {
+    (loan.connection as EventEmitter).off("error", ignore);
     unscoped(() => loan.release());
   }
 
@@ -123,7 +119,7 @@ export class JoiningPool {
 
   /** After a failure, the statement keeps its locks until it ends by itself. */
   stop(connection: object): void {
-    unscoped(() => this.driver.stop(connection, this)).catch(() => {});
+    unscoped(() => this.driver.stop(connection, this)).catch(ignore);
   }
 
   /** Keeps later branches from the connections of earlier ones, which may lead to a former primary. */

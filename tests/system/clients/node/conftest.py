@@ -30,4 +30,5 @@ def cluster(request):
         pg, my = (re.search(r":(\d+)/", cluster.properties[key])[1] for key in ("test.postgres", "test.mariadb"))
         cluster.variables |= cluster.gate.environment() | {"OTHER_TXGATE": cluster.other_gate.url, "PG_PORT": pg,
                                                            "MY_PORT": my}
+        cluster.variables["MY_SERVER"] = "mysql" if cluster.mariadb.is_mysql else "mariadb"
         yield cluster
