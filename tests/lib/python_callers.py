@@ -120,6 +120,10 @@ class Way:
         threading.Thread(target=(started := Started(self)).run, args=[function], daemon=True).start()
         return started
 
+    def as_hook(self, function):
+        """Calls a function that uses this way, from a hook.  The hook must return the result."""
+        return function()
+
     def spawn(self, function):
         """The same, for work that inherits the caller's transaction."""
         executor = concurrent.futures.ThreadPoolExecutor(1)
@@ -140,6 +144,9 @@ class _Tasks(Way):
         return started
 
     spawn = start
+
+    def as_hook(self, function):
+        return greenlet_spawn(function)
 
 
 class _Drivers(Way):

@@ -26,6 +26,7 @@ from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed
                      RolledBack, UnexpectedRows)
 from .kv import NO_ENTRY, Lock, Entry, Entries, Watch
 from .parameters import Json, Parameter
+from .present import after_commit, after_rollback
 from .result import Column, Result, Value
 from .retryable import is_retryable
 from .snapshot import Snapshot
@@ -36,4 +37,4 @@ __all__ = ["BatchCounts", "Client", "Code", "Column", "CommitReturn", "Conflict"
            "Forgotten", "Hazard", "Isolation", "Json", "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed",
            "Mode", "NO_ENTRY", "NoEntry", "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply",
            "Result", "Results", "RolledBack", "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value",
-           "Watch", "alone", "is_retryable", "run"]
+           "Watch", "after_commit", "after_rollback", "alone", "is_retryable", "run"]

@@ -29,6 +29,7 @@ from .batch import claim_transaction
 from .batcher import BatchCounts
 from .callers import Caller
 from .codes import Code, LockState
+from .hooks import Hook
 from .kv import Acquisition, Data, Entry, Entries
 from .native import plain_error
 from .parameters import Parameter
@@ -318,6 +319,7 @@ class Transaction:
         self.blocking_transaction = blocked
         self._has_statements_at_commit = False
         self._lending = asyncio.Lock()
+        self._runs_hooks = blocked.hooks.hold()
 
     def __repr__(self) -> str:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
@@ -354,14 +356,33 @@ class Transaction:
         if isinstance(tx, Turn):
             await tx.end(value)
         # The waiters of a burst can fail all at once, and must not take a thread each.
-        if transaction.is_closed(tx) or (kind is not None and transaction.is_postponed(tx)):
-            tx.__exit__(kind, value, traceback)
-        else:
-            await call_in_thread(tx.__exit__, kind, value, traceback)
+        try:
+            if transaction.is_closed(tx) or (kind is not None and transaction.is_postponed(tx)):
+                tx.__exit__(kind, value, traceback)
+            else:
+                await call_in_thread(tx.__exit__, kind, value, traceback)
+        finally:
+            await self._run_hooks()
 
     async def close(self) -> None:
-        """Rolls back what is still open.  May be called again."""
-        await call_in_thread(self.blocking_transaction.close)
+        """Rolls back what is still open, and runs the hooks.  May be called again."""
+        try:
+            await call_in_thread(self.blocking_transaction.close)
+        finally:
+            await self._run_hooks()
+
+    async def _run_hooks(self) -> None:
+        tx = self.blocking_transaction
+        if self._runs_hooks and tx.hooks.entries and transaction.is_closed(tx):
+            await tx.hooks.run_in_task(tx.outcome)
+
+    def after_commit[Function: Hook](self, function: Function) -> Function:
+        """As txcoord.Transaction.after_commit.  The function may be a coroutine function."""
+        return self.blocking_transaction.after_commit(function)
+
+    def after_rollback[Function: Hook](self, function: Function) -> Function:
+        """The same for a rollback."""
+        return self.blocking_transaction.after_rollback(function)
 
     async def _do(self, function: Callable[..., Returned], *arguments: Any, **more: Any) -> Returned:
         """A call before the end: a task that is cancelled interrupts it."""
@@ -534,15 +555,16 @@ async def run(client: Client, function: Callable[[Transaction], Awaitable[Return
     go away again from the start, as txcoord.run does it.  With batch=True, the tasks of one event loop share batches.
     """
     retries = blocking.Retries(tries, options, "" if snapshot is False else None)
-    while True:
-        tx = Transaction(await begin_try(retries, opened_client(client), snapshot))
-        with retries.attempt(tx.blocking_transaction):
-            async with tx:
-                await tx._take_snapshot()
-                tx.blocking_transaction.is_in_work = True
-                returned = await function(tx)
-            return returned
-        await asyncio.sleep(retries.pause)
+    async with retries:
+        while True:
+            tx = Transaction(await begin_try(retries, opened_client(client), snapshot))
+            with retries.attempt(tx.blocking_transaction):
+                async with tx:
+                    await tx._take_snapshot()
+                    tx.blocking_transaction.is_in_work = True
+                    returned = await function(tx)
+                return returned
+            await asyncio.sleep(retries.pause)
 
 
 # --- for the other modules of this package

@@ -10,6 +10,7 @@ from sqlalchemy.ext.asyncio import AsyncSession
 
 from . import aio
 from .context import served_call
+from .hooks import Hook
 from .kv import Acquisition
 from .sqlalchemy import GlobalSession, block_of_try, require_isolation
 
@@ -43,15 +44,16 @@ class AsyncGlobalSession(AsyncSession):
 
         session = self.sync_session
         retries = session.retries_for(tries, options)
-        while True:
-            tx = await aio.begin_try(retries, await self.run_sync(lambda _: session.connected_client()))
-            with retries.attempt(tx):
-                async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
-                    block = session.must_commit(block_of_try(tx, session, retries.options))
-                    await self.run_sync(lambda _: block.__enter__())
-                    stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))
-                    return await function(self)
-            await asyncio.sleep(retries.pause)
+        async with retries:
+            while True:
+                tx = await aio.begin_try(retries, await self.run_sync(lambda _: session.connected_client()))
+                with retries.attempt(tx):
+                    async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
+                        block = session.must_commit(block_of_try(tx, session, retries.options))
+                        await self.run_sync(lambda _: block.__enter__())
+                        stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))
+                        return await function(self)
+                await asyncio.sleep(retries.pause)
 
     async def gtrid(self) -> str:
         """As GlobalSession.gtrid."""
@@ -60,3 +62,11 @@ class AsyncGlobalSession(AsyncSession):
     async def guard(self, lock: Acquisition) -> None:
         """As GlobalSession.guard."""
         await self.run_sync(lambda _: self.sync_session.guard(lock))
+
+    async def after_commit(self, function: Hook) -> None:
+        """As GlobalSession.after_commit.  The function may be a coroutine function."""
+        await self.run_sync(lambda _: self.sync_session.after_commit(function))
+
+    async def after_rollback(self, function: Hook) -> None:
+        """The same for a rollback."""
+        await self.run_sync(lambda _: self.sync_session.after_rollback(function))

@@ -154,6 +154,7 @@ class Block:
         """options: those that Client.begin got."""
         self.tx = tx
         tx.block = weakref.ref(self)
+        self.runs_hooks = tx.hooks.hold()  # Otherwise `run` does, or the part of a called service.
         self.isolation = strength(options.get("isolation"))  # 0: each connection has its own level
         self.only_reads = bool(options.get("read_only"))
         self.branches: list[Branch] = []

@@ -100,8 +100,8 @@ class Client:
         transactions = [transaction for one in references if (transaction := one()) is not None]
         for transaction in transactions:  # all of them first: one may wait for a row that another one has locked
             transaction.cancel()
-        for transaction in transactions:
-            transaction.close()
+        for transaction in transactions:  # The hooks are left to the code that uses each one.
+            transaction._free()
         self.shared_handle.free_if_unused()
 
     @uninterrupted
@@ -143,6 +143,7 @@ class Client:
             trace.end("", None)
             raise
         transaction.trace = trace
+        transaction.returns_early = options.commit_return == CommitReturn.DECISION_LOGGED
 
         chain: list[Transaction] = [*begun, transaction]
         _begun.set(tuple(weakref.ref(tx) for tx in chain[-NESTING_MAX:]))
@@ -154,6 +155,7 @@ class Client:
         options.parent = b""
         turn = Turn(self.shared_handle, options, caller)
         turn.trace = begin_trace(options.name and options.name.decode())
+        turn.returns_early = options.commit_return == CommitReturn.DECISION_LOGGED
         options.traceparent = options.traceparent or turn.trace.traceparent
         _begun.set((weakref.ref(turn),))
         return turn
@@ -402,6 +404,7 @@ class Retries:
         self.options = dict(options)  # for the next try
         self.wants_batch = bool(self.options.pop("batch", False)) and kind is not None  # only for the first try
         self._kind = kind
+        self.last: Transaction | None = None  # Only the last try that has begun runs its hooks.
         self.pause = 0.0  # the seconds to wait before it
         self._tries, self._failures = tries, 0
         self._timeout = options.get("timeout") or DEFAULT_TIMEOUT
@@ -409,7 +412,7 @@ class Retries:
         self._locks = [] if options.get("unguarded") else lock_blocks()
 
     def _can_share(self) -> bool:
-        is_nested = open_blocks() or any((tx := begun()) and is_open(tx) for begun in _begun.get())
+        is_nested = open_blocks() or any(map(is_open, begun_transactions()))
         is_refused = not self.options.get("read_only") and write_refusal(None)
         return not (is_nested or is_refused or served_call() or self._locks or self.options.get("recorded"))
 
@@ -425,9 +428,28 @@ class Retries:
                 options.independent_calls)
         turn = client._new_turn(caller, options)
         if await turn.wait(repr(kind)):
-            return turn
+            return self._count(turn)
         self._go_on_alone()
         return None
+
+    def _count[Begun: Transaction](self, transaction: Begun) -> Begun:
+        transaction.hooks.hold()
+        self.last = transaction
+        return transaction
+
+    def __enter__(self) -> None:
+        """The block of all tries.  It runs the hooks at its end."""
+
+    def __exit__(self, *error: object) -> None:
+        if self.last is not None and self.last.hooks.entries:
+            self.last.hooks.run(self.last.outcome)
+
+    async def __aenter__(self) -> None:
+        pass
+
+    async def __aexit__(self, *error: object) -> None:
+        if self.last is not None and self.last.hooks.entries:
+            await self.last.hooks.run_in_task(self.last.outcome)
 
     def _go_on_alone(self) -> None:
         if (left := self._began + self._timeout - time.monotonic()) <= 0:
@@ -440,10 +462,10 @@ class Retries:
         if isinstance(snapshot, str) or not (snapshot or snapshot is False):
             raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
         if snapshot:
-            return new_snapshot(client, () if snapshot is True else snapshot, **self.options)
+            return self._count(new_snapshot(client, () if snapshot is True else snapshot, **self.options))
         transaction = client.begin(**self.options)
         guard_blocks(transaction, self._locks)
-        return transaction
+        return self._count(transaction)
 
     @contextlib.contextmanager
     def attempt(self, transaction: Transaction) -> Iterator[None]:
@@ -488,17 +510,23 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
 
 def run_tries(client: Client, function: Callable[[Transaction], Returned], retries: Retries,
               snapshot: Union[Sequence[str], bool] = False) -> Returned:
-    while True:
-        turn = run_now(retries.wait_for_batch(client, blocking_caller())) if retries.wants_batch else None
-        transaction = turn or retries.begin(client, snapshot)
-        with retries.attempt(transaction):
-            with transaction:
-                if isinstance(transaction, Snapshot):
-                    transaction.take_snapshot()
-                transaction.is_in_work = True
-                returned = call_now(function, transaction)
-            return returned
-        sleep(retries.pause)
+    with retries:
+        while True:
+            turn = run_now(retries.wait_for_batch(client, blocking_caller())) if retries.wants_batch else None
+            transaction = turn or retries.begin(client, snapshot)
+            with retries.attempt(transaction):
+                with transaction:
+                    if isinstance(transaction, Snapshot):
+                        transaction.take_snapshot()
+                    transaction.is_in_work = True
+                    returned = call_now(function, transaction)
+                return returned
+            sleep(retries.pause)
+
+
+def begun_transactions() -> list[Transaction]:
+    """Returns the transactions that the caller's context has begun, and that still exist.  The innermost is last."""
+    return [tx for begun in _begun.get() if (tx := begun()) is not None]
 
 
 def new_snapshot(client: Client, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,

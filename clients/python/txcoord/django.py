@@ -141,12 +141,22 @@ def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquis
             options: Mapping[str, Any]) -> Iterator[Transaction]:
     outer = _outer_block(databases)
     if outer is None:
-        with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
+        with _running_hooks(client.begin(**options)) as tx, _outermost(Block(tx, options), databases, guard):
             yield tx
     else:
         _check_isolation(outer, databases, options)
         with _inner(outer, databases, guard, savepoint, durable):
             yield outer.tx
+
+
+@contextlib.contextmanager
+def _running_hooks[Begun: Transaction](tx: Begun) -> Iterator[Begun]:
+    """The transaction's block.  The hooks follow it, because Django's connections are free only then."""
+    try:
+        with tx:
+            yield tx
+    finally:
+        tx.hooks.run(tx.outcome)
 
 
 def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 10,
@@ -183,7 +193,8 @@ def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str
     if outer is not None and isinstance(outer.tx, Snapshot):
         yield outer.tx
         return
-    with new_snapshot(client, (), **options) as tx, _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
+    with _running_hooks(new_snapshot(client, (), **options)) as tx, \
+            _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
         tx.take_snapshot()
         yield tx
 
@@ -485,9 +496,9 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
     doc/guide/services.md explains the ticket and the receipt.
 
     The call fails with an exception, with set_rollback, and with a status from 400 on.  It also fails if an exception
-    ends an outermost atomic block, even if the view catches it.  on_commit is refused.  required: a
-    request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join;
-    they hold without a ticket, too.
+    ends an outermost atomic block, even if the view catches it.  Functions of on_commit run in the background, when the
+    call's work has committed.  required: a request without a ticket gets the status 400; otherwise it runs as with
+    atomic_request.  options: of Client.join; they hold without a ticket, too.
 
     Once the process serves, work outside of a request may write to these databases only inside of txcoord.alone().
     """
@@ -553,8 +564,8 @@ def _other_connections(databases: Mapping[str, str]) -> Iterator[None]:
 
 def _watch_call(call: ServedCall, connection: Any, stack: contextlib.ExitStack) -> None:
     """Applies the rules of a call to an enlisted connection."""
-    def refuse_hook(_name: str) -> None:
-        call.refuse("a called service never learns of the commit, so it cannot use on_commit: write to an outbox")
+    def on_commit(func: Callable[[], object], robust: bool = False) -> None:
+        call.part.after_commit(func)  # Nobody could catch its exception, so each function is robust.
 
     def note_rollback(_name: str) -> None:
         error = sys.exc_info()[1]
@@ -562,7 +573,7 @@ def _watch_call(call: ServedCall, connection: Any, stack: contextlib.ExitStack) 
             call.note_failure(error)
 
     depth = len(connection.savepoint_ids)
-    stack.callback(intercept(connection, ["on_commit"], refuse_hook).remove)
+    stack.callback(Replacement(connection, {"on_commit": on_commit}).remove)
     stack.callback(intercept(connection, ["savepoint_rollback"], note_rollback).remove)
 
 
@@ -584,6 +595,7 @@ def _respond(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
 
 def _serve(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
     part, databases = call.part, configured_databases()
+    part.after_hooks = connections.close_all
     response = None
     try:
         with part, _outermost(Block(part, call.options), databases, None), contextlib.ExitStack() as stack:

@@ -6,6 +6,10 @@ import re
 import sys
 import weakref
 from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .hooks import Hooks
 
 OF_SESSION = "SAVEPOINT txcoord_session"  # A session in a called service reports this one by itself.
 
@@ -17,6 +21,11 @@ _COMMAND = re.compile(r"""(?:^|;)(?:\s|--[^\n]*|/\*.*?\*/)*+
                       re.IGNORECASE | re.DOTALL | re.VERBOSE)
 
 
+def commands_in(sql: str) -> list[tuple[str, str]]:
+    """Returns "savepoint", "release" or "rollback" for each such statement of the text, with the savepoint's name."""
+    return _COMMAND.findall(sql.lower())
+
+
 class OwnSavepoints:
     """The savepoints that one call of a batch has in one database.  Earlier calls may have left the same names."""
 
@@ -26,7 +35,7 @@ class OwnSavepoints:
     def _after(self, sql: str) -> list[str] | None:
         """Returns the names that the text would leave, or None if it uses another one."""
         names = self._names
-        for command, name in _COMMAND.findall(sql.lower()):
+        for command, name in commands_in(sql):
             if command == "savepoint":
                 names = [*names, name]
             elif name in names:
@@ -51,14 +60,21 @@ class Savepoints:
     The transaction passes them on before each step of a call, and before its commit.
     """
 
-    def __init__(self, check: Callable[[], None]) -> None:
+    def __init__(self, check: Callable[[], None], hooks: Hooks) -> None:
         """check: a method of the transaction that passes the queue on, and raises the refusal."""
+        self._hooks = hooks
         self._check = weakref.WeakMethod(check)  # An enlisted connection must not keep its transaction alive.
         self.queue: collections.deque[tuple[str, str]] = collections.deque()
         self.has_called = False
         self.has_session = False  # A refusal in the driver would break off SQLAlchemy's cleanup.
 
+    @property
+    def matter(self) -> bool:
+        """False as long as no rollback to a savepoint can concern a call or a hook."""
+        return self.has_called or bool(self._hooks.entries)
+
     def note(self, scope: str, sql: str) -> None:
+        self._hooks.note(scope, sql)
         if self.has_called:
             self.queue.append((scope, sql))
 

@@ -33,6 +33,7 @@ from .drivers import POSTGRESQL, Rows
 from .effects import plainly_writes
 from .enlist import add_psycopg2_factory, is_enlisted, refuse_changes_of_isolation, renew
 from .errors import Error, error_class
+from .hooks import Hook
 from .kv import Acquisition
 from .local_settings import LocalSettings
 from .read_only import ReadingCursor, is_beside_a_claim, is_restricted, lift
@@ -229,6 +230,14 @@ class GlobalSession(Session):
             super().begin()
         self._wait_for(self._present_block().tx.guard, lock)
 
+    def after_commit[Function: Hook](self, function: Function) -> Function:
+        """As Transaction.after_commit, for the present transaction, or else for the next one."""
+        return self.global_transaction().after_commit(function)
+
+    def after_rollback[Function: Hook](self, function: Function) -> Function:
+        """The same for a rollback."""
+        return self.global_transaction().after_rollback(function)
+
     @contextlib.contextmanager
     def must_commit(self, block: SessionBlock) -> Iterator[None]:
         """A block of begin for a transaction that the caller has begun."""
@@ -304,8 +313,12 @@ class GlobalSession(Session):
         block, self._block = self._block, None
         if block is None:
             self._end_claim(is_committed=False)
-        else:
+            return
+        try:
             block.finish()
+        finally:
+            if block.runs_hooks and block.tx.hooks.entries:
+                block.tx.hooks.run(block.tx.outcome, await_only if self._is_async and in_greenlet() else None)
 
     def _get_enlisted_bind(self, *arguments: Any, **more: Any) -> Any:
         """A flush and the bulk methods ask only get_bind, and not _connection_for_bind."""
@@ -859,6 +872,27 @@ class _Kept:
             self.connection.close()
 
 
+class _Deferred:
+    """Stands for a session's listeners of after_commit in a called service, where its commit only ends a savepoint."""
+
+    def __init__(self, listeners: Any, part: Transaction) -> None:
+        self._listeners, self._part = listeners, part
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._listeners, name)
+
+    def __call__(self, session: Any) -> None:
+        def hook(listeners: Any) -> Hook:
+            call = functools.partial(listeners, session)
+            return functools.partial(greenlet_spawn, call) if session._is_async else call
+
+        is_outermost = not session.in_nested_transaction()  # The savepoints of other sessions cannot undo its work.
+        if self._listeners:
+            self._part.hooks.add(hook(self._listeners), Code.OK, is_outermost)
+        if session.dispatch.after_rollback and is_outermost:
+            self._part.hooks.add(hook(session.dispatch.after_rollback), Code.ROLLED_BACK, is_outermost)
+
+
 class _CallBlock(SessionBlock):
     """One transaction of a GlobalSession in a called service.  Its end leaves the branches open."""
 
@@ -917,9 +951,11 @@ class _CallBlock(SessionBlock):
     def before_commit(self) -> None:
         if self._call.has_ended:
             self._call.refuse(ENDED)
-        if self._session.dispatch.after_commit:
-            self.refuse("a called service never learns of the commit, so its session cannot have a listener of "
-                        "after_commit: write to an outbox instead")
+        dispatch = self._session.dispatch
+        if (dispatch.after_commit or dispatch.after_rollback) and not isinstance(dispatch.after_commit, _Deferred):
+            listeners = dispatch.after_commit.for_modify(dispatch)
+            self._undo.callback(setattr, dispatch, "after_commit", listeners)
+            dispatch.after_commit = _Deferred(listeners, self.tx)
 
     def finish(self) -> None:
         self.has_ended = True

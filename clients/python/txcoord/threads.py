@@ -99,8 +99,8 @@ def _watch_background_tasks(module: Any) -> None:
     """Starlette runs them after the response, but FastAPI closes the sessions of the request only after them."""
     async def run(task: Any) -> None:
         if call := served_call():
-            call.refuse("a background task would run before the caller's outcome is known: write to an outbox, or do "
-                        "the work before the response")
+            call.refuse("a background task would run before the caller's outcome is known: use "
+                        "txcoord.after_commit, write to an outbox, or do the work before the response")
         with notes.set(()):
             await plain_run(task)
 

@@ -11,10 +11,12 @@ from types import TracebackType
 from typing import Any, Optional, TypeVar, Union, cast
 
 from .callers import run_now
-from .codes import Code, Isolation
+from .codes import Code, CommitReturn, Isolation
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, server_number, with_causes
+from .hooks import Hook, Hooks
 from .kv import Acquisition, Data, expected_version, number, put_arguments
+from .late_hooks import follow_call
 from .loans import Loan, take_loan
 from .lock_blocks import LockBlock, State
 from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, Timings, encode, lib, make_error,
@@ -27,7 +29,8 @@ from .savepoints import Savepoints
 from .shared_handle import SharedHandle
 from .statement import Results, Statements, convert_statements, read_results
 from .tracing import NO_TRACE, begin_trace
-from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, leaves_block, uninterrupted
+from .uninterrupted import (PerProcess, RLock, brief, closes, finalize_in_background, interruptible, leaves_and_closes,
+                            uninterrupted)
 
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 # These limits of one round trip of executemany are far below the agent's default statement_size.
@@ -125,7 +128,10 @@ class Transaction:
         self._gtrid = text(lib.txc_tx_gtrid(self._handle)) if self._handle else ""
         self.unapplied: list[str] = []  # after a commit: the resource managers that may not show the change yet
         self.is_in_work = False  # txcoord.run has called its function, which must not commit
-        self.savepoints = Savepoints(self._refuse_rollback)
+        self.hooks = Hooks()
+        self.returns_early = False  # It has the option DECISION_LOGGED,
+        self.must_show_rows = False  # which a hook overrides.
+        self.savepoints = Savepoints(self._refuse_rollback, self.hooks)
         self.refuse_call: Optional[Callable[[], object]] = None  # is set if the transaction must not commit any work
         self._forbids_retry = False  # the rollback has found a failure of a call that another try would meet again
         self._at_commit: Optional[tuple[int, Results]] = None  # of execute_at_commit: how many, and their results
@@ -180,7 +186,7 @@ class Transaction:
         self.trace.leave()
         return self._over and is_closed(self)  # as after the block of a framework
 
-    @leaves_block
+    @leaves_and_closes
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         self.is_in_work = False
@@ -283,10 +289,15 @@ class Transaction:
         for one in self.enlisted:
             one.delay_use(wait)
 
-    @uninterrupted
+    @closes
     def close(self) -> None:
-        """Frees the handle; a transaction that is still open is rolled back.  May be called again."""
+        """Frees the handle and runs the hooks; a transaction that is still open is rolled back.  May be called
+        again."""
         self._free()
+
+    def _after_close(self) -> None:
+        if self.hooks.entries and not self.hooks.is_held and is_closed(self):
+            self.hooks.run(self.outcome)
 
     def _free(self) -> None:
         with self._lock:
@@ -538,6 +549,7 @@ class Transaction:
         """Sets a savepoint at a resource manager.  name: [A-Za-z_][A-Za-z0-9_]*, at most 63 bytes."""
         with self._lock:
             self._call(lib.txc_tx_savepoint, encode(rm, "rm"), encode(name, "name"))
+            self.hooks.note(rm, f"SAVEPOINT {name}")
 
     @_adds_work
     @interruptible
@@ -548,6 +560,7 @@ class Transaction:
         """
         with self._lock:
             self._call(lib.txc_tx_rollback_to_savepoint, encode(rm, "rm"), encode(name, "name"))
+            self.hooks.note(rm, f"ROLLBACK TO {name}")
 
     @_adds_work
     @interruptible
@@ -555,6 +568,7 @@ class Transaction:
         """Forgets a savepoint."""
         with self._lock:
             self._call(lib.txc_tx_release_savepoint, encode(rm, "rm"), encode(name, "name"))
+            self.hooks.note(rm, f"RELEASE {name}")
 
     # --- the application's own connections
 
@@ -681,6 +695,30 @@ class Transaction:
         with self._lock:
             self._call(lib.txc_tx_delete_entry, encode(name, "name"), expected_version(expected))
 
+    # --- hooks (doc/guide/hooks.md)
+
+    def after_commit[Function: Hook](self, function: Function) -> Function:
+        """Lets the function run once if the transaction commits, when all databases show its rows.  That is at the end
+        of the transaction's block, of txcoord.run, or of close.  Returns the function, and so works as a decorator.
+
+        The function runs as inside of txcoord.alone().  Its exception is only logged.  It does not run after a rollback
+        to an older savepoint, or after an outcome that is unknown, mixed or hazard.  A crash can skip it.
+        """
+        self._add_hook(function, Code.OK)
+        self.must_show_rows = True
+        return function
+
+    def after_rollback[Function: Hook](self, function: Function) -> Function:
+        """The same for a rollback, also one to an older savepoint.  A try that txcoord.run repeats runs no hook."""
+        self._add_hook(function, Code.ROLLED_BACK)
+        return function
+
+    def _add_hook(self, function: Hook, after: Code) -> None:
+        self._refuse_forked()
+        if not is_open(self):
+            raise plain_error(Code.EPROTO, "the transaction is over, so it takes no more hooks", self._gtrid)
+        self.hooks.add(function, after)
+
     # --- the end
 
     def commit(self, *, wait: Optional[float] = None) -> None:
@@ -723,6 +761,8 @@ class Transaction:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
             self._pass_savepoints()
+            if self.returns_early and self.must_show_rows and self.outcome is None:
+                self._ask(lib.txc_tx_set_commit_return, CommitReturn.COMPLETED)
             code = self._run_commit(milliseconds(wait, "wait") or DEFAULT_WAIT)
             if code >= 0:
                 self.outcome = Code(code)
@@ -857,10 +897,14 @@ class Part(Transaction):
     It works only on enlisted connections.  Its commit, like the end of its block, only prepares the work.  After the
     commit or the rollback, `receipt` has the text for the caller.  A connection that has written to MariaDB is then
     closed.
+
+    Its hooks run in the background, when the coordinator knows whether this part's work has committed.
     """
 
     def __init__(self, shared: SharedHandle, handle: int) -> None:
         super().__init__(shared, handle)
+        self.hooks.hold()
+        self.after_hooks: Callable[[], object] = lambda: None  # frees what the hooks have opened in their thread
         self.receipt: Optional[str] = None
         self.isolation = Isolation(lib.txc_tx_isolation(self._handle))  # SERIALIZABLE also if the caller asks for it
 
@@ -902,6 +946,13 @@ class Part(Transaction):
         """Prepares the work as commit does, and returns the receipt."""
         self.commit()
         return cast(str, self.receipt)
+
+    def _free(self) -> None:
+        with self._lock:
+            was_open = not is_closed(self)
+            super()._free()
+        if was_open and self.hooks.entries and os.getpid() == self._pid:
+            follow_call(self.hooks, self._shared, self.outcome, self.receipt, self.after_hooks)
 
     def _run_commit(self, wait_ms: int) -> int:
         return self._operate(lib.txc_tx_detach_start)

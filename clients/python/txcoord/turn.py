@@ -26,6 +26,7 @@ from .callers import Caller, run_now
 from .codes import Code, Isolation
 from .drivers import POSTGRESQL, Reply
 from .errors import Error, RolledBack, error_class, server_number, sqlstate_of, with_causes
+from .hooks import Hook
 from .native import TxOptions, lib
 from .postponed import PostponedBegin
 from .retryable import is_retryable
@@ -145,6 +146,7 @@ class Turn(Transaction):
         self.is_first, self._is_guarded = order is Order.BEGIN, order is Order.RUN_GUARDED
         if self.is_first:  # The later calls have the same time-out, and so later deadlines.
             self.batch = Batch(self._shared, copy.copy(self._begin))
+            self.batch.returns_early = self.returns_early
         self._reads = Reads(self.batch.snapshots)
         self.state, self.batch.turn = State.RUNNING, self
 
@@ -216,6 +218,7 @@ class Turn(Transaction):
             self._reads.note(rm, self.batch.branch(rm).driver.dialect, text)
         if error is None:
             self._used[rm].note(text)
+            self.hooks.note(rm, text)
             return
         self._has_errors.add(rm)
         self._has_spoiled |= not isinstance(error, Exception) or is_retryable(error)
@@ -289,6 +292,11 @@ class Turn(Transaction):
                 self._batcher.pass_on_one_shot()
         return super().execute_at_commit(statements)
 
+    def _add_hook(self, function: Hook, after: Code) -> None:
+        if self.state is State.ENDED:
+            raise Error(Code.EPROTO, "the call has ended, so it takes no more hooks")
+        super()._add_hook(function, after)
+
     def _free(self) -> None:
         self.claim()
         if self.state is State.OWN:
@@ -359,6 +367,7 @@ class Turn(Transaction):
             return Event.SPOILED
         if commits and not self._is_withdrawn and not self._begin.rollback_reason:
             if await self._can_commit() and not await self._has_read_stale():
+                self.batch.must_show_rows |= self.must_show_rows
                 return Event.SUCCEEDED
             self.withdraw()
 

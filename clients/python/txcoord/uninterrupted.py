@@ -321,7 +321,8 @@ def _wait(call: _Waitable) -> None:
             call.interrupts += [interrupt]
 
 
-def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leaves: bool = False) -> Method:
+def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leaves: bool = False,
+          closes: bool = False) -> Method:
     @functools.wraps(method)
     def wrapper(self: Any, /, *arguments: Any, **more: Any) -> Any:
         call = None
@@ -344,11 +345,15 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False, leav
                 if is_last_try:
                     raise
                 interrupts += [interrupt]
-        if call is not None:
-            return call.result()
-        if interrupts:
-            raise interrupts.pop()
-        return method(self, *arguments, **more)
+        try:
+            if call is not None:
+                return call.result()
+            if interrupts:
+                raise interrupts.pop()
+            return method(self, *arguments, **more)
+        finally:
+            if closes and not _is_worker.get():
+                self._after_close()
 
     return cast(Method, wrapper)
 
@@ -362,6 +367,16 @@ def leaves_block(method: Method) -> Method:
     """The same, for an __exit__.  The object's method `_leave_context` runs first, in the caller's own context.  If it
     returns True, the block has nothing left to end, and needs no worker."""
     return _wrap(method, leaves=True)
+
+
+def closes(method: Method) -> Method:
+    """The same as uninterrupted.  The object's method `_after_close` follows, in the caller's own context."""
+    return _wrap(method, closes=True)
+
+
+def leaves_and_closes(method: Method) -> Method:
+    """Combines leaves_block and closes."""
+    return _wrap(method, leaves=True, closes=True)
 
 
 def interruptible(method: Method) -> Method:

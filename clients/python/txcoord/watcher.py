@@ -123,7 +123,7 @@ class Watcher:
         """Returns the block in which the driver must run this text, because it may concern a savepoint."""
         if (gate := self.gate) is not None and not of_library.get():
             return gate(sql)
-        if self.refused is None or self.branch is None or not self.branch[1].has_called:
+        if self.refused is None or self.branch is None or not self.branch[1].matter:
             return contextlib.nullcontext()
         rm, savepoints = self.branch
         return savepoints.running(rm, as_text(sql))

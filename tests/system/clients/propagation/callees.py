@@ -51,6 +51,7 @@ api = FastAPI()
 api.add_middleware(JoinMiddleware, paths=["/sync", "/async"])
 roomy = create_engine(URL % DRIVERS[0])  # for the requests that need a second connection
 tasks = []
+heard = {}  # the hooks that have run, by account
 
 
 def work(account, then):
@@ -59,8 +60,25 @@ def work(account, then):
     return f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"
 
 
+def hook(account, name):
+    """Notes its name, and the change of the balance that it sees.  It writes, which a hook may do."""
+    def run():
+        with roomy.begin() as plain:
+            plain.execute(text(work(int(account) + 150, "")))
+            change = plain.scalar(text(f"SELECT bal % 10 FROM acct WHERE id = {account}"))
+        heard.setdefault(int(account), []).append(f"{name} {change}")
+
+    return run
+
+
+def add_hooks(account, wrap=lambda function: function):
+    txcoord.after_commit(lambda: 1 / 0)
+    txcoord.after_commit(wrap(hook(account, "txcoord commit")))
+    txcoord.after_rollback(wrap(hook(account, "txcoord rollback")))
+
+
 def status(then):
-    if then == "raise":
+    if then in ("raise", "hook-raise"):
         raise ArithmeticError()
     return 402 if then == "refuse" else 200
 
@@ -69,8 +87,10 @@ def status(then):
 def commits_itself(account: int, then: str):
     with GlobalSession(engine, engines={engine: RM}) as session:
         session.execute(text(work(account, then)))
-        if then == "hook":
-            event.listen(session, "after_commit", print)
+        if then.startswith("hook"):
+            add_hooks(account)
+            for name in "commit", "rollback":
+                event.listen(session, f"after_{name}", lambda _, name=name: hook(account, f"own {name}")())
         if then not in ("forget", "read"):
             session.commit()
         if then == "twice":
@@ -142,6 +162,8 @@ async def committed_after_the_response():
 @api.api_route("/async", methods=["GET", "POST"])
 async def has_a_dependency(account: int, then: str, session=Depends(committed_after_the_response)):
     await session.execute(text(work(account, then)))
+    if then.startswith("hook"):
+        add_hooks(account, lambda function: lambda: asyncio.to_thread(function))
     if then.startswith("call-"):
         async with httpx.AsyncClient(transport=AsyncTransport(OTHER), timeout=60) as other:
             await other.post(f"{OTHER}/django/", params={"account": account, "then": then.removeprefix("call-")})
@@ -196,8 +218,12 @@ def view(request):
         with connections["cache"].cursor() as cursor:
             cursor.execute("SELECT 1")
             cursor.execute("CREATE TABLE cache (n)")
-    if request.GET["then"] == "hook":
-        transaction.on_commit(print)
+    if request.GET["then"].startswith("hook"):
+        add_hooks(request.GET["account"])
+        transaction.on_commit(hook(request.GET["account"], "own commit"))
+        with transaction.atomic():
+            transaction.on_commit(hook(request.GET["account"], "undone"))
+            transaction.set_rollback(True)
     if request.GET["then"] == "swallow":
         with contextlib.suppress(ArithmeticError), transaction.atomic():
             raise ArithmeticError()
@@ -294,6 +320,11 @@ def runs_in_django_by_ticket(request):
 urlpatterns = [path("program", runs_in_django_by_ticket), path("", joins()(view)),
                path("optional", joins(required=False)(view)), path("unfiltered", view)]
 app = FastAPI()
+
+
+@app.get("/plain/hooks")
+def shows_the_hooks(account: int):
+    return heard.get(account, [])
 
 
 @app.post("/plain/ticket")

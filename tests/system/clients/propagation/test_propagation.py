@@ -533,10 +533,34 @@ def test_a_service_keeps_neither_the_connection_nor_the_transaction(call, ask, p
     ("sync", "overlap", 500, "two sessions"), ("sync", "plain", 500, "txcoord.alone"),
     ("sync", "comment", 500, "txcoord.alone"), ("sync", "begin", 500, "txcoord.alone"),
     ("sync", "early", 500, "before this request joined"), ("async/task", "", 409, "still open"),
-    ("sync", "hook", 500, "outbox"), ("django/", "hook", 500, "outbox"), ("none", "", 400, "no receipt")])
+    ("none", "", 400, "no receipt")])
 def test_each_failure_of_a_service_rolls_back(call, ask, path, then, status, reason):
     assert ask(path, then).status_code == status
     assert re.search(reason, str(call.rolls_back())) and call.changes(call.account + 150) == [0, 0]
+
+
+@each_framework
+@pytest.mark.parametrize("then, end, heard", [("hook", "commit", "commit"), ("hook", "rollback", "rollback"),
+                                              ("hook", "drop", "rollback"), ("hook-raise", "rollback", "rollback")])
+def test_the_hooks_of_a_service_follow_its_own_work(call, urls, path, then, end, heard):
+    def hooks():
+        return httpx.get(f"{urls[call.kind]}/plain/hooks", params={"account": call.account}).json()
+
+    ticket = call.tx.export()
+    response = httpx.post(f"{urls[call.kind]}/{path}", params={"account": call.account, "then": then},
+                          headers={"Txcoord-Ticket": ticket}, timeout=60)
+    assert then == "hook-raise" or (response.status_code, hooks()) == (200, [])
+    if end == "drop":
+        call.tx.drop(ticket)
+    elif then == "hook":
+        call.tx.reattach(response.headers["Txcoord-Receipt"])
+    (call.tx.rollback if end == "rollback" else call.tx.commit)()
+
+    # Django has no hook after a rollback, and the asynchronous session has no listener.
+    has_own = path == "sync" or (path == "django/" and heard == "commit")
+    expected = sorted([f"{kind} {heard} {int(heard == 'commit')}" for kind in ("txcoord", "own")[:1 + has_own]])
+    poll(lambda: len(hooks()) >= len(expected), 60, "the hooks run")
+    assert sorted(hooks()) == expected
 
 
 @each_framework

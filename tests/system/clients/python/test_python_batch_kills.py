@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Batches of Python's functions, with rejections, through kills of the program, the leader and each database."""
+"""Batches of Python's functions, with rejections and hooks, through kills of the program and of each server."""
 import collections
 import itertools
 import os
@@ -18,6 +18,8 @@ pytestmark = pytest.mark.slow
 ROWS, BALANCE = 20, 1_000_000
 COMMITS = 100  # between two kills
 ROWS_OF = {"committed": (1,), "rejected": (0,), "failed": (0,), "unknown": (0, 1), "none": (0, 1), "torn": ()}
+# The hooks that may have run, by the answer.  A call can fail before its function has registered them.
+HOOKS_OF = {"committed": [["commit"]], "rejected": [["rollback"]], "failed": [[], ["rollback"]], "unknown": [[]]}
 
 
 @pytest.fixture(scope="module")
@@ -69,8 +71,16 @@ class Bank:
         pg, my = (collections.Counter(name for name, in server.rows("SELECT name FROM applied")) for server in servers)
         found = [f"{name}: {answers.get(name)}, with {pg[name]} and {my[name]} rows" for name in {*answers, *pg, *my}
                  if pg[name] != my[name] or pg[name] not in ROWS_OF[answers.get(name, "none")]]
+        found += self._faults_of_hooks(answers, pg)
         changes = [int(server.rows("SELECT sum(bal) FROM acct")[0][0]) - ROWS * BALANCE for server in servers]
         return found + ([f"the balances have changed by {changes}"] if changes != [-pg.total(), my.total()] else [])
+
+    def _faults_of_hooks(self, answers, rows):
+        hooks = collections.defaultdict(list)
+        for name, word in map(str.split, Path(f"{self._journal}.hooks").read_text().splitlines()):
+            hooks[name].append(word)
+        return [f"{name}: {answers.get(name)}, with the hooks {hooks[name]}" for name in {*answers, *hooks}
+                if hooks[name] not in HOOKS_OF.get(answers.get(name), [[], ["commit" if rows[name] else "rollback"]])]
 
 
 @pytest.mark.parametrize("way", ["psycopg", "asyncpg", "session", "async_session", "django"])
@@ -97,7 +107,8 @@ def test_each_answer_agrees_with_the_rows(cluster, way, tmp_path, rounds, rng):
 
 
 @pytest.mark.parametrize("fault, finding", [("no_undo", "rejected, with 1 and 1 rows"),
-                                            ("repeats", "committed, with 2 and 2 rows")])
+                                            ("repeats", "committed, with 2 and 2 rows"),
+                                            ("early_hooks", "committed, with the hooks ['rollback', 'commit']")])
 def test_the_checker_finds_a_planted_fault(cluster, tmp_path, fault, finding):
     bank = Bank(cluster, "psycopg", tmp_path)
     bank.start(fault)
