@@ -13,6 +13,7 @@ from .context import served_call
 from .hooks import Hook
 from .kv import Acquisition
 from .sqlalchemy import GlobalSession, block_of_try, require_isolation
+from .sqlalchemy_tries import Tries
 
 __all__ = ["AsyncGlobalSession"]
 
@@ -37,18 +38,20 @@ class AsyncGlobalSession(AsyncSession):
 
     async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
         """As GlobalSession.run, with a coroutine function."""
+        session, work = self.sync_session, Tries(self.sync_session)
         if call := served_call():
-            require_isolation(call, self.sync_session, options)
-            async with self.begin():
-                return await function(self)
+            require_isolation(call, session, options)
+            with session.fresh_try(work):
+                async with self.begin():
+                    return await function(self)
 
-        session = self.sync_session
         retries = session.retries_for(tries, options)
         async with retries:
             while True:
                 tx = await aio.begin_try(retries, await self.run_sync(lambda _: session.connected_client()))
                 with retries.attempt(tx):
                     async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
+                        stack.enter_context(session.fresh_try(work))
                         block = session.must_commit(block_of_try(tx, session, retries.options))
                         await self.run_sync(lambda _: block.__enter__())
                         stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))

@@ -28,6 +28,7 @@ from .client import (Client, Retries, call_now, close_shared_client, default_coo
 from .codes import Code
 from .context import begin_request, end_request, joining, scope, serving, unrestricted, write_refusal
 from .django_batches import BatchBlock, kind_of
+from .django_tries import Tries
 from .enlist import add_psycopg2_factory
 from .kv import Acquisition
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
@@ -162,15 +163,18 @@ def _running_hooks[Begun: Transaction](tx: Begun) -> Iterator[Begun]:
 def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 10,
         guard: Optional[Acquisition] = None, **options: Any) -> Returned:
     """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again,
-    as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
+    as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.  A later
+    try raises Error if it saves an older one that may have the changes of both tries.
 
     With batch=True, the calls of several threads may share one transaction (doc/guide/batches.md).
     Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
     """
     def once(tx: Transaction) -> Returned:
-        with _outermost((BatchBlock if isinstance(tx, Turn) else Block)(tx, options), databases, guard):
+        block = (BatchBlock if isinstance(tx, Turn) else Block)(tx, options)
+        with _outermost(block, databases, guard), instances.next(block):
             return call_now(function)
 
+    instances = Tries()
     if _outer_block(databases) is None:
         kind = kind_of(databases) if options.get("batch") and guard is None else None
         return run_tries(client, once, Retries(tries, options, kind))

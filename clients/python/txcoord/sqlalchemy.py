@@ -14,7 +14,7 @@ from typing import Any, NoReturn, Optional, Self, TypeVar, Union, cast
 from sqlalchemy import event, text
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import DBAPIError, DisconnectionError, InvalidRequestError
-from sqlalchemy.orm import Session, SessionTransactionOrigin
+from sqlalchemy.orm import InstanceState, Session, SessionTransactionOrigin
 from sqlalchemy.pool import Pool, _ConnectionFairy
 from sqlalchemy.util import await_only, greenlet_spawn
 from sqlalchemy.util.concurrency import in_greenlet
@@ -44,6 +44,7 @@ from .served import ENDED, ServedCall
 from .snapshot import Snapshot
 from .sqlalchemy_claims import SessionClaim, link_of, place_of
 from .sqlalchemy_loans import borrow, copy_for_call, detach
+from .sqlalchemy_tries import Tries
 from .threads import carry_transactions, watch_libraries
 from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, is_postponed,
                           may_be_committed, note_failure, roll_back_quietly)
@@ -52,7 +53,8 @@ from .turn import State, Turn
 __all__ = ["GlobalSession"]
 
 _TESTED = "SQLAlchemy 2.0 or 2.1"
-require_private(Session, ["_connection_for_bind"], _TESTED)
+require_private(Session, ["_connection_for_bind", "_merge"], _TESTED)
+require_private(InstanceState, ["_modified_event"], _TESTED)
 require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception", "_execute_context"], _TESTED)
 require_private(Pool, ["_dialect", "_invalidate"], _TESTED)
 
@@ -91,6 +93,7 @@ class GlobalSession(Session):
         self._origin = Origin()  # of the present transaction
         self._claim: Optional[SessionClaim] = None  # of the present transaction, or of the last one
         self._holder: Optional[Holder] = None  # inside of `with session`
+        self._tries: Optional[Tries] = None  # during a try of run
         watch_libraries()
         # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
         self._get_plain_bind = self.get_bind
@@ -146,16 +149,18 @@ class GlobalSession(Session):
         """Calls function with this session in a block of begin, and returns its result.  After an error that may go
         away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back.
 
+        Each try has a fresh unit of work: the session's objects expire, and a change that could count twice is refused.
         With batch=True, the sessions that run at the same time may share one transaction (doc/guide/batches.md).
         In a called service it calls function only once, because only the first caller can try again."""
         def once(tx: Transaction) -> Returned:
             tx.is_in_work = False  # The session commits at the end of its block, and refuses work after that.
-            with self.must_commit(block_of_try(tx, self, retries.options)):
+            with self.fresh_try(work), self.must_commit(block_of_try(tx, self, retries.options)):
                 return call_now(function, self)
 
+        work = Tries(self)
         if call := served_call():
             require_isolation(call, self, options)
-            with self.begin():
+            with self.fresh_try(work), self.begin():
                 return call_now(function, self)
         retries = self.retries_for(tries, options)
         return run_tries(self.connected_client(), once, retries)
@@ -237,6 +242,25 @@ class GlobalSession(Session):
     def after_rollback[Function: Hook](self, function: Function) -> Function:
         """The same for a rollback."""
         return self.global_transaction().after_rollback(function)
+
+    @contextlib.contextmanager
+    def fresh_try(self, tries: Tries) -> Iterator[None]:
+        if not self.in_transaction():  # Otherwise the begin fails.
+            tries.begin()
+        earlier, self._tries = self._tries, tries
+        try:
+            yield
+        finally:
+            self._tries = earlier
+
+    def _refuse_object(self, reason: str) -> None:
+        if reason:
+            self._present_block().refuse(reason)
+
+    def _merge(self, state: Any, *arguments: Any, **more: Any) -> Any:
+        if self._tries is not None:
+            self._refuse_object(self._tries.takes_values(state))
+        return super()._merge(state, *arguments, **more)
 
     @contextlib.contextmanager
     def must_commit(self, block: SessionBlock) -> Iterator[None]:
@@ -1099,6 +1123,25 @@ def _session_executes(state: Any) -> None:
         state.session._only_reloads = False
 
 
+def _session_adds(session: Any, state: Any) -> None:
+    if session._tries is not None:
+        session._refuse_object(session._tries.adds(state))
+
+
+def _session_attaches(session: Any, state: Any) -> None:
+    if session._tries is not None:
+        session._refuse_object(session._tries.attaches(state))
+
+
+def _object_changes(state: Any, values: Any, attribute: Any, /, *arguments: Any, **more: Any) -> None:
+    """A backref changes the collection of an object that the program has only named."""
+    if state.key is not None and attribute is not None and not attribute.collection and (blocks := open_blocks()):
+        session = getattr(blocks[-1], "_session", None)
+        if session is not None and session._tries is not None:
+            session._refuse_object(session._tries.changes(state, blocks[-1]))
+    _plain_modified_event(state, values, attribute, *arguments, **more)
+
+
 def _session_commits(session: Any) -> None:
     if session._block is not None:
         session._block.before_commit()
@@ -1120,11 +1163,15 @@ event.listen(GlobalSession, "after_transaction_create", _session_has_transaction
 event.listen(GlobalSession, "do_orm_execute", _session_executes)
 event.listen(GlobalSession, "before_commit", _session_commits)
 event.listen(GlobalSession, "after_transaction_end", _session_has_ended, insert=True)
+event.listen(GlobalSession, "transient_to_pending", _session_adds, raw=True)
+event.listen(GlobalSession, "detached_to_persistent", _session_attaches, raw=True)
 event.listen(Engine, "do_connect", _connects)
 event.listen(Engine, "begin", _begins)
 event.listen(Pool, "checkout", _checks_out)
 event.listen(Engine, "before_cursor_execute", _executes)
 _plain_cursor = _ConnectionFairy.cursor
 setattr(_ConnectionFairy, "cursor", _new_cursor)
+_plain_modified_event = InstanceState._modified_event
+setattr(InstanceState, "_modified_event", _object_changes)
 refuse_changes_of_isolation()
 carry_transactions()
