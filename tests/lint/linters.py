@@ -157,7 +157,10 @@ def _paths_of_maven(project, scratch):
     """Downloads the project's libraries.  Returns its class path and its source path."""
     ecosystem.install_jars()
     ecosystem.mvn(project, "dependency:build-classpath", f"-Dmdep.outputFile={scratch}/path")
-    return (scratch / "path").read_text("utf-8").split(":"), [project / "src/main/java", project / "src/test/java"]
+    sources = [project / "src/main/java", project / "src/test/java"]
+    if project == Path(TOP, "tests/bench/boot"):  # The benchmark adds the classes of the shop.
+        sources.append(ecosystem.EXAMPLES / "shop-java/src/main/java")
+    return (scratch / "path").read_text("utf-8").split(":"), sources
 
 
 def _with_javax(file, directory):

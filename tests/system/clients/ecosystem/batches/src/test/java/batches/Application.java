@@ -5,6 +5,7 @@ import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.*;
 import java.util.*;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
 import javax.sql.DataSource;
 import org.aspectj.lang.annotation.Aspect;
 import org.aspectj.lang.annotation.Before;
@@ -63,7 +64,7 @@ public class Application {
 
     @Component
     static class Transactions {
-        @GlobalTransactional(batch = true)
+        @GlobalTransactional(batch = true, batchName = "@attempts.get()")
         public void batched(Runnable work) {
             work.run();
         }
@@ -126,6 +127,12 @@ public class Application {
         public void count() {
             RUNS.set(RUNS.get() + 1);
         }
+    }
+
+    /** Each attempt of a test has its own name, because a name whose batches keep failing gets none for a while. */
+    @Bean
+    AtomicInteger attempts() {
+        return new AtomicInteger();
     }
 
     private static HikariDataSource pool(String variable, String schema) {

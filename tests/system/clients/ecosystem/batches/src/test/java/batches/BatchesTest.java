@@ -15,6 +15,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
 import java.util.concurrent.*;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
@@ -47,6 +48,7 @@ class BatchesTest {
     @Autowired Transactions in;
     @Autowired Notes notes;
     @Autowired EntityManagerFactory unit;
+    @Autowired AtomicInteger attempts;
     JdbcTemplate pg, my, tenants;
     Thread.Builder threads = Thread.ofPlatform();
     /** Runs before each attempt to form a batch. */
@@ -117,6 +119,7 @@ class BatchesTest {
         pg.update("DELETE FROM note; DELETE FROM north.visit; DELETE FROM south.visit");
         my.update("DELETE FROM ledger");
         EVENTS.clear();
+        attempts.incrementAndGet();
         reset.run();
     }
 
