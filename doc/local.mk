@@ -30,6 +30,10 @@ dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/exam
 java_shop = doc/examples/shop-java/src/main/java/shop
 nobase_dist_doc_DATA += doc/examples/node/package.json doc/examples/node/server.ts \
 	doc/examples/node/shop.test.ts doc/examples/node/shop.ts
+nobase_dist_doc_DATA += doc/examples/nestjs/package.json doc/examples/nestjs/tsconfig.json \
+	doc/examples/nestjs/prisma/billing.prisma doc/examples/nestjs/prisma/shop.prisma \
+	doc/examples/nestjs/src/atomic.ts doc/examples/nestjs/src/databases.ts doc/examples/nestjs/src/main.ts \
+	doc/examples/nestjs/src/orders.test.ts doc/examples/nestjs/src/orders.ts
 nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
 	doc/examples/shop-python/requirements.txt doc/examples/shop-python/shop.py doc/examples/shop-python/test_shop.py \
 	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \

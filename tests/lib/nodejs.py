@@ -79,6 +79,13 @@ def project(directory: Path, *sources: Path, top: Path = Path(TOP)) -> Path:
     return home
 
 
+def example(directory: Path, source: Path) -> Path:
+    """Copies a project that has a package of its own and uses Prisma.  Returns the copy, with its generated clients."""
+    home = shutil.copytree(source, project(directory), dirs_exist_ok=True)
+    call("npm", "run", "generate", cwd=home, **OFFLINE)
+    return Path(home)
+
+
 def command(directory: Path, source: Path, top: Path = Path(TOP), modules: Iterable[Path] = ()) -> list[str]:
     """Returns the command that runs a program, which imports these modules.  It also works with another PATH."""
     return [call("node", "--print", "process.execPath").strip(),

@@ -217,7 +217,9 @@ def tsc(top, files, scratch):
     findings = []
     for number, (directory, group) in enumerate(_grouped(files, lambda file: file.parent)):
         project = _project_of(group[0], top, "tsconfig.json")
-        if not project:
+        if project and (project / "package.json").exists():
+            project = nodejs.example(scratch / str(number), project)
+        elif not project:
             project = nodejs.project(scratch / str(number), *directory.glob("*.ts"))
             (project / "tsconfig.json").write_text(json.dumps(
                 {"extends": str(nodejs.PACKAGE / "tsconfig.json"), "include": ["*.ts"],

@@ -18,6 +18,9 @@ const options: Options = batch ? { batch, isolation: "read committed" } : {};
 /** Two neighbouring orders lock the same rows in opposite orders, and sometimes deadlock. */
 const TOUCH = "UPDATE acct SET bal = bal WHERE id =";
 
+/** On a busy machine, calls that run alone can keep batches from forming.  The end of each wave clears that. */
+const ORDERS_IN_A_WAVE = batch ? 3 : Infinity;
+
 class Rejection extends Error {
   step = 0;
 }
@@ -43,17 +46,17 @@ async function book(step: number): Promise<void> {
   if (step % 11 === 0) throw Object.assign(new Rejection(), { step });
 }
 
-await Promise.all(
-  Array.from({ length: batch ? 48 : 8 }, async () => {
-    while (!isStopped) {
-      const step = ++orders;
-      const end = await run(() => book(step).then(() => step), options).then(
-        (value) => (value === step ? "committed" : "confused"),
-        (error: unknown) => endOf(step, error),
-      );
-      appendFileSync(log, `${step} ${end}\n`);
-    }
-  }),
-);
+async function client(): Promise<void> {
+  for (let count = 0; count < ORDERS_IN_A_WAVE && !isStopped; count++) {
+    const step = ++orders;
+    const end = await run(() => book(step).then(() => step), options).then(
+      (value) => (value === step ? "committed" : "confused"),
+      (error: unknown) => endOf(step, error),
+    );
+    appendFileSync(log, `${step} ${end}\n`);
+  }
+}
+
+while (!isStopped) await Promise.all(Array.from({ length: batch ? 48 : 8 }, client));
 await Promise.all(stores.map((store) => store.end()));
 console.log(JSON.stringify(batchCounts()));

@@ -9,6 +9,7 @@ import nodejs
 from cases import slow_except
 from cluster import balances, poll
 from ecosystem import call
+from programs import from_conda, run_tests
 
 pytestmark = pytest.mark.damages
 
@@ -33,3 +34,9 @@ def test_the_first_program_of_the_guide_moves_money(cluster, project):
          PG_URL=f"postgres://app@127.0.0.1:{cluster.variables['PG_PORT']}/bank",
          MYSQL_URL=f"mysql://app@127.0.0.1:{cluster.variables['MY_PORT']}/bank")
     assert balances(cluster) == (pg - 5, my + 5)
+
+
+@pytest.mark.environment
+def test_the_orms_with_mysql():
+    cases = "test_the_cases and (orms or prisma or mikroorm or mariadb or entities or batches)"
+    run_tests(__file__, "-m", "not environment", "-k", cases, TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of doc/guide/node.md install the package for the example shop, which then needs no checkout."""
+import json
 import os
 import shutil
 from pathlib import Path
@@ -71,3 +72,12 @@ def test_the_shop_takes_orders(servers, programs, tmp_path):
     finally:
         server.child.terminate()
         server.child.wait(60)
+
+
+def test_the_shop_with_nestjs_passes_its_tests(servers, programs, tmp_path):
+    wanted, tested = (json.loads((home / "package.json").read_text()) for home in (EXAMPLES / "nestjs", nodejs.TESTS))
+    assert (wanted["dependencies"] | wanted["devDependencies"]).items() <= tested["dependencies"].items()
+
+    said = call("npm", "test", cwd=nodejs.example(tmp_path, EXAMPLES / "nestjs"), **nodejs.OFFLINE,
+                PATH=f"{programs}:{os.environ['PATH']}", **servers.variables)
+    assert "pass 3" in said
