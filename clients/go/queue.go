@@ -18,9 +18,13 @@ const (
 	batchPatience = 50
 	batchRunTime  = 100
 	batchHoldTime = 200
+	fewTurns      = 4
 	guardedCalls  = 256
 	wastedBatches = 4
 	pauseTime     = 1000
+	slowTurns     = 32
+	drainBackoff  = 4
+	longestDrain  = 1000
 	never         = math.MaxInt64
 )
 
@@ -95,11 +99,13 @@ type queue struct {
 	expectedUntil     int64
 	guarded, wasted   int
 	pauseEnd          int64
+	slow, drainAt     int64
+	drainEnd          int64
 	tuner             tuner
 }
 
 func newQueue(counts *BatchCounts, now int64) *queue {
-	return &queue{counts: counts, now: now, guarded: guardedCalls, tuner: tuner{lanes: 1, bestLanes: 1, goesUp: true}}
+	return &queue{counts: counts, now: now, guarded: guardedCalls, drainAt: slowTurns, tuner: newTuner()}
 }
 
 // step takes an event. m is nil for a tick.
@@ -173,8 +179,32 @@ func (q *queue) beginEnding(b *batch, o order) {
 	b.current.obey(o)
 }
 
+func (q *queue) isDraining() bool { return q.now < q.drainEnd }
+
+func (q *queue) lanes() int {
+	if q.isDraining() {
+		return 1
+	}
+	return q.tuner.lanes
+}
+
+func (q *queue) notePace(turnTime int64) {
+	if turnTime < batchPatience {
+		if q.isDraining() && turnTime < batchRunTime/fewTurns {
+			q.tuner = newTuner()
+		}
+		if q.slow = max(0, q.slow-1); q.slow == 0 {
+			q.drainAt = slowTurns
+		}
+	} else if q.slow++; q.slow >= q.drainAt {
+		q.drainAt *= drainBackoff
+		q.drainEnd = q.now + min(2*turnTime, longestDrain)
+	}
+}
+
 func (q *queue) endTurn(m *member, e event) {
 	b := m.batch
+	q.notePace(q.now - b.since)
 	if q.guarded = max(0, q.guarded-1); e != callSucceeded {
 		q.guarded = guardedCalls
 	}
@@ -186,7 +216,7 @@ func (q *queue) endTurn(m *member, e event) {
 	}
 
 	if m.turnEnd = e; q.now >= b.began+batchRunTime {
-		q.unseat(b, true)
+		q.unseat(b, b.turns <= fewTurns && !q.isDraining())
 	}
 	if len(b.seated) == 0 {
 		q.beginEnding(b, orderCommit)
@@ -262,13 +292,14 @@ func (q *queue) noteWaste(turns, answers int) {
 	}
 }
 
+func (q *queue) laneEnd(b *batch) int64 { return max(b.since+batchPatience, q.drainEnd) }
+
 func (q *queue) expire() {
 	for _, b := range q.batches {
-		if q.now < b.since+batchPatience {
-			continue
+		if q.now >= q.laneEnd(b) {
+			b.hasLane = false
+			q.unseat(b, true)
 		}
-		b.hasLane = false
-		q.unseat(b, true)
 		if !b.holdsCalls() || q.now < b.began+batchHoldTime {
 			continue
 		}
@@ -287,7 +318,7 @@ func (q *queue) hasFreeLane() bool {
 			taken++
 		}
 	}
-	return taken < q.tuner.lanes
+	return taken < q.lanes()
 }
 
 // wakeTime returns when the next tick is due, or never.
@@ -297,7 +328,7 @@ func (q *queue) wakeTime() (wake int64) {
 	}
 	for _, b := range q.batches {
 		if b.hasLane && q.waiting.Len()+len(b.seated) > 0 {
-			wake = min(wake, b.since+batchPatience)
+			wake = min(wake, q.laneEnd(b))
 		}
 		if b.holdsCalls() {
 			wake = min(wake, b.began+batchHoldTime)
@@ -311,7 +342,7 @@ func (q *queue) startBatches() {
 		q.orderFinally(orderAlone, q.waiting.Front().Value.(*member))
 	}
 
-	share := min((q.present+q.expected+q.tuner.lanes-1)/q.tuner.lanes, batchCalls)
+	share := min((q.present+q.expected+q.lanes()-1)/q.lanes(), batchCalls)
 	for q.waiting.Len() > 0 && (q.waiting.Len() >= share || q.expected == 0) && q.hasFreeLane() {
 		b := &batch{hasLane: true, began: q.now, seated: make([]*member, min(share, q.waiting.Len()))}
 		for i := range b.seated {

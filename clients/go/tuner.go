@@ -10,6 +10,8 @@ const (
 	windowTime             = 100
 	windowAnswers          = 64
 	windowAnswersPerCaller = 3
+	longWindowTime         = 500
+	windowAnswersPerLane   = 16
 	restWindows            = 6
 	longRestWindows        = 24
 	longestRest            = 4000
@@ -28,6 +30,8 @@ type window struct {
 	busyTime, callTime int64
 	answers, peak      int
 }
+
+func newTuner() tuner { return tuner{lanes: 1, bestLanes: 1, goesUp: true} }
 
 func (t *tuner) noteTime(present int, elapsed int64) {
 	if present > 0 {
@@ -59,7 +63,9 @@ func (t *tuner) noteAnswers(answers int, now int64) {
 	w := &t.window
 	w.answers += answers
 	callers := min(w.peak, t.lanes*batchCalls)
-	if now < t.restEnd || w.busyTime < windowTime || w.answers < max(windowAnswers, windowAnswersPerCaller*callers) {
+	isFull := w.busyTime >= windowTime && w.answers >= max(windowAnswers, windowAnswersPerCaller*callers)
+	isLong := w.busyTime >= longWindowTime && w.answers >= windowAnswersPerLane*t.lanes
+	if now < t.restEnd || !isFull && !isLong {
 		return
 	}
 

@@ -229,6 +229,24 @@ class Load:
         return steps
 
 
+class OneProcessor(Load):
+    """All turns and commits take their time from one processor, which can begin with a stall."""
+
+    def __init__(self, rng, callers, turn_ms, commit_ms, stall_ms=0):
+        super().__init__(rng, callers, turn_ms, commit_ms)
+        self.free_at = stall_ms
+
+    def use(self, now, ms):
+        self.free_at = max(self.free_at, now) + ms
+        return self.free_at
+
+    def turn_end(self, now):
+        return self.use(now, self.turn_ms)
+
+    def commit_end(self, now):
+        return self.use(now, self.commit_ms)
+
+
 def random_run(seed, calls=2500):
     rng = random.Random(seed)
     load = Load(rng, rng.choice((3, 16, 100)), rng.choice((0.2, 1, 15)), rng.choice((1, 8)),
@@ -248,6 +266,10 @@ def traces():
     for seed in range(12):
         steps, counts = random_run(seed)
         found.append({"name": f"random run {seed}", "steps": steps, "counts": counts})
+    for name, load in (("a stall", OneProcessor(random.Random(1), 64, 4, 10, stall_ms=1000)),
+                       ("slow functions", Load(random.Random(1), 16, 80, 2))):
+        batcher = Batcher()
+        found.append({"name": name, "steps": load.run(batcher, 1500), "counts": batcher.counts()})
     return found
 
 

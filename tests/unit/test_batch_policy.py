@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from batch_policy import CASES, FINAL, TURNS, Batcher, Load, parse, random_run
+from batch_policy import CASES, FINAL, TURNS, Batcher, Load, OneProcessor, parse, random_run
 
 pytestmark = pytest.mark.quick
 HOLD_MS = 200
@@ -121,21 +121,6 @@ def test_savepoints_are_set_only_after_a_recent_failure():
     assert batcher.step(now + 2, "succeeded", 1002)["orders"] == [["run_guarded", 1003, 1002]]
 
 
-class OneProcessor(Load):
-    """All turns and commits take their time from one processor."""
-    free_at = 0
-
-    def use(self, now, ms):
-        self.free_at = max(self.free_at, now) + ms
-        return self.free_at
-
-    def turn_end(self, now):
-        return self.use(now, self.turn_ms)
-
-    def commit_end(self, now):
-        return self.use(now, self.commit_ms)
-
-
 def late_rate(load, calls):
     """Returns the calls in each millisecond during the second half of a run."""
     arrivals = [step["at"] for step in load.run(Batcher(), calls) if step["event"] == "arrives"]
@@ -149,6 +134,12 @@ def test_functions_that_only_wait_get_a_lane_each(turn_ms):
 
 def test_a_busy_processor_gets_large_batches():
     assert late_rate(OneProcessor(random.Random(1), 64, 0.2, 2), 8000) > 0.9 / (0.2 + 2 / 32)
+
+
+@pytest.mark.parametrize("callers, turn_ms, commit_ms", [(48, 2, 8), (64, 1, 4), (64, 4, 10), (200, 1, 4), (16, 5, 20)])
+def test_batches_form_again_after_a_stall_has_left_the_processor_to_single_calls(callers, turn_ms, commit_ms):
+    load = OneProcessor(random.Random(1), callers, turn_ms, commit_ms, stall_ms=1000)
+    assert late_rate(load, 8000) > 2 / (turn_ms + commit_ms)
 
 
 class FixedRate(Load):

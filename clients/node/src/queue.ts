@@ -10,9 +10,13 @@ const LINGER = 2;
 const PATIENCE = 50;
 const RUN_TIME = 100;
 const HOLD_TIME = 200;
+const FEW_TURNS = 4;
 const GUARDED_CALLS = 256;
 const WASTED_BATCHES = 4;
 const PAUSE = 1000;
+const SLOW_TURNS = 32;
+const DRAIN_BACKOFF = 4;
+const LONGEST_DRAIN = 1000;
 
 export type EndOfTurn = "succeeded" | "undone" | "withdrawn" | "spoiled";
 export type EndOfBatch = "committed" | "rolled_back" | "in_doubt";
@@ -83,7 +87,7 @@ export class Queue {
   readonly #counts: BatchCounts;
   readonly #waiting = new Line<Call>();
   readonly #batches = new Set<Batch>();
-  readonly #tuner = new Tuner();
+  #tuner = new Tuner();
   #head = 0; // All ranks in the line are between this one and the next.
   #tail = 0;
   #expected = 0; // callers that have got their answers, and have not called again
@@ -91,6 +95,9 @@ export class Queue {
   #guarded = GUARDED_CALLS; // So many further calls must succeed before the savepoints are left out.
   #wasted = 0; // the batches in a row that had to repeat most of their calls
   #pauseEnd = 0; // Until then, all calls run alone.
+  #slow = 0; // slow turns, less the quick ones after them
+  #drainAt = SLOW_TURNS; // the value of #slow that begins the next drain
+  #drainEnd = 0; // Until then, a slow batch keeps its lane.
 
   constructor(counts: BatchCounts, now: number) {
     this.#counts = counts;
@@ -102,7 +109,7 @@ export class Queue {
     const hasWaiting = this.#waiting.size > 0;
     let time = hasWaiting && this.#hasFreeLane() ? this.#expectedUntil : Infinity;
     for (const batch of this.#batches) {
-      if (batch.hasLane && (hasWaiting || batch.seated.length > 0)) time = Math.min(time, batch.since + PATIENCE);
+      if (batch.hasLane && (hasWaiting || batch.seated.length > 0)) time = Math.min(time, this.#laneEnd(batch));
       if (holdsCalls(batch)) time = Math.min(time, batch.began + HOLD_TIME);
     }
     return time;
@@ -181,7 +188,26 @@ export class Queue {
     batch.current.owner.obey(verb);
   }
 
+  get #isDraining(): boolean {
+    return this.now < this.#drainEnd;
+  }
+
+  get #lanes(): number {
+    return this.#isDraining ? 1 : this.#tuner.lanes;
+  }
+
+  #notePace(turnTime: number): void {
+    if (turnTime < PATIENCE) {
+      if (this.#isDraining && turnTime < RUN_TIME / FEW_TURNS) this.#tuner = new Tuner();
+      if (this.#slow > 0 && --this.#slow === 0) this.#drainAt = SLOW_TURNS;
+    } else if (++this.#slow >= this.#drainAt) {
+      this.#drainAt *= DRAIN_BACKOFF;
+      this.#drainEnd = this.now + Math.min(2 * turnTime, LONGEST_DRAIN);
+    }
+  }
+
   #endTurn(call: Call, batch: Batch, end: EndOfTurn): void {
+    this.#notePace(this.now - batch.since);
     this.#guarded = end === "succeeded" ? Math.max(0, this.#guarded - 1) : GUARDED_CALLS;
 
     const hasFirstFailed = end !== "succeeded" && batch.turns === 1;
@@ -192,7 +218,7 @@ export class Queue {
     }
 
     call.state = end;
-    if (this.now >= batch.began + RUN_TIME) this.#unseat(batch, true);
+    if (this.now >= batch.began + RUN_TIME) this.#unseat(batch, batch.turns <= FEW_TURNS && !this.#isDraining);
     if (batch.seated.length === 0) return this.#beginEnding(batch, "commit");
     batch.finished.push(call);
     this.#giveTurn(batch, this.#guarded > 0 ? "run_guarded" : "run");
@@ -237,11 +263,16 @@ export class Queue {
 
   // --- time
 
+  #laneEnd(batch: Batch): number {
+    return Math.max(batch.since + PATIENCE, this.#drainEnd);
+  }
+
   #expire(): void {
     for (const batch of this.#batches) {
-      if (this.now < batch.since + PATIENCE) continue;
-      batch.hasLane = false;
-      this.#unseat(batch, true);
+      if (this.now >= this.#laneEnd(batch)) {
+        batch.hasLane = false;
+        this.#unseat(batch, true);
+      }
       if (!holdsCalls(batch) || this.now < batch.began + HOLD_TIME) continue;
 
       batch.phase = "broken";
@@ -254,7 +285,7 @@ export class Queue {
   #hasFreeLane(): boolean {
     let taken = 0;
     for (const { hasLane } of this.#batches) if (hasLane) taken++;
-    return taken < this.#tuner.lanes;
+    return taken < this.#lanes;
   }
 
   /** Each lane gets an equal share of the callers. */
@@ -265,7 +296,7 @@ export class Queue {
       this.#orderFinally("alone", call);
     }
 
-    const share = Math.min(Math.ceil((this.present + this.#expected) / this.#tuner.lanes), BATCH_CALLS);
+    const share = Math.min(Math.ceil((this.present + this.#expected) / this.#lanes), BATCH_CALLS);
     while (waiting.size > 0 && (waiting.size >= share || this.#expected === 0) && this.#hasFreeLane()) {
       this.#startBatch(share);
     }

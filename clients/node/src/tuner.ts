@@ -9,6 +9,8 @@ const MOST_LANES = 64;
 const WINDOW_TIME = 100;
 const WINDOW_ANSWERS = 64;
 const WINDOW_ANSWERS_PER_CALLER = 3;
+const LONG_WINDOW_TIME = 500;
+const WINDOW_ANSWERS_PER_LANE = 16;
 const REST_WINDOWS = 6;
 const LONG_REST_WINDOWS = 24;
 const LONGEST_REST = 4000;
@@ -41,7 +43,8 @@ export class Tuner {
     const { busyTime, callTime, peak } = this.#window;
     const callers = Math.min(peak, this.lanes * BATCH_CALLS);
     const hasAnswers = answers >= WINDOW_ANSWERS && answers >= WINDOW_ANSWERS_PER_CALLER * callers;
-    if (now < this.#restEnd || busyTime < WINDOW_TIME || !hasAnswers) return;
+    const isLong = busyTime >= LONG_WINDOW_TIME && answers >= WINDOW_ANSWERS_PER_LANE * this.lanes;
+    if (now < this.#restEnd || !((busyTime >= WINDOW_TIME && hasAnswers) || isLong)) return;
 
     const power = (answers * answers) / (busyTime * callTime);
     if (this.lanes === this.#bestLanes) {

@@ -13,6 +13,9 @@ enum {
     BATCH_RUN_MS = 100,
     BATCH_HOLD_MS = 200,
 
+    /* A batch that has had at most so many turns in BATCH_RUN_MS is slow.  Another one is merely full. */
+    FEW_TURNS = 4,
+
     /* Savepoints cost a sixth of a call.  A failure without them costs as much as 30 calls, because the
      * earlier ones of its batch run again alone.  So they are set until so many calls in a row succeed. */
     GUARDED_CALLS = 256,
@@ -20,7 +23,15 @@ enum {
     /* Some functions can never share a transaction.  After so many wasted batches in a row, and after each
      * further one, all calls run alone for a while. */
     WASTED_BATCHES = 4,
-    PAUSE_MS = 1000
+    PAUSE_MS = 1000,
+
+    /* The calls that leave slow batches can fill a pool or a processor, and so keep the next batches slow.
+     * Only a trial tells that from functions that are slow by themselves.  So after this many slow turns the
+     * queue drains: for twice the length of such a turn it has one lane, and no call leaves.  If a turn
+     * is quick then, the tuner starts anew.  Otherwise the drains get rarer. */
+    SLOW_TURNS = 32,
+    DRAIN_BACKOFF = 4,
+    LONGEST_DRAIN_MS = 1000
 };
 
 typedef enum phase : uint8_t {
@@ -44,7 +55,8 @@ typedef struct function_batch {
 
 void function_queue_init (function_queue_t *self, function_output_t *output, uint64_t now_ms)
 {
-    *self = (function_queue_t){.output = output, .now_ms = now_ms, .n_guarded = GUARDED_CALLS};
+    *self = (function_queue_t){
+        .output = output, .now_ms = now_ms, .n_guarded = GUARDED_CALLS, .drain_at = SLOW_TURNS};
     list_init (&self->waiting);
     list_init (&self->batches);
     tuner_init (&self->tuner);
@@ -126,9 +138,28 @@ static void s_begin_ending (function_queue_t *self, batch_t *batch, txc_batch_ve
     s_order (self, verb, batch->current);
 }
 
+static bool s_is_draining (const function_queue_t *self)
+{
+    return self->now_ms < self->drain_end_ms;
+}
+
+static void s_note_pace (function_queue_t *self, uint64_t turn_ms)
+{
+    if (turn_ms < BATCH_PATIENCE_MS) {
+        if (s_is_draining (self) && turn_ms < BATCH_RUN_MS / FEW_TURNS)
+            tuner_init (&self->tuner);
+        if (self->n_slow > 0 && --self->n_slow == 0)
+            self->drain_at = SLOW_TURNS;
+    } else if (++self->n_slow >= self->drain_at) {
+        self->drain_at *= DRAIN_BACKOFF;
+        self->drain_end_ms = self->now_ms + earlier_ms (2 * turn_ms, LONGEST_DRAIN_MS);
+    }
+}
+
 static void s_end_turn (function_queue_t *self, function_call_t *call, function_state_t state)
 {
     batch_t *batch = call->batch;
+    s_note_pace (self, self->now_ms - batch->since_ms);
     if (state != FUNCTION_KEPT)
         self->n_guarded = GUARDED_CALLS;
     else if (self->n_guarded > 0)
@@ -145,7 +176,7 @@ static void s_end_turn (function_queue_t *self, function_call_t *call, function_
 
     call->state = state;
     if (self->now_ms >= batch->began_ms + BATCH_RUN_MS)
-        s_unseat (self, batch, true);
+        s_unseat (self, batch, batch->n_turns <= FEW_TURNS && !s_is_draining (self));
     if (list_is_empty (&batch->seated)) {
         s_begin_ending (self, batch, TXC_ORDER_COMMIT);
         return;
@@ -231,35 +262,45 @@ static void s_break (function_queue_t *self, batch_t *batch)
         s_order_finally (self, TXC_ORDER_ALONE, s_call (link));
 }
 
+static uint64_t s_lane_end_ms (const function_queue_t *self, const batch_t *batch)
+{
+    return later_ms (batch->since_ms + BATCH_PATIENCE_MS, self->drain_end_ms);
+}
+
 static void s_expire (function_queue_t *self)
 {
     LIST_EACH (&self->batches, link) {
         batch_t *batch = CONTAINER (link, batch_t, link);
-        if (self->now_ms < batch->since_ms + BATCH_PATIENCE_MS)
-            continue;
-        batch->has_lane = false;
-        s_unseat (self, batch, true);
+        if (self->now_ms >= s_lane_end_ms (self, batch)) {
+            batch->has_lane = false;
+            s_unseat (self, batch, true);
+        }
         if (s_holds_calls (batch) && self->now_ms >= batch->began_ms + BATCH_HOLD_MS)
             s_break (self, batch);
     }
 }
 
-static uint32_t s_count_free_lanes (const function_queue_t *self)
+static uint32_t s_lanes (const function_queue_t *self)
+{
+    return s_is_draining (self) ? 1 : self->tuner.lanes;
+}
+
+static bool s_has_free_lane (const function_queue_t *self)
 {
     uint32_t n_taken = 0;
     LIST_EACH (&self->batches, link)
         n_taken += CONTAINER (link, batch_t, link)->has_lane;
-    return n_taken < self->tuner.lanes ? self->tuner.lanes - n_taken : 0;
+    return n_taken < s_lanes (self);
 }
 
 uint64_t function_queue_wake_ms (const function_queue_t *self)
 {
-    bool is_lingering = self->n_waiting > 0 && s_count_free_lanes (self) > 0;
+    bool is_lingering = self->n_waiting > 0 && s_has_free_lane (self);
     uint64_t wake_ms = is_lingering ? self->expected_ms : NEVER_MS;
     LIST_EACH (&self->batches, link) {
         const batch_t *batch = CONTAINER (link, batch_t, link);
         if (batch->has_lane && (self->n_waiting > 0 || !list_is_empty (&batch->seated)))
-            wake_ms = earlier_ms (wake_ms, batch->since_ms + BATCH_PATIENCE_MS);
+            wake_ms = earlier_ms (wake_ms, s_lane_end_ms (self, batch));
         if (s_holds_calls (batch))
             wake_ms = earlier_ms (wake_ms, batch->began_ms + BATCH_HOLD_MS);
     }
@@ -295,12 +336,12 @@ static void s_start_batches (function_queue_t *self)
     while (self->n_waiting > 0 && self->now_ms < self->pause_end_ms)
         s_order_finally (self, TXC_ORDER_ALONE, s_call (self->waiting.next));
 
-    uint32_t lanes = self->tuner.lanes;
+    uint32_t lanes = s_lanes (self);
     uint32_t share = (self->n_present + self->n_expected + lanes - 1) / lanes;
     if (share > BATCH_CALLS)
         share = BATCH_CALLS;
     while (self->n_waiting > 0 && (self->n_waiting >= share || self->n_expected == 0) &&
-           s_count_free_lanes (self) > 0)
+           s_has_free_lane (self))
         s_start_batch (self, share);
 }
 

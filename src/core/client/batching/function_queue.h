@@ -68,6 +68,9 @@ typedef struct function_queue {
     uint32_t n_guarded;    /* so many further calls must succeed before the savepoints are left out */
     uint32_t n_wasted;     /* the batches in a row that had to repeat most of their calls */
     uint64_t pause_end_ms; /* until then, all calls run alone */
+    uint64_t n_slow;       /* slow turns, less the quick ones after them */
+    uint64_t drain_at;     /* the value of n_slow that begins the next drain */
+    uint64_t drain_end_ms; /* until then, a slow batch keeps its lane */
     tuner_t tuner;
 } function_queue_t;
 

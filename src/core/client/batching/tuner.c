@@ -12,6 +12,10 @@ enum {
     WINDOW_ANSWERS = 64,
     WINDOW_ANSWERS_PER_CALLER = 3,
 
+    /* Slow functions in few lanes would take seconds for that.  These two also end a window. */
+    LONG_WINDOW_MS = 500,
+    WINDOW_ANSWERS_PER_LANE = 16,
+
     /* After a trial, the queue rests for so many times its length.  The rest is longer after a trial with
      * less than half the power, as after a deadlock, because each such trial costs much. */
     REST_WINDOWS = 6,
@@ -64,9 +68,11 @@ static bool s_is_window_over (const tuner_t *self, uint64_t now_ms)
 {
     /* A backlog that the lanes cannot take must not prolong the window. */
     uint64_t n_callers = s_least (self->window.peak, self->lanes * BATCH_CALLS);
-    return now_ms >= self->rest_end_ms && self->window.busy_ms >= WINDOW_MS &&
-           self->window.answers >= WINDOW_ANSWERS &&
-           self->window.answers >= WINDOW_ANSWERS_PER_CALLER * n_callers;
+    uint64_t answers = self->window.answers;
+    bool is_full = self->window.busy_ms >= WINDOW_MS && answers >= WINDOW_ANSWERS &&
+                   answers >= WINDOW_ANSWERS_PER_CALLER * n_callers;
+    bool is_long = self->window.busy_ms >= LONG_WINDOW_MS && answers >= WINDOW_ANSWERS_PER_LANE * self->lanes;
+    return now_ms >= self->rest_end_ms && (is_full || is_long);
 }
 
 void tuner_note_answers (tuner_t *self, uint32_t n_answers, uint64_t now_ms)
