@@ -9,6 +9,7 @@ import jta
 from bench import SWEEP_MS, filesystem
 from cluster import Failure
 
+SECONDS = 1.5
 CONNECTIONS = 32  # for each database
 SETTLE_SECONDS = 1.0  # The lanes of a batch's name find their number in this time.
 WORKERS = (1, 2, 4, 8)  # Batches by hand get the best of these numbers of threads.
@@ -55,7 +56,7 @@ class Shops:
 
     def warm_up(self):
         """Each way gets the orders that the compiler needs, with all its loads.  The plain ways need the commits."""
-        share = min(1, self.options.seconds / jta.SECONDS)
+        share = min(1, self.options.seconds / SECONDS)
         for way in WAYS:
             kinds, orders = [kind for kind, own in self.pairs if own == way], 0
             while kinds and orders < jta.WARM_UP_ORDERS * share:
