@@ -2,8 +2,9 @@
 /*
  * link.h - the rule for each link to a database or a service.
  *
- * A link that leaves this machine needs TLS, unless the operator has chosen plain text by name.  The rule is
- * applied before connecting, so that no password is sent first.  Any thread may call these functions.
+ * A link that leaves this machine needs TLS, and its server gets no password before it has proved who it is,
+ * unless the operator has chosen otherwise by name.  The rule is applied before connecting.  Any thread may
+ * call these functions.
  */
 #ifndef DIALECT_LINK_H
 #define DIALECT_LINK_H
@@ -19,6 +20,10 @@
 
 /* Each refusal has these words, by which txctl apply tells it from a wrong password. */
 #define LINK_REFUSAL "a link to another machine needs TLS"
+
+#define LINK_UNPROVED_PG                                                                                     \
+    LINK_REFUSAL " with sslmode=verify-full and sslrootcert, or a login by scram-sha-256; to trust any "     \
+                 "server, write channel_binding=disable"
 
 /* True if the operator has chosen plain text for all links of this process. */
 static inline bool link_environment_allows_plain_text (void)
@@ -76,6 +81,12 @@ static inline bool link_are_local (const char *hosts)
 static inline bool link_mode_falls_back (const char *sslmode)
 {
     return !sslmode || !*sslmode || strcmp (sslmode, "prefer") == 0 || strcmp (sslmode, "allow") == 0;
+}
+
+/* True if this sslmode of libpq may use TLS, but does not verify the certificate by itself. */
+static inline bool link_mode_takes_any_certificate (const char *sslmode)
+{
+    return link_mode_falls_back (sslmode) || strcmp (sslmode, "require") == 0;
 }
 
 #endif

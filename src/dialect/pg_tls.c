@@ -60,7 +60,8 @@ const char *pg_tls_check_conninfo (const char *conninfo)
  * read them, and before it looks for a host. */
 static PQconninfoOption *s_effective_options (const char *conninfo)
 {
-    const char *keys[] = {"dbname", "channel_binding", NULL}, *values[] = {conninfo, "do not connect", NULL};
+    const char *keys[] = {"dbname", "target_session_attrs", NULL},
+               *values[] = {conninfo, "do not connect", NULL};
     PGconn *unconnected = PQconnectStartParams (keys, values, 1);
     PQconninfoOption *options = PQconninfo (unconnected);
     PQfinish (unconnected);
@@ -85,8 +86,14 @@ static bool s_is_exposed (const PQconninfoOption *options)
         return false;
 
     const char *gss = s_value (options, NULL, "gssencmode");
-    return link_mode_falls_back (s_value (options, NULL, "sslmode")) &&
-           !(gss && strcmp (gss, "require") == 0);
+    return !(gss && strcmp (gss, "require") == 0);
+}
+
+/* With an authority, sslmode=require verifies the certificate, too. */
+static bool s_takes_any_certificate (const PQconninfoOption *options)
+{
+    const char *mode = s_value (options, NULL, "sslmode");
+    return link_mode_takes_any_certificate (mode) && !s_value (options, NULL, "sslrootcert");
 }
 
 pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text)
@@ -107,13 +114,66 @@ pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text)
             snprintf (tls.refusal, sizeof tls.refusal, "%s: %s", files[i], why);
     }
 
-    if (s_is_exposed (options) && !allows_plain_text && !link_environment_allows_plain_text())
-        tls.sslmode = "require";
+    if (s_is_exposed (options) && !allows_plain_text && !link_environment_allows_plain_text()) {
+        tls.needs_tls = link_mode_falls_back (s_value (options, NULL, "sslmode"));
+        tls.needs_binding = s_takes_any_certificate (options) && !s_value (options, NULL, "channel_binding");
+    }
     PQconninfoFree (options);
     return tls;
 }
 
-bool pg_tls_is_missing (const PGconn *pg)
+static bool s_has_failed_with (const PGconn *pg, const char *words)
 {
-    return PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "server does not support SSL");
+    return PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), words);
+}
+
+/* True if libpq has found no password for any of its hosts. */
+static bool s_lacks_password (PGconn *pg)
+{
+    PQconninfoOption *options = PQconninfo (pg);
+    const char *hosts = s_value (options, NULL, "host"), *addresses = s_value (options, NULL, "hostaddr");
+    bool has_one_host = options && !(hosts && strchr (hosts, ',')) && !(addresses && strchr (addresses, ','));
+    PQconninfoFree (options);
+    return has_one_host && !*PQpass (pg);
+}
+
+PGconn *pg_tls_dial (const pg_tls_t *tls, pg_dial_fn *dial, const char *const *keys,
+                     const char *const *values)
+{
+    /* libpq takes the last value of a key that is not NULL. */
+    enum { GIVEN_MAX = 20 };
+    const char *all_keys[GIVEN_MAX + 4] = {}, *all_values[GIVEN_MAX + 4] = {};
+    size_t n = 0;
+    for (; keys[n] && n < GIVEN_MAX; n++) {
+        all_keys[n] = keys[n];
+        all_values[n] = values[n];
+    }
+    memcpy (all_keys + n, (const char *[]){"sslmode", "channel_binding", "password"}, 3 * sizeof *keys);
+    const char **sslmode = all_values + n, **binding = sslmode + 1, **password = binding + 1;
+    *sslmode = tls->needs_tls ? "require" : NULL;
+    *binding = tls->needs_binding ? "require" : NULL;
+
+    PGconn *pg = dial (all_keys, all_values, 1);
+    if (!tls->needs_binding || !s_has_failed_with (pg, "channel binding"))
+        return pg;
+
+    /* A login by a certificate, by trust or by Kerberos reveals no password, but has no channel binding
+     * either. The next server may be another one, so it must not be able to get the real password. */
+    if (s_has_failed_with (pg, "authenticated client without channel binding"))
+        *password = "none";
+    else if (!s_lacks_password (pg))
+        return pg;
+    *binding = NULL;
+    PQfinish (pg);
+    return dial (all_keys, all_values, 1);
+}
+
+const char *pg_tls_refusal (const PGconn *pg)
+{
+    if (s_has_failed_with (pg, "server does not support SSL"))
+        return "the server offers no TLS, and " LINK_REFUSAL
+               ": set ssl = on in the server, or choose plain text with sslmode=disable";
+    if (s_has_failed_with (pg, "channel binding") || s_has_failed_with (pg, "SCRAM-SHA-256-PLUS"))
+        return "the server wants the password, but has proved nothing, and " LINK_UNPROVED_PG;
+    return NULL;
 }

@@ -6,6 +6,9 @@
  * plain text if the server offers no TLS, or has a wrong certificate.  With
  * sslmode=require it accepts any certificate if it cannot find sslrootcert.
  *
+ * Without an authority, SCRAM's channel binding lets a server prove itself: by its own knowledge of the
+ * password.  Every other login with a password would give that to any server.
+ *
  * Any thread may call these functions.
  */
 #ifndef DIALECT_PG_TLS_H
@@ -16,9 +19,9 @@
 #include "dialect/link.h"
 
 typedef struct pg_tls {
-    char refusal[160]; /* why no connection may be made, or "" */
-    const char
-        *sslmode; /* must follow the connection string among libpq's parameters; NULL: none is needed */
+    char refusal[160];  /* why no connection may be made, or "" */
+    bool needs_tls;     /* although the options would allow plain text */
+    bool needs_binding; /* because nothing verifies the certificate */
 } pg_tls_t;
 
 /* Judges a connection string together with the environment, but without its service.  Returns NULL, or a
@@ -28,15 +31,19 @@ const char *pg_tls_check_conninfo (const char *conninfo);
 /* Decides how to connect, by all that libpq will use.  It does not connect. */
 pg_tls_t pg_tls_choose (const char *conninfo, bool allows_plain_text);
 
+/* PQconnectdbParams, or a function like it. */
+typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
+
+/* Connects with at most 20 parameters, and with those that the decision demands.  Returns as `dial` does. */
+PGconn *pg_tls_dial (const pg_tls_t *tls, pg_dial_fn *dial, const char *const *keys,
+                     const char *const *values);
+
 /* Returns the parameter `options` of a connection string, its service or PGOPTIONS, which the caller frees;
  * or NULL if it is missing or empty. */
 char *pg_session_options (const char *conninfo);
 
-/* True if a connection has failed because it demands TLS, which its server does not offer. */
-bool pg_tls_is_missing (const PGconn *pg);
-
-#define PG_TLS_MISSING                                                                                       \
-    "the server offers no TLS, and " LINK_REFUSAL ": set ssl = on in the server, or choose plain text with " \
-    "sslmode=disable"
+/* Returns a static text with the remedy if a connection has failed because of this rule, and otherwise NULL.
+ */
+const char *pg_tls_refusal (const PGconn *pg);
 
 #endif

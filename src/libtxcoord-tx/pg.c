@@ -60,14 +60,14 @@ static void *s_open (const txc_xopen_rm_t *rm, char *error)
     snprintf (seconds, sizeof seconds, "%u", (rm->connect_timeout_ms + 999) / 1000);
 
     /* A connect_timeout in conninfo overrides this default, because libpq reads conninfo later. */
-    const char *keys[] = {"connect_timeout", "dbname", "sslmode", NULL};
-    const char *values[] = {seconds, rm->conninfo, tls.sslmode, NULL};
-    PGconn *conn = PQconnectdbParams (keys, values, 1);
+    const char *keys[] = {"connect_timeout", "dbname", NULL};
+    const char *values[] = {seconds, rm->conninfo, NULL};
+    PGconn *conn = pg_tls_dial (&tls, PQconnectdbParams, keys, values);
     if (!conn)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
     else if (s_settle (conn, rm, error) != TXC_OK) {
-        if (tls.sslmode && pg_tls_is_missing (conn))
-            s_say (error, rm->name, PG_TLS_MISSING);
+        if ((tls.needs_tls || tls.needs_binding) && pg_tls_refusal (conn))
+            s_say (error, rm->name, pg_tls_refusal (conn));
         PQfinish (conn);
         conn = NULL;
     }

@@ -73,7 +73,8 @@ logins_result_t logins_check (const served_list_t *served, const config_t *confi
     logins_result_t worst = LOGINS_PASSED;
     for (uint32_t i = 0; i < served->n; i++) {
         const target_t *target = &served->items[i].target;
-        logins_result_t result = accept_has (names, target->name) ? s_check (target, config) : LOGINS_PASSED;
+        bool is_named = accept_has (names, target->name) || accept_has (names, "*");
+        logins_result_t result = is_named ? s_check (target, config) : LOGINS_PASSED;
         if (result > worst)
             worst = result;
     }

@@ -3,18 +3,81 @@
 
 #include "txctl/dump_link.h"
 
+#include <ctype.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include "dialect/link.h"
 #include "status/region.h"
 
-/* Returns the last value of a parameter of the URL, or else that of libpq's variable, or NULL. */
-static const char *s_option (const char *address, const char *name, const char *variable, region_t *region)
+/* What pg_dump will read.  txctl has no libpq to ask. */
+typedef struct sources {
+    const char *address;
+    const char *service; /* its lines, each after a line feed; NULL: none is named, or it is not found */
+    region_t region;
+} sources_t;
+
+/* Returns the last value of a parameter of the URL, or NULL. */
+static const char *s_parameter (sources_t *self, const char *name)
 {
-    const char *value = getenv (variable);
+    const char *value = NULL;
     size_t size = strlen (name);
-    for (const char *at = strchr (address, '?'); at; at = strchr (at + 1, '&'))
+    for (const char *at = strchr (self->address, '?'); at; at = strchr (at + 1, '&'))
         if (strncmp (at + 1, name, size) == 0 && at[1 + size] == '=')
-            value = region_printf (region, "%.*s", (int) strcspn (at + 2 + size, "&"), at + 2 + size);
+            value = region_printf (&self->region, "%.*s", (int) strcspn (at + 2 + size, "&"), at + 2 + size);
+    return value;
+}
+
+/* Returns the value of the URL, or else that of the service, or else that of libpq's variable, or NULL. */
+static const char *s_option (sources_t *self, const char *name, const char *variable)
+{
+    const char *value = s_parameter (self, name), *key = region_printf (&self->region, "\n%s=", name);
+    const char *line = !value && self->service ? strstr (self->service, key) : NULL;
+    if (line)
+        value = region_printf (&self->region, "%.*s", (int) strcspn (line + strlen (key), "\n"),
+                               line + strlen (key));
+    if (!value)
+        value = getenv (variable);
     return value && *value ? value : NULL;
+}
+
+/* Returns the lines of a section of a service file, without their blanks at both ends, or NULL. */
+static const char *s_read_service (sources_t *self, const char *path, const char *name)
+{
+    FILE *file = fopen (path, "re");
+    const char *head = region_printf (&self->region, "[%s]", name), *lines = NULL;
+    for (char buffer[1024]; file && fgets (buffer, sizeof buffer, file);) {
+        char *line = buffer + strspn (buffer, " \t");
+        for (size_t size = strlen (line); size > 0 && isspace ((unsigned char) line[size - 1]);)
+            line[--size] = '\0';
+        if (lines && *line == '[')
+            break;
+        if (lines)
+            lines = region_printf (&self->region, "%s\n%s", lines, line);
+        else if (strncmp (line, head, strlen (head)) == 0)
+            lines = "";
+    }
+    if (file)
+        fclose (file);
+    return lines;
+}
+
+static const char *s_in_home (sources_t *self, const char *name)
+{
+    return region_printf (&self->region, "%s/%s", getenv ("HOME") ? getenv ("HOME") : "", name);
+}
+
+/* Returns false if a service is named that only libpq can find. */
+static bool s_find_service (sources_t *self)
+{
+    const char *name = s_option (self, "service", "PGSERVICE");
+    const char *own = getenv ("PGSERVICEFILE"), *directory = getenv ("PGSYSCONFDIR");
+    if (name)
+        self->service = s_read_service (self, own ? own : s_in_home (self, ".pg_service.conf"), name);
+    if (name && !self->service && directory)
+        self->service =
+            s_read_service (self, region_printf (&self->region, "%s/pg_service.conf", directory), name);
+    return !name || self->service;
 }
 
 /* Checks a list of HOST[:PORT], as a URL has it.  The path of a socket begins with %2F there. */
@@ -30,34 +93,43 @@ static bool s_are_local (const char *hosts, size_t size)
     return true;
 }
 
-/* txctl has no libpq to ask, so each place that can name a host must name this machine. */
-static bool s_stays_local (const char *address, region_t *region)
+/* Each place that can name a host must name this machine. */
+static bool s_stays_local (sources_t *self)
 {
-    size_t size = strcspn (address, "/?");
-    const char *at_sign = memrchr (address, '@', size), *hosts = at_sign ? at_sign + 1 : address;
+    size_t size = strcspn (self->address, "/?");
+    const char *at_sign = memrchr (self->address, '@', size), *hosts = at_sign ? at_sign + 1 : self->address;
     bool has_host = !strchr (":/?", *hosts);
-    const char *host = s_option (address, "host", has_host ? "" : "PGHOST", region);
-    const char *number = s_option (address, "hostaddr", "PGHOSTADDR", region);
-    return s_are_local (hosts, size - (size_t) (hosts - address)) && link_are_local (number) &&
-           (!host || s_are_local (host, strlen (host)));
+    const char *host = has_host ? s_parameter (self, "host") : s_option (self, "host", "PGHOST");
+    return s_are_local (hosts, size - (size_t) (hosts - self->address)) &&
+           link_are_local (s_option (self, "hostaddr", "PGHOSTADDR")) &&
+           (!host || link_are_local (host) || s_are_local (host, strlen (host)));
 }
 
-static dump_demand_t s_demand (const char *address, region_t *region)
+static bool s_may_have_password (sources_t *self)
 {
-    const char *own_mode = s_option (address, "sslmode", "", region);
-    if (!link_mode_falls_back (s_option (address, "sslmode", "PGSSLMODE", region)))
-        return DUMP_AS_GIVEN;
-    if (s_option (address, "service", "PGSERVICE", region) || !s_stays_local (address, region))
-        return own_mode ? DUMP_TLS_IN_URL : DUMP_TLS_IN_ENVIRONMENT;
-    return DUMP_AS_GIVEN;
+    const char *file = s_option (self, "passfile", "PGPASSFILE");
+    return !getenv ("HOME") || access (file ? file : s_in_home (self, ".pgpass"), F_OK) == 0 ||
+           s_option (self, "password", "PGPASSWORD");
 }
 
-dump_demand_t dump_link_to_postgresql (const char *address)
+dump_demands_t dump_link_to_postgresql (const char *address)
 {
-    region_t region = {0};
-    dump_demand_t demand = link_environment_allows_plain_text() ? DUMP_AS_GIVEN : s_demand (address, &region);
-    region_clear (&region);
-    return demand;
+    sources_t sources = {.address = address};
+    dump_demands_t demands = {};
+    bool is_known = s_find_service (&sources);
+    if (!link_environment_allows_plain_text() && !(is_known && s_stays_local (&sources))) {
+        const char *mode = s_option (&sources, "sslmode", "PGSSLMODE");
+        const char *binding = s_option (&sources, "channel_binding", "PGCHANNELBINDING");
+        bool is_unverified =
+            link_mode_takes_any_certificate (mode) && !s_option (&sources, "sslrootcert", "PGSSLROOTCERT");
+        demands =
+            (dump_demands_t){.tls = link_mode_falls_back (mode),
+                             .binding = is_unverified && (!binding || strcmp (binding, "prefer") == 0) &&
+                                        (!is_known || s_may_have_password (&sources)),
+                             .must_yield = !is_known};
+    }
+    region_clear (&sources.region);
+    return demands;
 }
 
 bool dump_link_to_mariadb_needs_tls (const my_url_t *url, const my_options_t *options)

@@ -28,7 +28,8 @@
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
 
-#define S_REQUIRE "&sslmode=require"
+#define S_TLS     "sslmode=require"
+#define S_BINDING "channel_binding=require"
 
 /* The client programs of one kind of server. */
 typedef struct maker {
@@ -43,8 +44,8 @@ static const maker_t s_mysql = {"mysqldump", "mysql", "--ssl-mode=VERIFY_IDENTIT
 struct dumper {
     const maker_t *maker;
     bool needs_tls;
-    dump_demand_t demand; /* for pg_dump */
-    bool is_tls_by_rule;  /* only dialect/link.h demands TLS, so a failure needs an explanation */
+    dump_demands_t demands; /* for pg_dump */
+    bool is_tls_by_rule;    /* only dialect/link.h demands TLS, so a failure needs an explanation */
     char rm[RM_NAME_MAX + 1];
     char path[PATH_MAX];
     char *url;
@@ -131,7 +132,7 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (!url_split (word + size + 1, &url))
         return ctl_refuse ("%s: " URL_SCHEME_REMEDY, self->rm);
 
-    self->url = url_without_driver (&url, strlen (S_REQUIRE));
+    self->url = url_without_driver (&url, strlen ("&" S_TLS "&" S_BINDING));
     bool is_postgresql = strcmp (url.plugin, "pgsql") == 0;
     if (url.has_password)
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
@@ -139,10 +140,12 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (!is_postgresql)
         return s_read_mariadb (self);
 
-    self->demand = dump_link_to_postgresql (url.address);
-    self->is_tls_by_rule = self->demand != DUMP_AS_GIVEN;
-    if (self->demand == DUMP_TLS_IN_URL)
-        strcat (self->url, S_REQUIRE);
+    self->demands = dump_link_to_postgresql (url.address);
+    self->is_tls_by_rule = self->demands.tls;
+    if (self->demands.tls && !self->demands.must_yield)
+        strcat (strcat (self->url, strchr (self->url, '?') ? "&" : "?"), S_TLS);
+    if (self->demands.binding && !self->demands.must_yield)
+        strcat (strcat (self->url, strchr (self->url, '?') ? "&" : "?"), S_BINDING);
     return true;
 }
 
@@ -173,16 +176,21 @@ static const char **s_environment (const dumper_t *self)
     while (environ[n])
         n++;
 
-    const char **list = mem_calloc (n + 4, sizeof *list), **next = list;
+    const char **list = mem_calloc (n + 5, sizeof *list), **next = list;
     *next++ = "LC_ALL=C";
     if (*self->password)
         *next++ = self->password;
-    if (self->demand == DUMP_TLS_IN_ENVIRONMENT)
+    bool sets_tls = self->demands.tls && self->demands.must_yield;
+    bool sets_binding = self->demands.binding && self->demands.must_yield;
+    if (sets_tls)
         *next++ = "PGSSLMODE=require";
+    if (sets_binding)
+        *next++ = "PGCHANNELBINDING=require";
 
     for (char **old = environ; *old; old++)
         if (!s_begins (*old, "LC_ALL=") && !(*self->password && s_begins (*old, "MYSQL_PWD=")) &&
-            !(self->demand == DUMP_TLS_IN_ENVIRONMENT && s_begins (*old, "PGSSLMODE=")))
+            !(sets_tls && s_begins (*old, "PGSSLMODE=")) &&
+            !(sets_binding && s_begins (*old, "PGCHANNELBINDING=")))
             *next++ = *old;
     return list;
 }
@@ -222,6 +230,10 @@ static bool s_collect (const dumper_t *self, pid_t pid, const char *program)
         return ctl_refuse ("%s: cannot wait for %s: %s", self->rm, program, strerror (errno));
     if (WIFEXITED (status) && WEXITSTATUS (status) == CTL_NO_COMMAND)
         return ctl_refuse ("%s: cannot run %s: install it, or add its directory to PATH", self->rm, program);
+    if (status != 0 && self->demands.binding)
+        return ctl_refuse ("%s: %s has failed. If it could not connect: " LINK_UNPROVED_PG
+                           " into the URL, or choose plain text with sslmode=disable",
+                           self->rm, program);
     if (status != 0 && self->is_tls_by_rule)
         return ctl_refuse ("%s: %s has failed. If it could not connect: " LINK_REFUSAL
                            ". Write the options for TLS "

@@ -109,17 +109,17 @@ static void s_connect (administrator_t *self)
 
     const txc_rm_setup_t *request = self->request;
     pg_tls_t tls = pg_tls_choose (request->url, request->accepts_plain_text);
-    const char *keywords[] = {"dbname", "sslmode", "password", "client_encoding", "fallback_application_name",
-                              NULL};
-    const char *values[] = {request->url, tls.sslmode, request->password, "UTF8", "txctl setup", NULL};
+    const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
+    const char *values[] = {request->url, request->password, "UTF8", "txctl setup", NULL};
     if (!*tls.refusal)
-        self->pg = PQconnectdbParams (keywords, values, 1);
+        self->pg = pg_tls_dial (&tls, PQconnectdbParams, keywords, values);
 
     const char *why = PQerrorMessage (self->pg);
     if (*tls.refusal)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "cannot connect: %s", tls.refusal);
-    else if (pg_tls_is_missing (self->pg))
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "cannot connect: " PG_TLS_MISSING " in the URL");
+    else if (pg_tls_refusal (self->pg))
+        pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "cannot connect: %s in the URL",
+                 pg_tls_refusal (self->pg));
     else if (PQstatus (self->pg) != CONNECTION_OK)
         pg_fail (self->error, TXC_RM_ERROR, PQconnectionNeedsPassword (self->pg) ? TXC_EPERM : TXC_ERMFAIL,
                  "cannot connect: %.*s", (int) strcspn (why, "\n"), why);

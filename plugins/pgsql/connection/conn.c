@@ -141,7 +141,6 @@ static PGconn *s_dial (txc_rm_t *rm, txc_rm_account_t account, const s_route_t *
         {"host", route->hosts[PG_HOST]},
         {"hostaddr", route->hosts[PG_HOSTADDR]},
         {"port", route->hosts[PG_PORT]},
-        {"sslmode", tls.sslmode},
         {"user", user},
         {"password", password[0] ? password : NULL},
         {"application_name", rm->application},
@@ -156,21 +155,21 @@ static PGconn *s_dial (txc_rm_t *rm, txc_rm_account_t account, const s_route_t *
         values[i] = options[i][1];
     }
 
-    PGconn *pg = dial (keys, values, 1);
+    PGconn *pg = pg_tls_dial (&tls, dial, keys, values);
 
     /* For target_session_attrs=read-write, libpq refuses a frozen database.  If no server is writable, the
      * agent takes the primary, because the prepared branches there must still end. */
     if (PQstatus (pg) == CONNECTION_BAD && strstr (PQerrorMessage (pg), "failed: session is read-only")) {
         PQfinish (pg);
         values[N - 1] = "primary";
-        pg = dial (keys, values, 1);
+        pg = pg_tls_dial (&tls, dial, keys, values);
     }
 
     for (unsigned n_refused = 1; file && s_may_be_wrong_password (pg); n_refused++) {
         if (!secret_next_password (file, n_refused, password))
             break;
         PQfinish (pg);
-        pg = dial (keys, values, 1);
+        pg = pg_tls_dial (&tls, dial, keys, values);
     }
 
     explicit_bzero (password, sizeof password);
@@ -329,8 +328,8 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     const char *text = PQerrorMessage (conn->pg);
     const char *refusal =
         PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
-    if (pg_tls_is_missing (conn->pg))
-        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: " PG_TLS_MISSING);
+    if (pg_tls_refusal (conn->pg))
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", pg_tls_refusal (conn->pg));
     if (!refusal) {
         pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL, "cannot connect: %.*s",
                  (int) strcspn (text, "\n"), text);

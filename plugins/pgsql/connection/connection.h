@@ -204,7 +204,6 @@ void pg_disconnect (txc_rm_conn_t **conn_p);
 /* Opens a session with the plugin's settings, by calling `dial`, which is PQconnectdbParams or a function
  * like it.  first_host is the position in conninfo of the host to begin with.  Returns NULL and sets *error
  * if no connection could be tried. */
-typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
                  txc_rm_error_t *error);
 
