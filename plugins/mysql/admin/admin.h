@@ -74,8 +74,10 @@ txc_rm_setup_fn my_setup;
 
 /* Works before and after the setup, with the privilege PROCESS.  Returns 0, an error number, or MY_LOST. */
 int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
-/* The same for the check "gh_ost", which belongs to TXC_RM_SERVER, because it must be noticed at once. */
-int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+/* The same for the check "gh_ost", which belongs to TXC_RM_SERVER, because it must be noticed at once.
+ * has_readers: of the binary log. */
+int my_examine_gh_ost (txc_rm_conn_t *conn, bool has_readers, const findings_t *findings,
+                       txc_rm_error_t *error);
 
 /* --- check.c ---------------------------------------------------------------- */
 

@@ -423,9 +423,9 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     if (rc == 0)
         rc = s_examine_binlog (conn, &findings, error);
     if (rc == 0)
-        rc = my_examine_gh_ost (conn, &findings, error);
-    if (rc == 0)
         rc = s_read_replication (conn, &replication, error);
+    if (rc == 0)
+        rc = my_examine_gh_ost (conn, replication.has_readers, &findings, error);
 
     uint64_t max_connections, n_agents;
     if (rc == 0)

@@ -121,32 +121,44 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
                            "the binary log is off, or each table has a primary key", s_keyless, error);
 }
 
-/* LIKE spares most names the costly regular expression. */
-#define S_IS_GHOST "t.NAME LIKE '%gho%' AND t.NAME REGEXP '/_.+_gho(#|$)'"
+/* gh-ost has two tables from its start to its swap: the copy _NAME_gho, and the changelog _NAME_ghc.  LIKE
+ * spares most names the costly regular expression. */
+static void s_describe_ghosts (const txc_rm_conn_t *conn, char condition[static S_TEXT_SIZE])
+{
+    snprintf (condition, S_TEXT_SIZE,
+              "t.NAME LIKE '%%gho%%' AND t.NAME REGEXP '/_.+_gho(#|$)' AND REGEXP_REPLACE(t.NAME, "
+              "'_gho(#.*)?$', '_ghc') IN (SELECT NAME FROM %s_TABLES WHERE NAME LIKE '%%ghc')",
+              s_catalog (conn));
+}
 
 /* Of a server's databases, an agent examines only one often, and the others when the findings of that one
  * change.  So a note tells of gh-ost in any database.  GROUP_CONCAT would need a temporary table on disk. */
-int my_examine_gh_ost (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+int my_examine_gh_ost (txc_rm_conn_t *conn, bool has_readers, const findings_t *findings,
+                       txc_rm_error_t *error)
 {
-    static const char fine[] = "gh-ost is not running";
-    char sql[400], text[S_TEXT_SIZE];
-    snprintf (sql, sizeof sql,
-              "SELECT CONCAT('gh-ost has tables in this server: ', COUNT(*), ', such as ', MAX(t.NAME))"
-              " FROM %s_TABLES t WHERE %s",
-              s_catalog (conn), S_IS_GHOST);
+    char is_ghost[S_TEXT_SIZE], sql[2 * S_TEXT_SIZE], text[S_TEXT_SIZE] = "";
+    s_describe_ghosts (conn, is_ghost);
 
-    txc_rm_error_t cause;
-    int rc = my_value (conn, sql, text, sizeof text, &cause);
-    if (rc != 0)
-        return s_unless_denied (rc, &cause, error);
+    /* gh-ost reads the binary log, itself or through a replica.  After a lost connection it goes on where it
+     * was, so only the end of its tables ends the danger. */
+    if (has_readers || conn->rm->has_seen_gh_ost) {
+        snprintf (sql, sizeof sql,
+                  "SELECT CONCAT('gh-ost has tables in this server: ', COUNT(*), ', such as ', MAX(t.NAME))"
+                  " FROM %s_TABLES t WHERE %s",
+                  s_catalog (conn), is_ghost);
+        txc_rm_error_t cause;
+        int rc = my_value (conn, sql, text, sizeof text, &cause);
+        if (rc != 0)
+            return s_unless_denied (rc, &cause, error);
+        conn->rm->has_seen_gh_ost = text[0] != '\0';
+    }
 
-    findings_judge (findings, text[0] != '\0', fine,
+    findings_judge (findings, text[0] != '\0', "gh-ost is not running",
                     &(txc_rm_finding_t){.check = s_gh_ost.check,
                                         .result = TXC_RM_NOTE,
                                         .text = text,
                                         .consequence = "agents refuse new transactions in their databases"});
     if (!text[0] || !my_info (conn->my).database)
         return 0;
-    return s_judge_tables (conn, findings, S_IS_GHOST, "gh-ost has no table in this database", s_gh_ost,
-                           error);
+    return s_judge_tables (conn, findings, is_ghost, "gh-ost has no table in this database", s_gh_ost, error);
 }

@@ -128,7 +128,8 @@ struct txc_rm {
     bool is_administrator; /* `setup` has opened it, so `user` is not an account of the agent */
     const char *password;  /* of this administrator; borrowed */
 
-    atomic_bool needs_prepare; /* as my_identify has last found it */
+    atomic_bool needs_prepare;   /* as my_identify has last found it */
+    atomic_bool has_seen_gh_ost; /* the last examination has found it at work in the server */
 
     shared_secret_t secret;     /* for the proofs of markers */
     shared_secret_t row_secret; /* for the proofs of the participants' rows */

@@ -15,7 +15,8 @@ import pytest
 from cluster import Cluster, poll
 from databases import procedures_of
 from programs import from_conda
-from test_unsafe_settings import await_commits, await_refusal, changed, transfer
+from test_unsafe_settings import (WITH_BINARY_LOG, await_commits, await_refusal, changed, reading_the_binary_log,
+                                  tables_of_gh_ost, transfer)
 
 EXCUSED = 10  # seconds
 GH_OST, GH_OST_HERE = b"gh-ost has tables in", b"gh-ost is at work"
@@ -53,8 +54,7 @@ class Canceller(socketserver.ThreadingUnixStreamServer):
 
 @contextlib.contextmanager
 def behind_a_canceller(**settings):
-    options = ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]
-    with Cluster(settings={"mariadb": options, "accept_my": ["asynchronous_failover"], **settings}) as cluster:
+    with Cluster(settings=WITH_BINARY_LOG | settings) as cluster:
         cluster.start_databases(rows=10)
         with Canceller(cluster.path("canceller"), cluster.mariadb.socket) as cluster.canceller:
             section = cluster.agent_config("my").split("\nrm\n")[1]
@@ -111,7 +111,7 @@ def test_an_agent_refuses_until_its_first_one_is_complete(cluster, kind):
 
 @pytest.mark.parametrize("victim", [SETTINGS, GH_OST, GH_OST_HERE], ids=["settings", "server", "database"])
 def test_a_cancelled_statement_lifts_no_refusal(cluster, victim):
-    with changed(cluster, "my", "CREATE TABLE _acct_gho LIKE acct", "DROP TABLE _acct_gho"):
+    with tables_of_gh_ost(cluster), reading_the_binary_log(cluster.mariadb):
         await_refusal(cluster, "bank_my", "accept = gh_ost")
         with cluster.canceller.cancelling(victim):
             poll(lambda: cluster.canceller.cancelled >= 3, 30, "three statements are cancelled")

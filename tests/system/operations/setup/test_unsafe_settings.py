@@ -6,6 +6,7 @@ Nobody runs doctor before a refusal here, so the agent must find each setting by
 import contextlib
 import json
 import signal
+import subprocess
 import time
 
 import pytest
@@ -16,12 +17,13 @@ from cluster import Cluster, balances, poll
 NOTICED_WITHIN = 5  # seconds, on a busy machine.  The agent looks each second.
 SEMI_SYNC = ("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, "
              "GLOBAL rpl_semi_sync_master_timeout = 4294967295, GLOBAL rpl_semi_sync_master_enabled = 1")
+WITH_BINARY_LOG = {"mariadb": ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"],
+                   "accept_my": ["asynchronous_failover"]}
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    options = ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]
-    with Cluster(settings={"mariadb": options, "accept_my": ["asynchronous_failover"]}) as cluster:
+    with Cluster(settings=dict(WITH_BINARY_LOG)) as cluster:
         cluster.start_databases(rows=10)
         cluster.start_daemons()
         yield cluster
@@ -62,6 +64,28 @@ def changed(cluster, kind, wrong, right):
         sql(right)
 
 
+def tables_of_gh_ost(cluster, database="bank"):
+    copy, changelog = f"{database}._acct_gho", f"{database}._acct_ghc"
+    return changed(cluster, "my", f"CREATE TABLE {changelog} (id INT); CREATE TABLE {copy} (id INT)",
+                   f"DROP TABLE {changelog}, {copy}")
+
+
+@contextlib.contextmanager
+def reading_the_binary_log(server):
+    def readers():
+        return server.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'").split()
+
+    log = server.sql("SHOW BINARY LOGS").split()[0]
+    with subprocess.Popen(["mariadb-binlog", "--no-defaults", "--read-from-remote-server", "--stop-never", "-uroot",
+                           f"--socket={server.socket}", log], stdout=subprocess.DEVNULL) as reader:
+        try:
+            poll(readers, 30, "the binary log has a reader")
+            yield
+            server.sql(f"KILL {readers()[0]}")
+        finally:
+            reader.kill()
+
+
 @contextlib.contextmanager
 def accepting(cluster, kind, *names):
     """The running agent accepts only these names."""
@@ -93,8 +117,7 @@ def variable(name, wrong, right):
     return "my", name, f"SET GLOBAL {name} = {wrong}", f"SET GLOBAL {name} = {right}", f"{name} = {right}"
 
 
-CASES = [setting("fsync"), variable("sync_binlog", 0, 1),
-         ("my", "gh_ost", "CREATE TABLE _acct_gho LIKE acct", "DROP TABLE _acct_gho", "stop gh-ost")]
+CASES = [setting("fsync"), variable("sync_binlog", 0, 1)]
 SLOW_CASES = [setting("full_page_writes"), variable("innodb_flush_log_at_trx_commit", 2, 1),
               variable("binlog_format", "MIXED", "ROW")]
 
@@ -138,6 +161,21 @@ def test_a_prepared_branch_still_commits(cluster):
         cluster.start_agent("pg")
         poll(lambda: balances(cluster) == (first - 1, second + 1), 30, "the refusing agent commits the branch")
         await_refusal(cluster, "bank_pg", "accept = fsync")
+    await_commits(cluster)
+
+
+def test_gh_ost_stops_transactions_only_if_it_can_be_at_work(cluster):
+    def is_found():
+        return doctor(cluster)[0]["bank_my gh_ost"] != "ok"
+
+    with changed(cluster, "my", "CREATE TABLE _clicks_gho LIKE acct", "DROP TABLE _clicks_gho"):
+        with reading_the_binary_log(cluster.mariadb):
+            assert not is_found() and not transfer(cluster), "a copy without a changelog stops work"
+    with tables_of_gh_ost(cluster):
+        assert not is_found() and not transfer(cluster), "the tables of a dead gh-ost stop work"
+        with reading_the_binary_log(cluster.mariadb):
+            await_refusal(cluster, "bank_my", "stop gh-ost", "accept = gh_ost")
+        assert is_found() and "accept = gh_ost" in transfer(cluster), "work goes on while gh-ost connects again"
     await_commits(cluster)
 
 
@@ -235,7 +273,7 @@ def test_a_standby_that_the_agent_cannot_see(cluster):
 def test_the_databases_of_a_server_follow_the_one_that_looks():
     """Only the first database examines the server each second."""
     names = [f"shop{number}" for number in range(4)]
-    with Cluster(agents=("my",)) as cluster:
+    with Cluster(agents=("my",), settings=WITH_BINARY_LOG) as cluster:
         cluster.start_databases(rows=10)
         server, section = cluster.mariadb, cluster.agent_config("my").split("\nrm\n")[1]
         cluster.sections["my"] = section
@@ -255,7 +293,7 @@ def test_the_databases_of_a_server_follow_the_one_that_looks():
                      "SET GLOBAL innodb_flush_log_at_trx_commit = 1"):
             await_down(["bank_my", *names])
         await_down([])
-        with changed(cluster, "my", "CREATE TABLE shop2._t_gho (i INT)", "DROP TABLE shop2._t_gho"):
+        with tables_of_gh_ost(cluster, "shop2"), reading_the_binary_log(server):
             await_down(["shop2"])
         await_down([])
 
