@@ -757,6 +757,29 @@ static void s_judge_agents (health_findings_t *findings, const status_replica_t 
     }
 }
 
+/* --- gateways ------------------------------------------------------------------------ */
+
+static const finding_kind_t s_gateway_silent = {
+    .check = "reachability",
+    .result = RESULT_FAILED,
+    .consequence = "programs in Go and Node.js, and those on HTTP, depend on the other gateways",
+    .remedy = "start txgate there, or repair the network between it and the leader. If it is gone for good, "
+              "take it out of gates in cluster.cfg",
+};
+static const finding_kind_t s_no_gateway = {
+    .check = "gateways",
+    .result = RESULT_FAILED,
+    .consequence = "programs in Go and Node.js, and those on HTTP, cannot commit",
+    .remedy = "start txgate there, or repair the network between it and the leader",
+};
+
+static void s_judge_gateways (health_findings_t *findings, const status_replica_t *status)
+{
+    if (status->leading && status->missing_gateways && *status->missing_gateways)
+        health_add (findings, status->gateways.n > 0 ? &s_gateway_silent : &s_no_gateway, "gateways",
+                    "the leader does not hear the txgate of %s", status->missing_gateways);
+}
+
 /* --- the whole ----------------------------------------------------------------------- */
 
 /* txctl status shows only the first findings, so causes come before their effects. */
@@ -787,6 +810,7 @@ static void s_judge (health_findings_t *findings, const survey_t *survey, bool w
 
     if (coordinator) {
         s_judge_agents (findings, coordinator);
+        s_judge_gateways (findings, coordinator);
         s_judge_progress (findings, coordinator);
     }
 }

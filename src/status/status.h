@@ -263,6 +263,7 @@ FIELDS_DECLARE (status_versions, STATUS_VERSIONS);
     X (TEXT, needs_restart, )                                                                                \
     X (COUNT, time_ms, ) /* since 1970 */                                                                    \
     X (LIST, gateways, status_gateway, "gates")                                                              \
+    X (TEXT_IF_ANY, missing_gateways, ) /* the keys with gates= that too few gateways have reported with */  \
     X (COUNT, elections, )                                                                                   \
     X (COUNT, witnesses, )                                                                                   \
     X (LIST, modes, status_mode)                                                                             \

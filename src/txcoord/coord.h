@@ -135,7 +135,7 @@ typedef struct coord {
     bool checkpoint_wanted;          /* the core has asked for a checkpoint */
 
     int signal_fd;
-    uint64_t now_ms;
+    uint64_t started_ms, now_ms;
     uint64_t refused;     /* messages that the core dropped */
     uint64_t denied;      /* those of them that were about a session of another key */
     uint64_t watchdog_ms; /* how often the service manager expects a sign of life; 0: never */
@@ -284,5 +284,9 @@ bool coord_gateways_take (coord_t *self, const json_t *request);
 
 /* Lists the gateways that have reported lately. */
 status_gateway_list_t coord_gateways_list (const coord_t *self, region_t *region);
+
+/* Returns the names of the keys that fewer gateways have reported with than the keyring says, separated by
+ * commas.  It is empty until the gateways have had the time to report. */
+const char *coord_gateways_missing (const coord_t *self, region_t *region);
 
 #endif

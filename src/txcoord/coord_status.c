@@ -379,6 +379,7 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .reload_error = self->reload.error,
                                .needs_restart = self->reload.needs_restart,
                                .gateways = coord_gateways_list (self, &region),
+                               .missing_gateways = coord_gateways_missing (self, &region),
                                .elections = status.elections,
                                .witnesses = status.witnesses,
                                .modes = s_modes (&status, &region),

@@ -76,6 +76,7 @@ static void s_lock_lost (const char *lock, uint64_t session, const char *client)
 /* Sets up the signals, the replica, the log and the sockets, before the first event. */
 static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
 {
+    self->started_ms = clock_ms();
     self->signal_fd = signals_open();
     if (self->signal_fd < 0)
         return error_set (error, TXC_EIO, "cannot create a signalfd: %s", strerror (errno));

@@ -165,6 +165,23 @@ def test_a_refused_reload_fails_and_is_a_finding_until_it_is_mended(site, unit, 
     site.await_health()
 
 
+def test_dead_gateways_are_findings(site):
+    def findings():
+        return [(one["check"], one["text"].split()[-1]) for one in site.status().get("findings", ())]
+    try:
+        site.must("ssh root@10.77.0.2 systemctl kill txgate")
+        poll(lambda: findings() == [("reachability", "host2")], PATIENCE, "txctl status names the gateway")
+        poll(lambda: 'subject="gateways"' in site.must(METRICS), PATIENCE, "so do the other one's metrics")
+        site.must("ssh root@10.77.0.3 systemctl kill txgate")
+        poll(lambda: findings() == [("gateways", "host2,host3")], PATIENCE, "txctl status names both")
+        for command in ("txctl status", "txctl doctor"):
+            assert "does not hear the txgate" in site.refused(command)
+    finally:
+        for machine in (2, 3):
+            site.must(f"ssh root@10.77.0.{machine} systemctl restart txgate")
+    site.await_health()
+
+
 @pytest.mark.parametrize("edit, says", [("/postgres:/s,/bank,/orders,", "names another database"),
                                         ("s/bank_pg/renamed/", "has the URL of bank_pg")])
 def test_a_name_keeps_its_database(site, edit, says):
