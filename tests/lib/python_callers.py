@@ -241,6 +241,22 @@ class _Engines(Way):
         return txcoord.run(self.client, once, **options)
 
 
+class _AsyncEngines(_Tasks, _Engines):
+    def _create(self, pg, my):
+        self._async = [create_async_engine(url, pool_size=POOL_SIZE)
+                       for url in (f"postgresql+asyncpg{pg}", f"mysql+aiomysql{my}")]
+        return [engine.sync_engine for engine in self._async]
+
+    def run(self, work, **options):
+        def once(tx):
+            def connect(number):
+                return now(tx.connection(RMS[number], self._async[number])).sync_connection
+
+            return work(Call(tx.blocking_transaction, lambda n: _OfSqlAlchemy(functools.partial(connect, n))))
+
+        return now(txcoord.aio.run(self.client, lambda tx: greenlet_spawn(once, tx), **options))
+
+
 class _Sessions(_Engines):
     binds = {}  # of mapped classes, by the numbers of their databases
 
@@ -266,12 +282,7 @@ class _Sessions(_Engines):
             return self.run_in(session, work, **options)
 
 
-class _AsyncSessions(_Tasks, _Sessions):
-    def _create(self, pg, my):
-        self._async = [create_async_engine(url, pool_size=POOL_SIZE)
-                       for url in (f"postgresql+asyncpg{pg}", f"mysql+aiomysql{my}")]
-        return [engine.sync_engine for engine in self._async]
-
+class _AsyncSessions(_Sessions, _AsyncEngines):
     def new_session(self, **more):
         binds = {model: self._async[number] for model, number in self.binds.items()}
         session = AsyncGlobalSession(**self.arguments() | {"binds": binds}, **more)
@@ -321,8 +332,8 @@ class _DjangoWithPool(_Django):
 
 
 WAYS = {"psycopg": _Drivers, "psycopg2": _Psycopg2, "gevent": _Greenlets, "asyncpg": _Asyncpg,
-        "async_psycopg": _AsyncPsycopg, "engines": _Engines, "session": _Sessions, "async_session": _AsyncSessions,
-        "django": _Django, "django_pool": _DjangoWithPool}
+        "async_psycopg": _AsyncPsycopg, "engines": _Engines, "async_engines": _AsyncEngines, "session": _Sessions,
+        "async_session": _AsyncSessions, "django": _Django, "django_pool": _DjangoWithPool}
 
 
 def in_way(name, endpoint, pg, my, test):

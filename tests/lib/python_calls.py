@@ -9,6 +9,7 @@ from unittest import mock
 
 import pytest
 
+from cases import slow_except
 from cluster import Cluster
 from enlisted import accounts
 from python_callers import WAYS, in_way
@@ -16,8 +17,8 @@ from txcoord import batcher
 
 ROWS, BALANCE = 12, 1000
 MAIN = ["psycopg", "asyncpg", "session", "async_session", "django"]
-ALL = [name if name in MAIN else pytest.param(name, marks=pytest.mark.slow) for name in WAYS]
-WITHOUT_GEVENT = [way for name, way in zip(WAYS, ALL) if name != "gevent"]
+ALL = list(WAYS)
+WITHOUT_GEVENT = [name for name in WAYS if name != "gevent"]
 SESSIONS = ["session", "async_session"]
 DEADLOCK = "DO $$BEGIN RAISE SQLSTATE '40P01'; END$$"
 LATE = "INSERT INTO late VALUES (1)"  # PostgreSQL refuses it only at the commit.
@@ -53,6 +54,10 @@ class Bench:
         servers = self.cluster.postgres, self.cluster.mariadb
         return [[int(bal) for bal, in server.rows("SELECT bal FROM acct ORDER BY id")] for server in servers]
 
+    def has_moved(self, account):
+        """True if both databases show a change of this account.  Other transfers may be under way."""
+        return all(now[account] != before[account] for now, before in zip(self._balances(), self._before))
+
     def moved(self):
         """Returns what each account has paid since the start of the test, which must also have arrived."""
         (pg, my), (pg_before, my_before) = self._balances(), self._before
@@ -76,7 +81,6 @@ class Bench:
         """The calls that start in this block wait, and form one batch at its end."""
         def hold(call):
             self.way.wait(lambda: is_over)
-            return call.tx.gtrid  # A call that leaves in this way is not expected back.
 
         is_over = False
         self.pass_time(LINGER_MS)
@@ -85,7 +89,8 @@ class Bench:
             yield
         finally:
             is_over = True
-        assert isinstance(holder.answer(), str)
+        assert holder.answer() is None
+        self.pass_time(LINGER_MS)  # The batcher expects that caller back.
 
     def start_batch(self, *works, **options):
         def counted(number, call):
@@ -102,9 +107,11 @@ class Bench:
 
 
 def in_ways(names):
-    """Makes a test of a function that takes a Bench."""
+    """Makes a test of a function that takes a Bench.  The gate runs it in one of the ways, which its name chooses."""
     def decorate(case):
-        @pytest.mark.parametrize("name", names)
+        usual = [name for name in names if name in MAIN]
+
+        @pytest.mark.parametrize("name", slow_except(names, usual[len(case.__name__) % len(usual)]))
         def test(cluster, name):
             clock = [1_000_000]
             with mock.patch.object(batcher, "_now_ms", lambda: clock[0]):

@@ -69,6 +69,7 @@ class Batch(Transaction):
         self.keeps_snapshot: dict[str, bool] = {}  # for each database that was asked for its isolation level
         self._gate = RLock()  # guards turn, is_broken and _busy, and is never held during a statement
         self._busy: list[str] = []  # the database of each statement that runs
+        self._branches: dict[str, Enlisted] = {}
         self._is_finishing = False
         shared.add(self)
 
@@ -76,6 +77,7 @@ class Batch(Transaction):
 
     def enlist(self, rm: str, connection: Any) -> None:
         super().enlist(rm, connection)
+        self._branches[rm] = self.enlisted[-1]
         driver = self.enlisted[-1].driver
         driver.watcher.gate = functools.partial(self._admit, rm)
         with of_library.set(True):
@@ -117,7 +119,7 @@ class Batch(Transaction):
             return not self.is_broken
 
     def branch(self, rm: str) -> Enlisted:
-        return next(one for one in self.enlisted if one.rm == rm)
+        return self._branches[rm]
 
     def is_doomed(self) -> bool:
         """True if a connection has seen a reason against the commit, or cannot serve another call."""

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The library's policy for batches of functions (txcoord/txc_batcher.h), with a lock and a timer."""
+import collections
 import enum
 import itertools
 import time
@@ -42,6 +43,7 @@ class Member(Protocol):
     """A call, as the batcher sees it."""
 
     number: int
+    is_lone: bool  # is set with its first order: no other call of its kind waits, so none can follow it in its batch
 
     def take(self, order: Order, first: Any) -> None:
         """Is called in any thread, under the batcher's lock.  first: the call that begins the transaction, or None."""
@@ -61,6 +63,8 @@ class Batcher:
         self._lock = RLock()
         self._numbers = itertools.count(1)
         self._members: dict[int, Member] = {}
+        self._kinds: dict[int, bytes] = {}  # of the calls that have got no order yet
+        self._n_waiting: collections.Counter[bytes] = collections.Counter()  # the same calls, by their kinds
         self._timer_ms = _NEVER  # when the timer's thread wakes up; _NEVER: there is none
         self._pokes: SimpleQueue[None] = SimpleQueue()
         self._n_one_shots = 0
@@ -72,21 +76,30 @@ class Batcher:
         """Returns False if the call cannot wait for a batch, and must run alone."""
         with self._lock:
             member.number = next(self._numbers)
-            self._members[member.number] = member
+            self._members[member.number], self._kinds[member.number] = member, kind
+            self._n_waiting[kind] += 1
             if not (is_added := self._step(Event.ARRIVES, member.number, kind)):
-                del self._members[member.number]
+                self._end_wait(self._members.pop(member.number))
             return is_added
 
     def remove(self, member: Member) -> bool:
         """Returns False if the call has already got an order."""
         with self._lock:
             if has_left := self._step(Event.LEAVES, member.number):
-                del self._members[member.number]
+                self._end_wait(self._members.pop(member.number))
             return has_left
 
-    def report(self, event: Event, member: Member) -> None:
+    def _end_wait(self, member: Member) -> None:
+        kind = self._kinds.pop(member.number)
+        self._n_waiting[kind] -= 1
+        member.is_lone = self._n_waiting[kind] == 0
+        if member.is_lone:
+            del self._n_waiting[kind]
+
+    def report(self, member: Member, *events: Event) -> None:
         with self._lock:
-            self._step(event, member.number)
+            for event in events:
+                self._step(event, member.number)
 
     def tick(self) -> None:
         with self._lock:
@@ -110,6 +123,8 @@ class Batcher:
         words = quick.txc_batcher_orders(self._handle)[:3 * n_orders] if n_orders else ()
         for verb, call, first in itertools.batched(words, 3):
             member = self._members.pop(call) if verb in _FINAL else self._members[call]
+            if call in self._kinds:
+                self._end_wait(member)
             member.take(_ORDERS[verb], self._members.get(first))
         self._set_timer(quick.txc_batcher_wake_ms(self._handle))
         return True

@@ -502,7 +502,8 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
 
     Never again where the transaction may have been committed: that is raised, as every other error is.
     """
-    return run_tries(client, function, Retries(tries, options, "" if snapshot is False else None), snapshot)
+    retries = Retries(tries, options, "" if snapshot is False else None)
+    return run_tries(client, functools.partial(call_now, function), retries, snapshot)
 
 
 # --- for the other modules of this package
@@ -519,7 +520,7 @@ def run_tries(client: Client, function: Callable[[Transaction], Returned], retri
                     if isinstance(transaction, Snapshot):
                         transaction.take_snapshot()
                     transaction.is_in_work = True
-                    returned = call_now(function, transaction)
+                    returned = function(transaction)
                 return returned
             sleep(retries.pause)
 

@@ -38,7 +38,7 @@ from .served import ServedCall, status_after
 from .snapshot import Snapshot
 from .threads import watch_libraries
 from .transaction import Transaction
-from .turn import Turn
+from .turn import shared_turn
 
 __all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
 
@@ -170,7 +170,7 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
     Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
     """
     def once(tx: Transaction) -> Returned:
-        block = (BatchBlock if isinstance(tx, Turn) else Block)(tx, options)
+        block = (BatchBlock if shared_turn(tx) else Block)(tx, options)
         with _outermost(block, databases, guard), instances.next(block):
             return call_now(function)
 

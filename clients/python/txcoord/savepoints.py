@@ -23,7 +23,8 @@ _COMMAND = re.compile(r"""(?:^|;)(?:\s|--[^\n]*|/\*.*?\*/)*+
 
 def commands_in(sql: str) -> list[tuple[str, str]]:
     """Returns "savepoint", "release" or "rollback" for each such statement of the text, with the savepoint's name."""
-    return _COMMAND.findall(sql.lower())
+    sql = sql.lower()
+    return _COMMAND.findall(sql) if "savepoint" in sql or "release" in sql or "rollback" in sql else []
 
 
 class OwnSavepoints:

@@ -48,7 +48,7 @@ from .sqlalchemy_tries import Tries
 from .threads import carry_transactions, watch_libraries
 from .transaction import (Transaction, commit_and_close, guard_blocks, is_aborted, is_closed, is_postponed,
                           may_be_committed, note_failure, roll_back_quietly)
-from .turn import State, Turn
+from .turn import State, Turn, shared_turn
 
 __all__ = ["GlobalSession"]
 
@@ -790,7 +790,7 @@ class _BatchBlock(SessionBlock):
 
 
 def block_of_try(tx: Transaction, session: GlobalSession, options: Mapping[str, Any]) -> SessionBlock:
-    return _BatchBlock(tx, session, options) if isinstance(tx, Turn) else SessionBlock(tx, session, options)
+    return _BatchBlock(turn, session, options) if (turn := shared_turn(tx)) else SessionBlock(tx, session, options)
 
 
 # --- the sessions of a called service

@@ -4,9 +4,9 @@
 A Turn has no handle of the library.  To the rest of the package, it looks like a transaction whose begin is postponed.
 Whatever needs that begin, such as the id or a statement of an agent, claims the batch's transaction for this call.
 
-    WAITING   It has got no order yet.  `wait` leads to RUNNING, or to ENDED.
+    WAITING   It has got no order yet.  `wait` leads to one of the others.
     RUNNING   Its function uses the connections of the batch.  `claim` leads to OWN, and `end` to ENDED.
-    OWN       It has taken the batch's transaction over, and is an ordinary transaction.
+    OWN       It is an ordinary transaction.  It has taken that of the batch over, or no other call shares its batch.
     ENDED     It waits for the end of the batch, or has its answer.
 """
 import contextlib
@@ -34,7 +34,7 @@ from .savepoints import OwnSavepoints
 from .shared_handle import SharedHandle
 from .stale_reads import Reads, keeps_snapshot, level_query
 from .statement import Results, Statements
-from .transaction import Transaction
+from .transaction import Transaction, may_be_committed
 from .uninterrupted import FORK_CHECK_SECONDS, in_background
 from .watcher import as_text, of_library
 
@@ -51,6 +51,11 @@ _TOO_LATE = "the call's time-out passed while it waited for a batch: raise the o
 
 class State(enum.Enum):
     WAITING, RUNNING, OWN, ENDED = range(4)
+
+
+def shared_turn(tx: Transaction) -> Turn | None:
+    """Returns the transaction if other calls may use its connections."""
+    return tx if isinstance(tx, Turn) and tx.state is State.RUNNING else None
 
 
 def timed_out() -> RolledBack:
@@ -74,7 +79,7 @@ class Turn(Transaction):
 
     batch: Batch
     _reads: Reads
-    number = 0
+    number, is_lone = 0, False
 
     def __init__(self, shared: SharedHandle, options: TxOptions, caller: Caller) -> None:
         self._begin = PostponedBegin(shared, options)
@@ -85,6 +90,7 @@ class Turn(Transaction):
         self.must_run_alone = False  # The answer has come, and the caller must forget what this try has given.
         self._order: Order | None = None  # that was not obeyed yet
         self._is_guarded = False
+        self._has_lane = False  # It is the only call of its batch, whose end the batcher waits for.
         self._used: dict[str, OwnSavepoints] = {}  # the databases in which the call may run statements
         self._has_errors: set[str] = set()  # the databases in which a statement has failed
         self._n_lendings = 0
@@ -102,6 +108,8 @@ class Turn(Transaction):
     # --- orders
 
     def take(self, order: Order, first: Any) -> None:
+        if self.state is State.OWN:
+            return
         if order is Order.BREAK:
             self.batch.break_off()
         elif first is not None and first is not self:
@@ -121,12 +129,13 @@ class Turn(Transaction):
             if self._batcher.add(self, kind.encode()):
                 await self._await_turn()
                 self._start()
-            return self.state is State.RUNNING
+            return self.state is not State.WAITING
         except BaseException as error:
             self.trace.note_error(error)
             if os.getpid() == self._pid and not self._batcher.remove(self):  # An order has come meanwhile.
                 self._start()
                 await self.end(error)
+                self._free()
             raise
         finally:
             if self.state is State.WAITING:
@@ -143,6 +152,11 @@ class Turn(Transaction):
         order, self._order = self._order, None
         if order is None or order is Order.ALONE:
             return
+        if order is Order.BEGIN and self.is_lone:  # A lone caller must not pay for the gate.
+            self._shared.add(self)
+            self.state, self._has_lane = State.OWN, True
+            return
+
         self.is_first, self._is_guarded = order is Order.BEGIN, order is Order.RUN_GUARDED
         if self.is_first:  # The later calls have the same time-out, and so later deadlines.
             self.batch = Batch(self._shared, copy.copy(self._begin))
@@ -205,7 +219,7 @@ class Turn(Transaction):
         """Is asked before each statement.  Returns False if the transaction has become the call's own one for it."""
         self._refuse_late_use()
         savepoints = self._used.get(rm)
-        if savepoints is None or not savepoints.has_all_of(as_text(sql)):
+        if savepoints is None or (sql is not None and not savepoints.has_all_of(as_text(sql))):
             self.claim()
         return self.state is State.RUNNING
 
@@ -213,16 +227,15 @@ class Turn(Transaction):
         """The function may catch the error, and go on as it would not do alone."""
         if self.state is State.OWN:  # Another task has claimed the transaction meanwhile.
             return
-        text = as_text(sql)
         if sql is not None:
-            self._reads.note(rm, self.batch.branch(rm).driver.dialect, text)
-        if error is None:
-            self._used[rm].note(text)
-            self.hooks.note(rm, text)
-            return
-        self._has_errors.add(rm)
-        self._has_spoiled |= not isinstance(error, Exception) or is_retryable(error)
-        self._is_withdrawn |= not self.is_first and _may_come_from_sharing(error)
+            self._reads.note(rm, self.batch.branch(rm).driver.dialect, text := as_text(sql))
+            if error is None:
+                self._used[rm].note(text)
+                self.hooks.note(rm, text)
+        if error is not None:
+            self._has_errors.add(rm)
+            self._has_spoiled |= not isinstance(error, Exception) or is_retryable(error)
+            self._is_withdrawn |= not self.is_first and _may_come_from_sharing(error)
 
     def _refuse_late_use(self) -> None:
         self._refuse_forked()
@@ -244,7 +257,7 @@ class Turn(Transaction):
                 return
             if self._is_withdrawn or self._n_lendings or self._over:  # The transaction cannot change hands now.
                 self._deny()
-            self._batcher.report(Event.CLAIMS, self)
+            self._batcher.report(self, Event.CLAIMS)
             order, self._order = self._order, None
             if order is not Order.GRANTED:
                 self._deny()
@@ -280,16 +293,23 @@ class Turn(Transaction):
 
     def _begin_if_postponed(self) -> None:
         self.claim()
-        if self.state is State.OWN:
+        if self.state is State.OWN and self._postponed is not None:
+            if not self.loans and not self.block():  # Such work could never share a batch.
+                self._leave_lane(Event.CLAIMS)
             super()._begin_if_postponed()
+
+    def _leave_lane(self, *events: Event) -> None:
+        if self._has_lane and os.getpid() == self._pid:
+            self._has_lane = False
+            self._batcher.report(self, *events)
 
     def execute_at_commit(self, statements: Statements) -> Results:
         """A function that does nothing else becomes a one-shot transaction, which the library puts into a batch."""
-        if self.state is State.RUNNING:
-            self.claim()
-            if self._postponed is not None:
-                self._options.batch, self._options.traceparent = True, None
-                self._batcher.pass_on_one_shot()
+        self.claim()
+        if self.state is State.OWN and self._postponed is not None and not self._options.batch:
+            self._leave_lane(Event.CLAIMS)
+            self._options.batch, self._options.traceparent = True, None
+            self._batcher.pass_on_one_shot()
         return super().execute_at_commit(statements)
 
     def _add_hook(self, function: Hook, after: Code) -> None:
@@ -299,14 +319,22 @@ class Turn(Transaction):
 
     def _free(self) -> None:
         self.claim()
-        if self.state is State.OWN:
+        if self.state is not State.OWN:
+            return
+        try:
             super()._free()
+        finally:
+            if may_be_committed(self):
+                self._leave_lane(Event.SUCCEEDED, Event.COMMITTED if self.outcome == Code.OK else Event.IN_DOUBT)
+            else:
+                self._leave_lane(Event.UNDONE, Event.ROLLED_BACK)
 
     # --- the end
 
     def __exit__(self, kind: type[BaseException] | None, value: BaseException | None,
                  traceback: TracebackType | None) -> None:
-        run_now(self.end(value))  # A task has awaited this before.
+        if self.state is State.RUNNING:  # A task has awaited this before.
+            run_now(self.end(value))
         if self.state is State.OWN:
             super().__exit__(kind, value, traceback)
             return
@@ -353,7 +381,7 @@ class Turn(Transaction):
             interrupts.append(interrupt)
         self._is_withdrawn |= not is_usable
 
-        self._batcher.report(event, self)
+        self._batcher.report(self, event)
         self._take_answer(await self._await_answer(error, interrupts), event, error, commits)
         if interrupts:
             raise interrupts[-1]
@@ -404,11 +432,11 @@ class Turn(Transaction):
         """Takes the order COMMIT or ROLL_BACK, and returns the function that obeys it."""
         order, self._order = self._order, None
         return functools.partial(self.batch.finish, order is Order.COMMIT, cause,
-                                 lambda event: self._batcher.report(event, self))
+                                 functools.partial(self._batcher.report, self))
 
     def _end_without_caller(self) -> None:
         """The task's coroutine is closed, and the other calls must still get their answers."""
-        self._batcher.report(Event.SPOILED, self)
+        self._batcher.report(self, Event.SPOILED)
         self._finish_batch(None)()
 
     async def _await_answer(self, error: BaseException | None, interrupts: list[BaseException]) -> Order:

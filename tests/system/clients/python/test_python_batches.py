@@ -78,6 +78,39 @@ def test_a_lone_call_is_an_ordinary_transaction(bench):
     assert bench.moved() == {1: 1, 3: 1} and bench.way.client.batch_counts().repeated == 0
 
 
+@in_ways(MAIN)
+def test_the_failure_of_the_first_call_is_that_of_an_ordinary_transaction(bench):
+    def swallows(call):
+        with contextlib.suppress(Exception):
+            call.pg.execute("SELECT 1 / 0")
+
+    def first_answer(fails):
+        first, second = bench.start_batch(transfer(1, fails), transfer(2), tries=1)
+        answer = first.answer()
+        bench.pass_time(LINGER_MS)
+        assert second.answer().outcome == Code.OK
+        return answer
+
+    assert isinstance(first_answer(reject), Rejected) and bench.runs == [1, 1]
+    assert txcoord.is_retryable(first_answer(lambda call: call.pg.execute(DEADLOCK))) and bench.runs == [1, 1]
+    assert first_answer(lambda call: call.tx.set_rollback_only("no")).text == "no" and bench.runs == [1, 1]
+    assert isinstance(first_answer(swallows), txcoord.RolledBack)
+    assert bench.moved() == {2: 4}
+
+
+@in_ways(["psycopg"])
+def test_a_lone_call_that_could_never_share_makes_no_other_call_wait(bench):
+    def by_agent(call):
+        call.tx.execute("bank_pg", "SELECT 1")
+        bench.way.wait(lambda: answers)
+
+    answers = []
+    started = bench.way.start(lambda: bench.way.run(by_agent, batch=True))
+    bench.way.wait(lambda: bench.way.client.batch_counts().calls)
+    answers.append(bench.way.run(transfer(1), batch=True))
+    assert started.answer() is None and bench.moved() == {1: 1}
+
+
 @in_ways(["psycopg"])
 def test_calls_with_other_options_or_names_do_not_share(bench):
     kinds = [{"name": "a"}, {"name": "b"}, {"name": "a", "isolation": "serializable"}, {"name": "a", "timeout": 50}]
@@ -173,12 +206,12 @@ def test_a_rejected_call_leaves_nothing_and_has_no_id(bench):
 @in_ways(["psycopg"])
 def test_a_rejection_without_savepoints_makes_the_others_run_again(bench):
     for _ in range(UNGUARDED_AFTER):
-        bench.way.run(lambda call: None, batch=True)
+        bench.way.run(lambda call: call.pg.execute("SELECT 1"), batch=True)
     assert ids(bench.batch(transfer(1), reject, transfer(2))) == [0, Rejected, 0]  # It has sent nothing.
 
     bench.pass_time(LINGER_MS)
     for _ in range(UNGUARDED_AFTER):
-        bench.way.run(lambda call: None, batch=True)
+        bench.way.run(lambda call: call.pg.execute("SELECT 1"), batch=True)
     assert ids(bench.batch(transfer(3), transfer(4, reject), transfer(5))) == [0, Rejected, 1]
     assert bench.runs == [2, 2, 1] and bench.way.client.batch_counts().repeated == 2
     assert bench.moved() == {1: 1, 2: 1, 3: 1, 5: 1}
@@ -605,7 +638,7 @@ def test_only_a_committed_call_runs_its_functions_of_on_commit(bench):
         def hook():
             with connections["default"].cursor() as cursor:
                 cursor.execute("SELECT 1")
-            heard.append((account, threading.current_thread() is thread, bench.moved()))
+            heard.append((account, threading.current_thread() is thread, bench.has_moved(account)))
 
         thread = threading.current_thread()
         transaction.on_commit(hook, "other")
@@ -617,8 +650,7 @@ def test_only_a_committed_call_runs_its_functions_of_on_commit(bench):
     heard = []
     answers = bench.batch(*(transfer(account, functools.partial(registers, account)) for account in (1, 2, 3, 4)))
     assert ids(answers) == [0, txcoord.RolledBack, 1, 0]
-    assert sorted((account, is_own, account in moved) for account, is_own, moved in heard) == \
-        [(account, True, True) for account in (1, 3, 4)]
+    assert sorted(heard) == [(account, True, True) for account in (1, 3, 4)]
 
 
 @in_ways(["django"])
@@ -638,7 +670,7 @@ def test_a_decorator_of_django_shares_a_batch_and_a_block_runs_alone(bench):
 # --- pools without batches
 
 
-@in_ways(["psycopg", "psycopg2", "asyncpg", "async_psycopg", "engines"])
+@in_ways(["psycopg", "psycopg2", "asyncpg", "async_psycopg", "engines", "async_engines"])
 def test_a_transaction_returns_its_connections_to_their_pools(bench):
     def misuses(call):
         other = mock.Mock(spec=["getconn", "putconn"])
