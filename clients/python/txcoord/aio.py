@@ -318,7 +318,7 @@ class Transaction:
     def __init__(self, blocked: transaction.Transaction) -> None:
         self.blocking_transaction = blocked
         self._has_statements_at_commit = False
-        self._lending = asyncio.Lock()
+        self._asking = asyncio.Lock()
         self._runs_hooks = blocked.hooks.hold()
 
     def __repr__(self) -> str:
@@ -454,14 +454,14 @@ class Transaction:
     async def connection(self, rm: str, pool: Any) -> Any:
         """As txcoord.Transaction.connection, with a pool of asyncpg, aiomysql or psycopg, or an AsyncEngine."""
         tx = self.blocking_transaction
-        async with self._lending:
-            with tx.lending(rm, pool) as owner:
+        async with self._asking:
+            with tx._lending(rm, pool) as owner:
                 if rm not in owner.loans:
                     loan = owner.loans[rm] = await take_loan(pool)
-                    await call_in_thread(owner.enlist_loan, rm, loan, await driver_for(loan.connection),
+                    await call_in_thread(owner._enlist_loan, rm, loan, await driver_for(loan.connection),
                                          cancel=owner.cancel)
                 connection = owner.loans[rm].connection
-            await tx.begin_use(rm)
+            await tx._begin_use(rm)
         return connection
 
     async def fail(self, rm: str) -> None:

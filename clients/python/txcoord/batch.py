@@ -35,7 +35,7 @@ _STATEMENT_SECONDS = 10  # A statement whose session was ended is awaited so lon
 def claim_transaction() -> None:
     """The caller is about to do what a batch cannot.  In a batch with others this raises, and the call runs alone."""
     if (turn := present_turn.get()) is not None and turn.is_running:
-        turn.claim()
+        turn._claim_batch()
 
 
 class _Statement:

@@ -78,7 +78,7 @@ class BatchBlock(Block):
             self._begin_branch(rm, branch.link.connection)
             self.branches.append(branch)
         until_end.callback(intercept(connection, ["create_cursor"], lambda _: self._use(rm)).remove)
-        until_end.callback(intercept(connection, ["close"], lambda _: self.tx.claim()).remove)
+        until_end.callback(intercept(connection, ["close"], lambda _: self.tx._claim_batch()).remove)
 
     def _lend(self, rm: str, connection: Any, link: Link, until_end: contextlib.ExitStack) -> None:
         """If the batch is broken off, its slow call keeps the driver's connection, and this thread connects again."""
@@ -98,13 +98,13 @@ class BatchBlock(Block):
         until_end.callback(forget)
 
     def _begin_branch(self, rm: str, connection: Any) -> None:
-        with self.tx.lending(rm, None) as owner:
-            owner.enlist_loan(rm, owner.loans[rm], Watched(connection))
-        run_now(self.tx.begin_use(rm))
+        with self.tx._lending(rm, None) as owner:
+            owner._enlist_loan(rm, owner.loans[rm], Watched(connection))
+        run_now(self.tx._begin_use(rm))
 
     def _use(self, rm: str) -> None:
         if self.tx.is_running and self.tx.batch.loans[rm].is_enlisted:
-            run_now(self.tx.begin_use(rm))
+            run_now(self.tx._begin_use(rm))
 
     def query(self, rm: str, sql: str, params: Sequence[Any]) -> Rows | None:
         if rm in self.tx.batch.loans:

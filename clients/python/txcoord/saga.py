@@ -469,7 +469,7 @@ class Saga:
         block, tx = (tx, tx.tx) if isinstance(tx, Block) else (tx.block(), tx)
         if block and not block.has_ended and (rows := block.query(self._rm, sql, params)):
             return cast(Rows, rows)
-        tx.claim()
+        tx._claim_batch()
         for enlisted in tx.enlisted:
             if enlisted.rm == self._rm and enlisted.is_held:
                 return enlisted.driver.query(sql, params)

@@ -732,17 +732,17 @@ class _BatchBlock(SessionBlock):
 
     def _enlist_named(self, named: _Named, level: Optional[str] = None) -> None:
         if strength(level):
-            self.tx.claim()
+            self.tx._claim_batch()
         if self.tx.state is State.OWN and named.rm not in self.tx.loans:
             super()._enlist_named(named, level)
             return
 
         try:
-            with self.tx.lending(named.rm, named.bind) as owner:
+            with self.tx._lending(named.rm, named.bind) as owner:
                 if named.rm not in owner.loans:
                     borrow(owner, named.rm, named.bind)
                 shared, branch = owner.loans[named.rm].connection
-            self._await(self.tx.begin_use(named.rm))
+            self._await(self.tx._begin_use(named.rm))
         except BaseException as error:  # The program may ignore it, and go on without this database.
             note_failure(self.tx, error)
             raise

@@ -54,9 +54,9 @@ def borrow(owner: Transaction, rm: str, engine: Any) -> None:
     except connection.dialect.dbapi.Error as error:
         connection._handle_dbapi_exception(error, None, None, None, None)  # It tells the pool of a lost connection.
     if engine.dialect.is_async:
-        await_only(aio.call_in_thread(owner.enlist_loan, rm, loan, driver_below(link.connection), cancel=owner.cancel))
+        await_only(aio.call_in_thread(owner._enlist_loan, rm, loan, driver_below(link.connection), cancel=owner.cancel))
     else:
-        owner.enlist_loan(rm, loan, Watched(link.connection))
+        owner._enlist_loan(rm, loan, Watched(link.connection))
 
 
 def copy_for_call(shared: Any, end: Callable[[str], None]) -> Any:

@@ -609,15 +609,15 @@ class Transaction:
         pool: of psycopg, psycopg2 or mysql-connector-python, an engine or a pool of SQLAlchemy, or any object with
         getconn() and putconn(connection).  Only with this method can a function of txcoord.run share a batch.
         """
-        with self.lending(rm, pool) as owner:
+        with self._lending(rm, pool) as owner:
             if rm not in owner.loans:
-                owner.enlist_loan(rm, take_loan(pool))
+                owner._enlist_loan(rm, take_loan(pool))
             connection = owner.loans[rm].connection
-        run_now(self.begin_use(rm))
+        run_now(self._begin_use(rm))
         return connection
 
     @contextlib.contextmanager
-    def lending(self, rm: str, source: object) -> Iterator[Transaction]:
+    def _lending(self, rm: str, source: object) -> Iterator[Transaction]:
         """A block that finds or adds a loan.  It gives the transaction that keeps the loans, which can be a batch."""
         self._refuse_forked()
         if not is_open(self):
@@ -632,7 +632,7 @@ class Transaction:
             if is_closed(self):  # while the pool was making the caller wait
                 self._end_loans()
 
-    def enlist_loan(self, rm: str, loan: Loan, connection: Any = None) -> None:
+    def _enlist_loan(self, rm: str, loan: Loan, connection: Any = None) -> None:
         """The loan lasts until the close, also after a failure.  connection: stands for that of the loan."""
         if self.loans.setdefault(rm, loan) is not loan:
             loan.give_back(False)
@@ -640,10 +640,10 @@ class Transaction:
         self.enlist(rm, loan.connection if connection is None else connection)
         loan.is_enlisted = True
 
-    async def begin_use(self, rm: str) -> None:
+    async def _begin_use(self, rm: str) -> None:
         """The program is about to use the loan.  A call of a batch may set its savepoint now."""
 
-    def claim(self) -> None:
+    def _claim_batch(self) -> None:
         """The caller is about to do what a batch cannot.  In a batch with others this raises, and the call runs
         alone."""
 

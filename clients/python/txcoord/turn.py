@@ -5,7 +5,7 @@ A Turn has no handle of the library.  To the rest of the package, it looks like 
 Whatever needs that begin, such as the id or a statement of an agent, claims the batch's transaction for this call.
 
     WAITING   It has got no order yet.  `wait` leads to one of the others.
-    RUNNING   Its function uses the connections of the batch.  `claim` leads to OWN, and `end` to ENDED.
+    RUNNING   Its function uses the connections of the batch.  `_claim_batch` leads to OWN, and `end` to ENDED.
     OWN       It is an ordinary transaction.  It has taken that of the batch over, or no other call shares its batch.
     ENDED     It waits for the end of the batch, or has its answer.
 """
@@ -167,11 +167,11 @@ class Turn(Transaction):
     # --- the batch's connections
 
     @contextlib.contextmanager
-    def lending(self, rm: str, source: object) -> Iterator[Transaction]:
+    def _lending(self, rm: str, source: object) -> Iterator[Transaction]:
         if self.state is State.RUNNING and (loan := self.batch.loans.get(rm)) and loan.source is not source:
-            self.claim()
+            self._claim_batch()
         if self.state is State.OWN:
-            with super().lending(rm, source) as owner:
+            with super()._lending(rm, source) as owner:
                 yield owner
             return
 
@@ -180,7 +180,7 @@ class Turn(Transaction):
             self.batch.enter(self, rm)
             self._n_lendings += 1
         try:
-            with self.batch.lending(rm, source) as owner:
+            with self.batch._lending(rm, source) as owner:
                 yield owner
         except BaseException:
             self._has_spoiled = True
@@ -189,11 +189,11 @@ class Turn(Transaction):
             self._n_lendings -= 1
             self.batch.leave(rm)
 
-    async def begin_use(self, rm: str) -> None:
+    async def _begin_use(self, rm: str) -> None:
         if self.state is not State.RUNNING or rm in self._used:
             return
         if not self.batch.branch(rm).driver.SHOWS_STATEMENTS:
-            self.claim()
+            self._claim_batch()
             return
 
         if self._is_guarded:
@@ -220,7 +220,7 @@ class Turn(Transaction):
         self._refuse_late_use()
         savepoints = self._used.get(rm)
         if savepoints is None or (sql is not None and not savepoints.has_all_of(as_text(sql))):
-            self.claim()
+            self._claim_batch()
         return self.state is State.RUNNING
 
     def note_statement(self, rm: str, sql: Any, error: BaseException | None) -> None:
@@ -248,7 +248,7 @@ class Turn(Transaction):
         """The call runs again alone, however its function ends."""
         self._is_withdrawn = True
 
-    def claim(self) -> None:
+    def _claim_batch(self) -> None:
         if self.state is not State.RUNNING:
             return
         self._refuse_forked()
@@ -288,11 +288,11 @@ class Turn(Transaction):
     @property
     def gtrid(self) -> str:
         if not self._over:
-            self.claim()
+            self._claim_batch()
         return super().gtrid if self.state is State.OWN else self._gtrid
 
     def _begin_if_postponed(self) -> None:
-        self.claim()
+        self._claim_batch()
         if self.state is State.OWN and self._postponed is not None:
             if not self.loans and not self.block():  # Such work could never share a batch.
                 self._leave_lane(Event.CLAIMS)
@@ -305,7 +305,7 @@ class Turn(Transaction):
 
     def execute_at_commit(self, statements: Statements) -> Results:
         """A function that does nothing else becomes a one-shot transaction, which the library puts into a batch."""
-        self.claim()
+        self._claim_batch()
         if self.state is State.OWN and self._postponed is not None and not self._options.batch:
             self._leave_lane(Event.CLAIMS)
             self._options.batch, self._options.traceparent = True, None
@@ -318,7 +318,7 @@ class Turn(Transaction):
         super()._add_hook(function, after)
 
     def _free(self) -> None:
-        self.claim()
+        self._claim_batch()
         if self.state is not State.OWN:
             return
         try:
@@ -363,7 +363,7 @@ class Turn(Transaction):
         commits = commits and error is None and not self._over
         if commits and self.is_first and self._may_not_commit():
             with contextlib.suppress(Error):  # An ordinary commit tells the reason best.
-                self.claim()
+                self._claim_batch()
         with self._alive.get():
             if self.state is not State.RUNNING:
                 return

@@ -132,6 +132,35 @@ async def a_function(r):
     await r.api.run(r.client, transfer, timeout=FOREVER)
 
 
+async def a_function_with_pools_and_hooks(r):
+    class Pool:
+        def __init__(self, connection):
+            self._connection = connection
+
+        async def getconn(self):
+            return self._connection
+
+        async def putconn(self, _connection):
+            pass
+
+    async def transfer(tx):
+        r.tx = tx
+        for register in tx.after_commit, txcoord.after_commit:
+            register(lambda: heard.append(Code.OK))
+        for register in tx.after_rollback, txcoord.after_rollback:
+            register(lambda: heard.append(Code.ROLLED_BACK))
+        for rm, pool, sql in zip(("bank_pg", "bank_my"), map(Pool, r.connections), (TAKE, GIVE)):
+            connection = await tx.connection(rm, pool)
+            r.in_driver = True
+            async with connection.cursor() as cursor:
+                await cursor.execute(sql)
+            r.in_driver = False
+
+    heard = []
+    await r.api.run(r.client, transfer, timeout=FOREVER, batch=True)
+    assert heard == [Code.OK] * 2 and r.client.batch_counts().repeated == 0, "the hooks have run"
+
+
 async def one_shots(r):
     """An interrupted Client.oneshot tells no outcome, so its statements change nothing in sum."""
     await r.client.oneshot([("bank_pg", TAKE), ("bank_pg", GIVE), ("bank_my", TAKE), ("bank_my", GIVE)],
@@ -236,7 +265,7 @@ class Abandoned(Exception):
 
 
 SCENARIOS = (statements, a_long_statement, own_connections, an_explicit_commit, an_explicit_rollback, an_explicit_close,
-             a_function, pieces,
+             a_function, a_function_with_pools_and_hooks, pieces,
              a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, entries, a_change, no_change,
              a_client_of_its_own, a_client_that_is_closed_early, one_shots, a_snapshot)
 

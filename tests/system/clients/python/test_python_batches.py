@@ -645,7 +645,7 @@ def test_only_a_committed_call_runs_its_functions_of_on_commit(bench):
         if account == 2:
             transaction.set_rollback(True)
         if account == 3 and bench.runs[2] == 1:
-            call.tx.claim()
+            assert call.tx.gtrid
 
     heard = []
     answers = bench.batch(*(transfer(account, functools.partial(registers, account)) for account in (1, 2, 3, 4)))
