@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.*;
 import java.sql.*;
 import java.util.concurrent.*;
 import javax.transaction.RollbackException;
+import javax.transaction.Status;
+import javax.transaction.Synchronization;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -65,6 +67,30 @@ class CallsTest extends JdbcFixture {
 
     private static OutgoingCall beginCall() throws SQLException {
         return tm.context().beginCall("POST", "http://service/", new byte[0], _ -> null);
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {Status.STATUS_COMMITTED, Status.STATUS_ROLLEDBACK})
+    void aSynchronizationOfAServiceHearsTheOutcomeOfTheCall(int outcome) throws Exception {
+        var heard = new CompletableFuture<Integer>();
+        tm.begin();
+        call(() -> {
+            tm.begin();
+            tm.getTransaction().registerSynchronization(new Synchronization() {
+                @Override
+                public void beforeCompletion() {}
+
+                @Override
+                public void afterCompletion(int status) {
+                    heard.complete(status);
+                }
+            });
+            tm.commit();
+        });
+        assertFalse(heard.isDone());
+        if (outcome == Status.STATUS_COMMITTED) tm.commit();
+        else tm.rollback();
+        assertEquals(outcome, heard.get(30, TimeUnit.SECONDS));
     }
 
     private static int call(Executable service) throws Exception {

@@ -3,7 +3,9 @@ package txcoord;
 
 import jakarta.transaction.SystemException;
 import java.util.ArrayList;
+import java.util.IdentityHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import txcoord.Batcher.Event;
@@ -17,6 +19,9 @@ final class BatchedCall {
     /** As in txc_run(3). */
     private static final int MOST_TRIES = 10;
     private static final int NO_REPETITION = -1;
+
+    /** See {@link Batches#keptAcrossTries}. */
+    final Map<Object, Object> kept = new IdentityHashMap<>(0);
 
     private final TxcTransactionManager manager;
     private final Batcher batcher;

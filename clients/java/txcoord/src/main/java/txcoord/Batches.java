@@ -3,6 +3,7 @@ package txcoord;
 
 import jakarta.transaction.SystemException;
 import java.sql.SQLException;
+import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 
@@ -147,6 +148,17 @@ public final class Batches {
     public void beforeRepeat(Runnable undo) {
         if (!isRepeatable()) throw new IllegalStateException("this thread runs no batched call: test isRepeatable");
         calls.get().addUndo(Objects.requireNonNull(undo));
+    }
+
+    /**
+     * {@return a map in which a try can leave facts for the later tries of its call} It compares keys by identity. Only
+     * the call's thread may use it.
+     *
+     * @throws IllegalStateException unless {@link #isRepeatable} is true
+     */
+    public Map<Object, Object> keptAcrossTries() {
+        if (!isRepeatable()) throw new IllegalStateException("this thread runs no batched call: test isRepeatable");
+        return calls.get().kept;
     }
 
     /** {@return the counts since the start of the manager} */

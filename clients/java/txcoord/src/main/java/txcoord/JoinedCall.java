@@ -26,6 +26,7 @@ public final class JoinedCall {
     public static final String CALL_HEADER = "Txcoord-Call", OPTIONAL_HEADER = "Txcoord-Optional";
 
     final String ticket;
+    final CallHooks hooks = new CallHooks();
     volatile String receipt;
     /** The transaction that has the branches. It is the thread's transaction only while it ends. */
     TxcTransaction part;
@@ -76,6 +77,7 @@ public final class JoinedCall {
         } catch (RollbackException | HeuristicMixedException | SystemException e) {
             error = e;
         }
+        hooks.start(part.manager, part.code(), receipt);
         int answer = Libtxcoord.responseStatus(status, part.code());
         return new Result(answer, receipt, error, part.toString(), part.timings());
     }

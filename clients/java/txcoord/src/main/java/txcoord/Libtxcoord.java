@@ -97,6 +97,7 @@ final class Libtxcoord {
         MemorySegment txc_client_new_sized(String endpoints, MemorySegment options, long size);
         void txc_client_destroy(MemorySegment client);
         int txc_client_outcome(MemorySegment client, String gtrid, int timeoutMs);
+        int txc_client_call_outcome(MemorySegment client, String receipt);
         NativeError txc_last_error();
         int txc_error_is_retryable(MemorySegment error);
         int txc_retry_pause_ms(int tries, int leftMs);
@@ -198,6 +199,11 @@ final class Libtxcoord {
             if (!isVirtual()) return C.txc_client_outcome(client, gtrid, DEFAULT_WAIT);
             return CompletableFuture.supplyAsync(() -> C.txc_client_outcome(client, gtrid, DEFAULT_WAIT), WORKERS)
                     .join();
+        }
+
+        /** Only for a platform thread. */
+        int callOutcome(String receipt) {
+            return C.txc_client_call_outcome(client, receipt);
         }
 
         void destroy() {

@@ -64,6 +64,8 @@ sealed class TxcTransaction implements Transaction permits Turn {
     private static final Cleaner CLEANER = Cleaner.create();
     private static final AtomicLong LOCAL_NUMBERS = new AtomicLong();
     private static final long HELPER_WAIT_NANOS = TimeUnit.SECONDS.toNanos(1);
+    private static final List<String> SESSION_MANAGERS = List.of("org.hibernate.", "org.eclipse.persistence.",
+            "org.apache.openjpa.", "org.datanucleus.");
 
     final ReentrantLock lock = new ReentrantLock();
     final TxcTransactionManager manager;
@@ -775,11 +777,22 @@ sealed class TxcTransaction implements Transaction permits Turn {
         if (manager.current() == this) manager.associate(null);
         rollBackPostponed();
         for (Synchronization one : interposed) catchAndLog(() -> one.afterCompletion(status.get()));
-        for (Synchronization one : ordinary) catchAndLog(() -> one.afterCompletion(status.get()));
+        for (Synchronization one : ordinary) {
+            if (within != null && status.get() == STATUS_COMMITTED && !managesSession(one)) {
+                within.hooks.add(one::afterCompletion);
+            } else {
+                catchAndLog(() -> one.afterCompletion(status.get()));
+            }
+        }
         // The program may keep this transaction for long, and these collections can hold all the entities of JPA.
         resources.clear();
         interposed.clear();
         ordinary.clear();
+    }
+
+    /** A provider of JPA must hear of the commit at once, or its session cannot begin the next transaction. */
+    private static boolean managesSession(Synchronization one) {
+        return SESSION_MANAGERS.stream().anyMatch(one.getClass().getName()::startsWith);
     }
 
     void rollBackPostponed() {

@@ -30,6 +30,7 @@ import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.ReadWriteLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.BooleanSupplier;
+import java.util.function.IntConsumer;
 import javax.sql.DataSource;
 import javax.transaction.xa.XAResource;
 
@@ -333,6 +334,30 @@ public final class TxcTransactionManager
     /** {@return true if the thread works in the transaction of a caller} */
     public boolean isServing() {
         return served() != null;
+    }
+
+    /**
+     * Registers a hook for the outcome of the call that the thread serves. It runs once, after the call's end, in a
+     * virtual thread and as in {@link #alone}. It never runs if the outcome stays unknown, or after {@link #close}.
+     *
+     * @param hook gets {@link Status#STATUS_COMMITTED} or {@link Status#STATUS_ROLLEDBACK}; an exception is logged
+     * @throws IllegalStateException if the thread serves no call
+     */
+    public void afterCall(IntConsumer hook) {
+        if (!isServing()) throw new IllegalStateException("this thread serves no call: test isServing");
+        served().hooks.add(Objects.requireNonNull(hook));
+    }
+
+    /** Returns a code of txc_client_call_outcome. */
+    int callOutcome(String receipt) {
+        clientLock.readLock().lock();
+        try {
+            return client().callOutcome(receipt);
+        } catch (SystemException closed) {
+            return Libtxcoord.UNKNOWN;
+        } finally {
+            clientLock.readLock().unlock();
+        }
     }
 
     /**

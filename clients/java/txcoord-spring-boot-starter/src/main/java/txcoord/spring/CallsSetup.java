@@ -5,6 +5,7 @@ import jakarta.servlet.DispatcherType;
 import jakarta.servlet.Filter;
 import java.util.List;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
@@ -14,6 +15,7 @@ import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.Ordered;
+import org.springframework.core.task.TaskDecorator;
 import org.springframework.http.client.ClientHttpRequestInterceptor;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
@@ -36,6 +38,12 @@ class CallsSetup {
         }
         if (properties.calls().areServed()) txcoord.expectCalls();
         return new ServiceCalls(txcoord, properties.calls().services());
+    }
+
+    @Bean
+    @Lazy(false)
+    SmartInitializingSingleton txcoordHookDecorators(ObjectProvider<TaskDecorator> decorators, Resources resources) {
+        return () -> decorators.orderedStream().forEach(resources.decorators::add);
     }
 
     /** A client without the interceptor would silently call a service outside of the transaction. */

@@ -66,9 +66,14 @@ final class HibernateSetup implements BeanPostProcessor, SmartInitializingSingle
             if (hasSharedCache(sessions)) beans.getBean(Resources.class).hasSharedCache = true;
 
             EventListenerRegistry listeners = sessions.getEventEngine().getListenerRegistry();
-            var newEntities = new NewEntities(beans.getBean(TxcTransactionManager.class).batches());
+            TxcTransactionManager txcoord = beans.getBean(TxcTransactionManager.class);
+            var newEntities = new NewEntities(txcoord.batches());
             listeners.getEventListenerGroup(EventType.PERSIST).prependListener(newEntities);
             listeners.getEventListenerGroup(EventType.PERSIST_ONFLUSH).prependListener(newEntities);
+            listeners.getEventListenerGroup(EventType.MERGE).prependListener(new MergedEntities(txcoord.batches()));
+            if (beans.getBean(TxcoordProperties.class).calls().areServed()) {
+                new PostCommitListeners(txcoord, beans.getBean(Resources.class)).wrap(listeners);
+            }
 
             Router router = PoolWrapper.find(unit.getDataSource(), Router.class);
             if (router == null) continue;

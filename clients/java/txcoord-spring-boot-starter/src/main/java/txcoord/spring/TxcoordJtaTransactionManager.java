@@ -131,6 +131,9 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         if (isNested) status.createAndHoldSavepoint();
         super.prepareSynchronization(status, definition);
         if (!isNew) return;
+        if (txcoord.isServing() && status.isNewSynchronization()) {
+            ((TransactionObject) status.getTransaction()).ofCall = new CallSynchronizations(txcoord);
+        }
         if (txcoord.batches().isRepeatable()) txcoord.batches().beforeRepeat(TxcoordJtaTransactionManager::forgetTry);
         try {
             resources.routers.forEach(Router::noteFirstRoute);
@@ -198,12 +201,11 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     /** A conflict or a violation at the commit reaches the program as it does from Spring's local managers. */
     @Override
     protected void doCommit(DefaultTransactionStatus status) {
-        boolean hasJoined = txcoord.isServing() && TransactionSynchronizationManager.isSynchronizationActive();
-        if (hasJoined) AfterCommit.refuse(txcoord);
+        var transaction = (TransactionObject) status.getTransaction();
+        if (transaction.ofCall != null) transaction.ofCall.checkAtCommit();
         boolean isLocal = txcoord.isLocal(), couldCommit = txcoord.getStatus() == Status.STATUS_ACTIVE;
         try {
-            ((TransactionObject) status.getTransaction()).end("COMMIT", () -> super.doCommit(status));
-            if (hasJoined) AfterCommit.reportUnknownOutcome();
+            transaction.end("COMMIT", () -> super.doCommit(status));
         } catch (UnexpectedRollbackException e) {
             DataAccessException known = couldCommit ? translate(e, isLocal) : null;
             throw known == null ? e : known;
@@ -226,9 +228,11 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     }
 
     @Override
-    protected void doCleanupAfterCompletion(Object transaction) {
-        ((TransactionObject) transaction).endSpan();
-        ((TransactionObject) transaction).cleanups.forEach(Runnable::run);
+    protected void doCleanupAfterCompletion(Object object) {
+        var transaction = (TransactionObject) object;
+        transaction.endSpan();
+        transaction.cleanups.forEach(Runnable::run);
+        if (transaction.ofCall != null) transaction.ofCall.deferHooks(resources);
     }
 
     private static Isolation isolationOf(TransactionDefinition definition) {
@@ -249,6 +253,8 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         /** The global transaction, if it has a span. */
         Transaction traced;
         boolean isBatched;
+        /** Null unless this is one of the own transactions of a called service. */
+        CallSynchronizations ofCall;
         private RuntimeException failure;
         /** This transaction is a savepoint of an outer one. */
         boolean isNested;
@@ -261,6 +267,14 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
 
         /** Runs the commit or the rollback. Spring also calls the rollback after a commit that has failed. */
         void end(String operation, Runnable ending) {
+            try {
+                trace(operation, ending);
+            } finally {
+                if (ofCall != null) ofCall.intercept();
+            }
+        }
+
+        private void trace(String operation, Runnable ending) {
             if (traced == null || failure != null) {
                 ending.run();
                 return;

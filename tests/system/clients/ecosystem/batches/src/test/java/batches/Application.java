@@ -39,6 +39,7 @@ public class Application {
         @Version
         Integer version;
         String name;
+        int copies;
         @OneToMany(mappedBy = "note", cascade = CascadeType.ALL, orphanRemoval = true)
         List<Tag> tags = new ArrayList<>();
 

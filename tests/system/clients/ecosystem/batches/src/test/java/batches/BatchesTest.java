@@ -363,6 +363,21 @@ class BatchesTest {
         assertThat(txcoord.batches().counts()).isEqualTo(before);
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aRepeatedCallNeverAddsToADetachedEntityTwice(boolean adds) throws Exception {
+        var detached = new AtomicReference<Note>();
+        reset = () -> detached.set(notes.save(new Note("old")));
+        Call a = new Call(() -> {
+            detached.get().copies = adds ? detached.get().copies + 1 : 1;
+            notes.save(detached.get());
+        });
+        runTogether(a, new Call(this::spoilFirstTry));
+        assertThat(a.tries).isEqualTo(2);
+        assertThat(pg.queryForObject("SELECT copies FROM note", Integer.class)).isEqualTo(adds ? 0 : 1);
+        if (adds) assertThat(a.failure).hasMessageContaining("load that inside of the method");
+    }
+
     @Test
     void theMetricsHaveTheCounts() throws Exception {
         runTogether(good("a"), good("b"), new Call(this::spoilFirstTry));

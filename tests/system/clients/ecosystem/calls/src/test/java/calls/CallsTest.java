@@ -21,7 +21,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.*;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
-import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 import org.springframework.core.io.buffer.DataBuffer;
@@ -32,7 +31,6 @@ import org.springframework.http.client.reactive.JdkClientHttpConnector;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.*;
 import org.springframework.transaction.annotation.Transactional;
-import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.*;
 import org.springframework.web.bind.annotation.*;
 import org.springframework.web.bind.annotation.PostMapping;
@@ -57,7 +55,8 @@ class CallsTest {
     }
 
     @SpringBootApplication
-    @Import({Root.class, Habits.class, ThreadsTest.Background.class, ThreadsTest.Careless.class})
+    @Import({Root.class, Habits.class, ThreadsTest.Background.class, ThreadsTest.Careless.class,
+        HooksTest.Service.class})
     @RestController
     static class Service {
         @Bean
@@ -72,7 +71,6 @@ class CallsTest {
 
         @Autowired EntityManager entities;
         @Autowired PlatformTransactionManager manager;
-        @Autowired ApplicationEventPublisher events;
 
         @RequestMapping("/*/{then}")
         ResponseEntity<String> serve(@PathVariable String then, HttpServletRequest request) {
@@ -91,7 +89,6 @@ class CallsTest {
                 case "throw" -> throw new ArithmeticException();
                 case "overdraw" -> entities.find(Account.class, account).bal = -1;
                 case "async" -> request.startAsync();
-                case "event" -> events.publishEvent(new Account());
                 case "hook" -> TransactionSynchronizationManager.registerSynchronization(new Hook());
                 default -> TransactionSynchronizationManager.registerSynchronization(new Observer());
             }
@@ -101,9 +98,6 @@ class CallsTest {
         ResponseEntity<Void> redirect(@PathVariable int port) {
             return ResponseEntity.status(307).header("Location", "http://127.0.0.1:" + port + "/").build();
         }
-
-        @TransactionalEventListener
-        void listen(Account changed) {}
     }
 
     /** What services do without a thought of their callers. */
@@ -235,6 +229,8 @@ class CallsTest {
     }
 
     static class Hook implements TransactionSynchronization {
+        static final ThreadLocal<String> MAIL = new ThreadLocal<>();
+
         @Override
         public void afterCommit() {}
     }
@@ -303,7 +299,7 @@ class CallsTest {
 
     @ParameterizedTest
     @CsvSource({"/must/throw, 500, has failed", "/must/refuse, 402, status 402", "/must/overdraw, 500, has failed",
-        "/must/hook, 500, outbox", "/must/event, 500, outbox", "/must/habit/second-throws, 409, rolled back",
+        "/must/hook, 500, ThreadLocal", "/must/habit/second-throws, 409, rolled back",
         "/must/habit/inner-new, 500, alone()", "/must/habit/jdbc-forget, 409, without a commit",
         "/must/async, 500, has failed", "/must/habit/handled, 409, no stock", "/must/habit/returning, 500, read-only",
         "/must/strict, 500, isolation level", "/other/add, 400, no receipt"})
