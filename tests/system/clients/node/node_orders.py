@@ -11,13 +11,13 @@ def prepared(cluster):
 
 
 class Load:
-    """One process of load.ts."""
+    """One process of load.ts, or of another program with the same arguments."""
 
-    def __init__(self, cluster, project, orm, job, *mode):
+    def __init__(self, cluster, project, orm, job, *mode, program="load.ts"):
         self.orders_between_kills = 300 if mode else 30
         self.job, self.log = job, Path(cluster.write(f"{job}.orders", ""))
         gateways = {"TXGATE": f"{cluster.gate.url},{cluster.other_gate.url}"}
-        self.process = subprocess.Popen(["node", "load.ts", orm, job, self.log, *mode], cwd=project,
+        self.process = subprocess.Popen(["node", program, orm, job, self.log, *mode], cwd=project,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                         env=cluster.environment() | gateways)
 

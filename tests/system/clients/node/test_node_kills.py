@@ -3,6 +3,7 @@
 import collections
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -67,3 +68,24 @@ def test_an_orm_with_its_default_settings_is_atomic_through_kills(cluster, proje
     with open(f"{load.log}.hooks", "a", encoding="ascii") as hooks:
         print("0 committed", file=hooks)
     pytest.raises(AssertionError, check_hooks, cluster, load).match("false hook")
+
+
+@pytest.mark.slow
+def test_each_call_of_a_service_gets_its_true_hook_once_through_kills_of_the_gateways(cluster, project, request):
+    load = Load(cluster, project, "prisma", "served", program="served.ts")
+    request.addfinalizer(load.process.kill)
+    load.books_more()
+    for gate in [cluster.gate, cluster.other_gate] * 2:
+        gate.kill()
+        load.books_more()
+        gate.start()
+    calls = int(load.process.communicate(timeout=180)[0])
+    poll(lambda: prepared(cluster) == 0, 120, "nothing is prepared")
+    print(f"\n    {calls} calls for {dict(collections.Counter(load.ends().values()))}")
+
+    query = f"SELECT step FROM work WHERE job = '{load.job}' ORDER BY step"
+    in_pg, in_my = ([int(row[0]) for row in server.rows(query)] for server in (cluster.postgres, cluster.mariadb))
+    assert in_pg == in_my and 0 < len(in_my) < calls
+    hooks = Path(f"{load.log}.hooks").read_text("ascii").splitlines()
+    assert sorted(hooks) == sorted(f"{step} {'committed' if step in in_my else 'rolled_back'}"
+                                   for step in range(1, calls + 1))
