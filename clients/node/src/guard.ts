@@ -8,7 +8,7 @@ import { RefusedError } from "./errors.ts";
 import { identify, nameOfDatabase } from "./identity.ts";
 import type { Statement } from "./lease.ts";
 import { type Driver, useOf } from "./pool.ts";
-import { currentScope, endedError } from "./scope.ts";
+import { currentScope, inBlock, endedError } from "./scope.ts";
 import { judgeAlone, mayCommitAlone, type Objection } from "./serving.ts";
 import { meaningOf } from "./sql.ts";
 import type { Turn } from "./turn.ts";
@@ -33,6 +33,16 @@ export function patchClass<Method>(object: object | undefined, name: string, rep
   if (!owner || names!.has(name)) return;
   names!.add(name);
   owner[name] = replace(owner[name]!);
+}
+
+/** Makes each call of a method a block, if it has a function, which the ORM then runs in a transaction. */
+export function patchBlocks(object: object, name: string): void {
+  patchClass<(...parameters: unknown[]) => unknown>(object, name, (plain) => {
+    return function (this: object, ...parameters) {
+      const call = () => plain.apply(this, parameters);
+      return parameters.some((one) => typeof one === "function") ? inBlock(call) : call();
+    };
+  });
 }
 
 /** The statements that `send` gives to a driver pass the guard. */

@@ -10,13 +10,24 @@ interface Hook {
   readonly moment: Moment;
   readonly call: () => unknown;
   readonly rm: string | undefined;
+  readonly blocks: readonly object[] | undefined;
   /** Its work has rolled back to a savepoint. */
   isUndone: boolean;
+}
+
+/** Tells which hooks belong to a savepoint. */
+export interface Mark {
+  /** The number of hooks that the turn had when the savepoint was set. */
+  readonly count: number;
+  /** The call of an ORM that has set it.  Without one, only the time tells what belongs to it. */
+  readonly block: object | undefined;
 }
 
 /** The hooks of one turn. */
 export class Hooks {
   readonly #list: Hook[] = [];
+  /** The work must not commit, because it is not known which hooks have rolled back. */
+  objection: Error | undefined;
 
   get count(): number {
     return this.#list.length;
@@ -24,12 +35,25 @@ export class Hooks {
 
   /** With `rm`, the hook is about work in that database, and the savepoints of other ones do not concern it. */
   add(moment: Moment, call: () => unknown, rm?: string): void {
-    this.#list.push({ moment, call, rm, isUndone: false });
+    this.#list.push({ moment, call, rm, blocks: currentScope().blocks, isUndone: false });
   }
 
-  /** Notes a rollback to a savepoint that was set when there were `count` hooks. */
-  undoSince(count: number, rm: string): void {
-    for (const hook of this.#list.slice(count)) hook.isUndone ||= (hook.rm ?? rm) === rm;
+  /** Adds a hook that precedes all others after the commit.  The turn's function must have returned. */
+  addFirst(call: () => unknown): void {
+    this.#list.unshift({ moment: "commit", call, rm: undefined, blocks: undefined, isUndone: false });
+  }
+
+  /** Notes a rollback to a savepoint.  `hasCompany`: other work may have added hooks since it was set. */
+  undoSince({ count, block }: Mark, rm: string, hasCompany: boolean): void {
+    for (const hook of this.#list.slice(count)) {
+      if (hook.isUndone || (hook.rm ?? rm) !== rm) continue;
+      hook.isUndone = hook.rm !== undefined || !block || Boolean(hook.blocks?.includes(block));
+      if (block || hook.rm || !hasCompany) continue;
+      this.objection ??= new RefusedError(
+        "a transaction of the program has rolled back while other work ran beside it, and a hook may belong to " +
+          "either: run them one after the other, or add the hook after they have ended",
+      );
+    }
   }
 
   /** Runs the hooks of this outcome in their order, outside of any transaction.  It never fails. */

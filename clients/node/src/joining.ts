@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Recognises what the program wants to join.
-import { joinKnex, type KnexClient } from "./knex.ts";
+import { joinKnex, type KnexClient, patchLoadedKnex } from "./knex.ts";
 import { joinMariadbPool, type MariadbPool } from "./mariadb.ts";
 import { joinMikroOrm, type MikroOrm } from "./mikroorm.ts";
 import { joinMysqlPool, type MysqlPool } from "./mysql.ts";
@@ -113,6 +113,7 @@ export function joining<Pool extends object>(rm: string, pool: Pool): Pool {
     joinOnce(rm, value.client, joinKnex);
   } else {
     joinPool(rm, value);
+    patchLoadedKnex();
   }
   return pool;
 }

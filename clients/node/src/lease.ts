@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A connection that the program has taken from a pool in a transaction.  All leases of a branch share its session.
+import type { Mark } from "./hooks.ts";
 import type { Use } from "./leftovers.ts";
 import type { View } from "./settings.ts";
 import type { Share } from "./share.ts";
@@ -63,6 +64,10 @@ export class Lease {
   /** The access modes that the program has set for the next transaction, and for all its work. */
   readonly isReadOnly: { next?: boolean | undefined; session?: boolean | undefined } = {};
   view: View;
+  /** The call of an ORM that has sent its latest statement. */
+  block: object | undefined;
+  /** The overlaps that its turn had counted before the program asked for this connection. */
+  overlapsBefore = 0;
   /** The values that its statements have left in the session. */
   readonly leftovers = new Set<string>();
 
@@ -89,6 +94,10 @@ export class Lease {
 
   submit(statement: Statement): void {
     this.#share.submit(this, statement);
+  }
+
+  undoHooks(mark: Mark): void {
+    this.turn.hooks.undoSince(mark, this.rm, this.turn.overlaps > this.overlapsBefore);
   }
 
   /** Returns an error for something that a connection must not do in a transaction, which then rolls back. */

@@ -26,7 +26,8 @@ function wrap(event: string | symbol, listener: Listener, scope: Scope): Listene
   const wrapper: Listener = function (...values) {
     if (isOnce) this.removeListener(event, wrapper);
     const call = () => listener.apply(this, values);
-    return takesOver(scope, this, isOnce) ? inScope(scope, call) : call();
+    if (!takesOver(scope, this, isOnce)) return call();
+    return inScope({ ...scope, blocks: [...(currentScope().blocks ?? []), ...(scope.blocks ?? [])] }, call);
   };
   wrapper.listener = listener.listener ?? listener; // With this member, `off` and `listeners` find the function.
   wrappers.add(wrapper);

@@ -3,24 +3,42 @@
 import { RefusedError } from "./errors.ts";
 import { patchClass } from "./guard.ts";
 import { noteOrigin } from "./protocol.ts";
-import { currentScope } from "./scope.ts";
+import { currentScope, inBlock } from "./scope.ts";
 import { type Stamp, Turn } from "./turn.ts";
 
 type Data = Record<string, unknown>;
+
+interface Relation {
+  name: string;
+  kind: string;
+}
 
 interface Entity {
   __helper: {
     __em?: Manager;
     __initialized: boolean;
+    __managed?: boolean;
     __originalEntityData?: Data;
-    __meta: { class: object; className: string; relations: { name: string }[] };
+    __meta: { class: object; className: string; relations: Relation[] };
   };
 }
 
+interface Collection {
+  isDirty?(): boolean;
+  isInitialized(): boolean;
+  getItems(): Entity[];
+}
+
+interface IdentityMap extends Iterable<Entity> {
+  getByEntity(entity: Entity): Entity | undefined;
+  store(entity: Entity): void;
+}
+
 interface UnitOfWork {
-  getIdentityMap(): Iterable<Entity>;
+  getIdentityMap(): IdentityMap;
   getPersistStack(): Set<Entity>;
   getRemoveStack(): Set<Entity>;
+  getOrphanRemoveStack(): Set<Entity>;
   getChangeSets(): { entity: Entity }[];
   getCollectionUpdates(): { owner: Entity }[];
 }
@@ -31,6 +49,7 @@ interface Manager {
   global?: boolean;
   fork(options?: object): Manager;
   flush(): Promise<void>;
+  refresh(entity: Entity): Promise<unknown>;
   getContext(validate?: boolean): Manager;
   getUnitOfWork(useContext: false): UnitOfWork;
   getEventManager(): object;
@@ -45,6 +64,7 @@ type Context = (name: string) => Manager | undefined;
 interface Configuration {
   get(name: "context"): Context;
   get(name: "replicas" | "driverOptions"): object | undefined;
+  get(name: "allowGlobalContext"): boolean;
   set(name: "context", value: Context): void;
 }
 
@@ -52,6 +72,7 @@ interface Connection {
   createKysely?(): Promise<void> | void;
   ensureConnection(): Promise<void>;
   getNativeClient(): Promise<object>;
+  transactional(...parameters: unknown[]): Promise<unknown>;
 }
 
 export interface MikroOrm {
@@ -77,16 +98,24 @@ interface Work {
   own?: Manager;
   /** These must have no changes at the end of the turn. */
   readonly others: Set<Manager>;
+  readonly written: Set<Entity>;
   hasRolledBack?: boolean;
 }
 
 const joined = new WeakMap<Configuration, Joined>();
 const stamps = new WeakMap<Manager, Stamp>(); // of the turn that has made each fork
 
+/** A one-to-many collection can stay dirty after a flush.  Its loaded items show their changes themselves. */
+function isChangedCollection(entity: Entity, { name, kind }: Relation): boolean {
+  const collection = Reflect.get(entity, name) as Collection | null;
+  if (!collection?.isDirty?.()) return false;
+  const isUntracked = ({ __helper: item }: Entity) => !item.__managed || !item.__initialized;
+  return kind !== "1:m" || !collection.isInitialized() || collection.getItems().some(isUntracked);
+}
+
 function isChanged(manager: Manager, entity: Entity): boolean {
   const { __initialized, __originalEntityData: original, __meta: meta } = entity.__helper;
-  const collections = meta.relations.map(({ name }) => Reflect.get(entity, name) as { isDirty?(): boolean } | null);
-  if (collections.some((collection) => collection?.isDirty?.())) return true;
+  if (meta.relations.some((relation) => isChangedCollection(entity, relation))) return true;
   if (!__initialized) return false;
 
   const comparator = manager.getComparator();
@@ -97,7 +126,7 @@ function isChanged(manager: Manager, entity: Entity): boolean {
 /** Returns an entity that the next flush would write. */
 function findUnflushed(manager: Manager): Entity | undefined {
   const unit = manager.getUnitOfWork(false);
-  const [removed] = unit.getRemoveStack();
+  const [removed] = [...unit.getRemoveStack(), ...unit.getOrphanRemoveStack()];
   return removed ?? [...unit.getPersistStack(), ...unit.getIdentityMap()].find((one) => isChanged(manager, one));
 }
 
@@ -120,7 +149,7 @@ class Joined {
   }
 
   workOf(turn: Turn): Work {
-    return this.#works.getOrInsertComputed(turn, () => ({ others: new Set() }));
+    return this.#works.getOrInsertComputed(turn, () => ({ others: new Set(), written: new Set() }));
   }
 
   /** The fork keeps the filters and the schema of the request's manager. */
@@ -143,7 +172,8 @@ class Joined {
 
   /** Flushes the turn's own manager.  A change in another one would be flushed after the commit, or never. */
   async finish(turn: Turn): Promise<void> {
-    const { own, others = [], hasRolledBack } = this.#works.get(turn) ?? {};
+    const work = this.#works.get(turn);
+    const { own, others = [], hasRolledBack } = work ?? {};
     // The entities keep the changes of a transaction that has rolled back, and a flush would write them.
     if (!hasRolledBack) await own?.flush();
 
@@ -157,6 +187,22 @@ class Joined {
           "the function, and flush or clear its manager",
       );
     }
+    if (work && !turn.transaction.isPart) turn.hooks.addFirst(() => this.#handOver(work));
+  }
+
+  /** The caller's manager would otherwise overwrite the committed rows with older values, and miss later changes. */
+  async #handOver({ own, written }: Work): Promise<void> {
+    const outer = this.#global.getContext(false);
+    if (outer.global && !outer.config.get("allowGlobalContext")) return;
+
+    const map = outer.getUnitOfWork(false).getIdentityMap();
+    const copies = new Set(written.values().map((entity) => map.getByEntity(entity)));
+    for (const entity of own?.getUnitOfWork(false).getIdentityMap() ?? []) {
+      if (map.getByEntity(entity)) continue;
+      map.store(entity);
+      entity.__helper.__em = outer;
+    }
+    for (const copy of copies) if (copy?.__helper.__initialized) await outer.refresh(copy);
   }
 }
 
@@ -208,6 +254,9 @@ function followEvents(events: object): void {
       switch (event) {
         case "onFlush":
           return Promise.resolve(send()).then(() => refuseOlderEntities(turn, details as Required<Event>));
+        case "afterFlush":
+          for (const { entity } of details.uow!.getChangeSets()) orm.workOf(turn).written.add(entity);
+          return send();
         case "beforeTransactionCommit":
           return Promise.resolve(send()).then(() =>
             turn.hooks.add("commit", () => send("afterTransactionCommit"), orm.rm),
@@ -260,7 +309,10 @@ function checkForm({ config, driver }: MikroOrm): void {
 
 export function joinMikroOrm(rm: string, orm: MikroOrm, joinPool: (pool: object) => void): void {
   checkForm(orm);
-  joinPools(orm.driver.getConnection(), joinPool);
+  const connection = orm.driver.getConnection();
+  joinPools(connection, joinPool);
+  const transactional = connection.transactional.bind(connection);
+  connection.transactional = (...parameters) => inBlock(() => transactional(...parameters));
   followManagers(orm.em);
   followEvents(orm.em.getEventManager());
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The modules of the drivers, as an ORM with a pool of its own has them.
+import { createRequire } from "node:module";
+
 import type { Driver } from "./pool.ts";
 
 /** The module pg or mysql2. */
@@ -18,4 +20,10 @@ export function driverFor(name: string, drivers: Record<string, Driver>): Driver
 
 export function guardModule(driver: Driver, { Client, Connection, Pool }: DriverModule): void {
   driver.guard({ connection: (Client ?? Connection).prototype, pool: Pool?.prototype });
+}
+
+/** Returns the exports of the loaded files that match, except those that a bundler or a test runner has loaded. */
+export function loadedModules(pattern: RegExp): unknown[] {
+  const entries = Object.entries(createRequire(process.execPath).cache);
+  return entries.filter(([path]) => pattern.test(path)).map(([, module]) => module!.exports as unknown);
 }

@@ -3,11 +3,11 @@
 //
 // Both need members that Prisma does not publish.  If one is missing, the client is refused.
 import { RefusedError } from "./errors.ts";
-import { patchClass } from "./guard.ts";
+import { patchBlocks, patchClass } from "./guard.ts";
 import type { JoiningPool } from "./pool.ts";
 import { noteOrigin } from "./protocol.ts";
-import { currentScope, unscoped } from "./scope.ts";
-import type { Turn } from "./turn.ts";
+import { currentScope, inBlock, unscoped } from "./scope.ts";
+import type { Stamp, Turn } from "./turn.ts";
 
 type Request = (...parameters: unknown[]) => Promise<unknown>;
 
@@ -27,8 +27,12 @@ interface Engine extends Record<"request" | "requestBatch" | "transaction", Requ
   config?: { adapter?: { adapterName: string; connect(): Promise<Adapter> } };
 }
 
+/** Sends its call when it is first awaited, and keeps the result. */
+type LazyCall = Record<"then" | "catch" | "finally", Request>;
+
 export interface PrismaClient {
   $transaction: unknown;
+  _originalClient?: { _createPrismaPromise?: (...parameters: unknown[]) => LazyCall };
   _engine?: Engine;
   _requestHandler?: { dataloader?: Loader };
 }
@@ -74,6 +78,25 @@ function separateLoaders(loader: Loader): void {
   });
 }
 
+/** A call that was made before the run would otherwise give a later try the result of work that has rolled back. */
+function repeatLazyCalls(client: NonNullable<PrismaClient["_originalClient"]>): void {
+  const create = client._createPrismaPromise!;
+  client._createPrismaPromise = (...parameters) => {
+    let call = create(...parameters);
+    let sent: { by: Stamp | undefined } | undefined;
+    const repeatable = { ...call };
+    for (const name of ["then", "catch", "finally"] as const) {
+      repeatable[name] = (...handlers) => {
+        const { turn } = currentScope();
+        if (turn?.isWorking && sent?.by?.hasRolledBack) [call, sent] = [create(...parameters), undefined];
+        sent ??= { by: turn?.stamp };
+        return call[name](...handlers);
+      };
+    }
+    return repeatable;
+  };
+}
+
 /** The adapter replaces the driver's error, which txgate needs in order to decide on another try. */
 function keepOrigins(adapter: Adapter): void {
   patchClass<Adapter["onError"]>(adapter, "onError", (onError) => {
@@ -88,8 +111,9 @@ function keepOrigins(adapter: Adapter): void {
 }
 
 /** Returns the part of the client that it shares with its extensions.  Throws if the client cannot join. */
-export function engineOf({ _engine: engine, _requestHandler: handler }: PrismaClient): Engine {
-  const methods = [engine?.start, engine?.request, engine?.requestBatch, engine?.transaction];
+export function engineOf({ _engine: engine, _requestHandler: handler, _originalClient: base }: PrismaClient): Engine {
+  const create = base?._createPrismaPromise;
+  const methods = [engine?.start, engine?.request, engine?.requestBatch, engine?.transaction, create];
   if (!engine?.config || !handler?.dataloader?.options || methods.includes(undefined)) {
     throw new TypeError("txcoord: this release of Prisma cannot join: use Prisma 7, or a later release of txcoord");
   }
@@ -103,6 +127,8 @@ export function joinPrisma(client: PrismaClient, joinPool: (pool: object) => Joi
   const engine = engineOf(client);
   const factory = engine.config!.adapter!;
   separateLoaders(client._requestHandler!.dataloader!);
+  repeatLazyCalls(client._originalClient!);
+  patchBlocks(client._originalClient!, "$transaction");
 
   let pool: JoiningPool | undefined;
   const connect = factory.connect.bind(factory);
@@ -132,7 +158,8 @@ export function joinPrisma(client: PrismaClient, joinPool: (pool: object) => Joi
       const { turn } = currentScope();
       const endsTransaction = name === "transaction" && parameters[0] !== "start";
       if (!turn || endsTransaction) return send(...parameters);
-      return turn.expect(enlist(turn).then(() => send(...parameters)));
+      const call = () => turn.expect(enlist(turn).then(() => send(...parameters)));
+      return name === "transaction" ? call() : inBlock(call); // A request can have a transaction of its own.
     };
   }
 }

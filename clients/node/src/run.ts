@@ -38,6 +38,7 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
   let latest = undefined as Turn | undefined; // Only the last try in which the function has run counts.
   const enter: Work<Value> = (attempt) => {
     const [former, turn] = [latest, currentScope().turn!];
+    if (former) former.stamp.hasRolledBack = true;
     for (const reset of former?.resets.splice(0) ?? []) reset();
     turn.isRepetition = former !== undefined;
     latest = turn;
@@ -49,7 +50,10 @@ export async function run<Value>(work: Work<Value>, options: Options = {}): Prom
     value = await repeat(enter, work.length > 0, options, scope);
   } catch (error) {
     const isInDoubt = error instanceof UnknownError || error instanceof MixedError;
-    if (!isInDoubt || error.id !== latest?.transaction.id) await latest?.hooks.run(false);
+    if (latest && (!isInDoubt || error.id !== latest.transaction.id)) {
+      latest.stamp.hasRolledBack = true;
+      await latest.hooks.run(false);
+    }
     throw error;
   }
   if (latest?.hooks.count) await latest.hooks.run(true);

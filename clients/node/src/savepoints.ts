@@ -4,6 +4,7 @@
 // The server's stack is the same, but a rollback or a release there also affects each later savepoint and write.  So
 // each entry knows its owner, and who has written since it was set.  A release waits until no live entry is above it.
 // A rollback is refused if it would undo the write of another lease, and sets the savepoints of others again.
+import type { Mark } from "./hooks.ts";
 import type { Lease } from "./lease.ts";
 import type { Session, View } from "./settings.ts";
 import type { SavepointCommand } from "./sql.ts";
@@ -17,8 +18,7 @@ export interface Entry {
   readonly sql: string;
   readonly view: View;
   readonly writers: Set<Lease>;
-  /** The number of hooks that the turn had when the savepoint was set. */
-  readonly hooks: number;
+  readonly hooks: Mark;
   isReleased: boolean;
 }
 
@@ -114,7 +114,7 @@ export class Savepoints {
     }
 
     await this.#session.announce(`ROLLBACK TO SAVEPOINT ${entry.sql}`, true);
-    lease.turn.hooks.undoSince(entry.hooks, lease.rm);
+    lease.undoHooks(entry.hooks);
     const above = later.slice(1);
     if (isMixed) return this.#announceKept(above, entry); // The owner has only read, so nothing needs to be undone.
 
@@ -160,7 +160,7 @@ export class Savepoints {
         if (entry && this.#session.dialect === "mariadb") this.#remove(this.#stack.indexOf(entry), 1);
         this.#push(lease, name, sql);
       } else if (entry && hasSucceeded) {
-        if (kind === "ROLLBACK TO") lease.turn.hooks.undoSince(entry.hooks, lease.rm);
+        if (kind === "ROLLBACK TO") lease.undoHooks(entry.hooks);
         this.#remove(this.#stack.indexOf(entry) + (kind === "RELEASE" ? 0 : 1));
       }
       this.noteWrite(lease);
@@ -178,7 +178,7 @@ export class Savepoints {
   }
 
   #push(owner: Lease, name: string | undefined, sql: string): void {
-    const hooks = owner.turn.hooks.count;
+    const hooks = { count: owner.turn.hooks.count, block: owner.block };
     this.#stack.push({ owner, name, sql, view: owner.view, writers: new Set(), hooks, isReleased: false });
   }
 

@@ -8,6 +8,8 @@ import type { Turn } from "./turn.ts";
 export interface Scope {
   /** Statements on joining pools, and calls of other services, belong to this turn. */
   turn?: Turn;
+  /** The work is inside of these calls of an ORM, each of which may have a transaction.  The innermost is the last. */
+  blocks?: readonly object[];
   /** This turn may wait for the transactions that begin in the scope. */
   parent?: Turn | undefined;
   /** The program has said that this work commits by itself. */
@@ -38,6 +40,12 @@ export function enter(scope: Scope): void {
 
 export function within<T>(turn: Turn, work: () => T): T {
   return storage.run({ turn, parent: turn }, work);
+}
+
+/** Calls work that begins and ends a transaction of an ORM.  Its rollback then concerns only the hooks of this work. */
+export function inBlock<T>(work: () => T): T {
+  const scope = currentScope();
+  return scope.turn ? storage.run({ ...scope, blocks: [...(scope.blocks ?? []), {}] }, work) : work();
 }
 
 /** Calls work without a scope.  A socket or a timer would otherwise keep the scope in which it was made. */

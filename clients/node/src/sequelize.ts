@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sequelize has a pool of its own, hooks after its commits, and instances that remember what they have saved.
 import { RefusedError } from "./errors.ts";
-import { patchClass } from "./guard.ts";
+import { patchBlocks, patchClass } from "./guard.ts";
 import { leaseOf } from "./handle.ts";
 import { driverFor, type DriverModule, guardModule } from "./modules.ts";
 import { mysql } from "./mysql.ts";
@@ -140,6 +140,7 @@ export function joinSequelize(rm: string, sequelize: Sequelize): void {
   const driver = driverFor(sequelize.options.native ? "pg-native" : sequelize.getDialect(), { postgres: pg, mysql });
   if (driver === pg) avoidTemporaryFunctions(sequelize);
   deferHooks(sequelize.Sequelize.Transaction.prototype);
+  patchBlocks(sequelize, "transaction");
   restoreInstances(sequelize.Sequelize.Model.prototype);
 
   const manager = sequelize.connectionManager;

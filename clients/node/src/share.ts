@@ -63,7 +63,7 @@ export class Share {
   }
 
   submit(lease: Lease, statement: Statement): void {
-    const { turn } = currentScope();
+    const { turn, blocks } = currentScope();
     if (turn && turn !== this.turn) {
       const error = turn.fail(
         new RefusedError(
@@ -75,6 +75,8 @@ export class Share {
     }
     if (!this.turn.isWorking) return queueMicrotask(() => this.#turnDown(statement, endedError()));
 
+    lease.block = blocks?.at(-1);
+    this.turn.noteStart(lease);
     this.#leases.add(lease); // The drivers let a program go on with a connection that it has released.
     this.#add(lease, statement);
     void statement.input?.started.then(() => this.#lineUp(lease));
@@ -84,6 +86,12 @@ export class Share {
     const use = useOf(statement.text, this.branch.dialect);
     lease.jobs.push({ lease, statement, use, rank: ++this.#jobs, isAnswered: statement === LAST_ROLLBACK });
     this.#lineUp(lease);
+  }
+
+  /** True if the program waits for a statement of another lease. */
+  hasWorkBeside(lease?: Lease): boolean {
+    if (!this.#running && this.#line.size === 0) return false;
+    return this.#leases.values().some((other) => other !== lease && (other.jobs.length > 0 || this.isRunning(other)));
   }
 
   isRunning(lease: Lease): boolean {

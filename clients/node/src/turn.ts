@@ -4,7 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { RefusedError } from "./errors.ts";
 import type { Limit } from "./gateway.ts";
+import { leaseOf } from "./handle.ts";
 import { Hooks } from "./hooks.ts";
+import type { Lease } from "./lease.ts";
 import { SessionLocks } from "./locks.ts";
 import type { JoiningPool } from "./pool.ts";
 import { endedError, started, within } from "./scope.ts";
@@ -28,6 +30,7 @@ export interface Seat {
 export interface Stamp {
   /** The turns of one run have the same object here. */
   readonly run: object;
+  hasRolledBack?: true;
 }
 
 /** An ORM that has work to do, or to check, when a function has returned. */
@@ -60,6 +63,8 @@ export class Turn {
   hasDeadlocked = false;
   /** A statement may have locked or written something.  Only a turn in a batch keeps track of this. */
   mayHaveLocked = false;
+  /** Counts how often the program has started something while it was waiting for something else. */
+  overlaps = 0;
 
   readonly #shares = new Set<Share>();
   #waiting = 0; // requests for a connection, and calls
@@ -121,13 +126,22 @@ export class Turn {
     }
   }
 
+  /** Notes that the program sends a statement on this lease, or asks for a new one. */
+  noteStart(lease?: Lease): void {
+    if (this.#waiting > 0 || this.#shares.values().some((share) => share.hasWorkBeside(lease))) this.overlaps++;
+  }
+
   /** Returns a stand-in for the transaction's connection to the pool's database. */
   async connect(pool: JoiningPool): Promise<object> {
     this.checkOpen();
+    const { overlaps } = this;
+    this.noteStart();
     const branch = await this.expect(this.transaction.branchIn(pool));
     if (!this.isWorking) throw endedError();
     this.#shares.add(branch.shareOf(this));
-    return branch.newHandle();
+    const handle = branch.newHandle();
+    leaseOf(handle)!.overlapsBefore = overlaps;
+    return handle;
   }
 
   // --- the work
@@ -138,8 +152,8 @@ export class Turn {
 
     // Work that nobody awaits may be some promises away from its statement.  It must be seen, and not just left out.
     if ("value" in result) await new Promise((done) => process.nextTick(done));
-    const unfinished = this.#close();
-    if ("value" in result && (this.failure ?? unfinished)) result = { error: this.failure ?? unfinished };
+    const objection = this.#close() ?? this.hooks.objection;
+    if ("value" in result && (this.failure ?? objection)) result = { error: this.failure ?? objection };
     if ("error" in result) await this.#stopStatements(result.error);
     else result = (await this.#finishStreams()) ?? result;
     this.#isSealed = true;

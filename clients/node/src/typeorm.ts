@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // TypeORM uses the pools of the drivers.  Its subscribers and its entities need more, which its broadcaster gives.
-import { createRequire } from "node:module";
-
 import { RefusedError } from "./errors.ts";
-import { patchClass } from "./guard.ts";
+import { patchBlocks, patchClass } from "./guard.ts";
 import { leaseOf } from "./handle.ts";
+import { loadedModules } from "./modules.ts";
 import { currentScope } from "./scope.ts";
 import type { Stamp } from "./turn.ts";
 
@@ -24,6 +23,7 @@ interface Broadcaster {
 
 export interface DataSource {
   isInitialized: boolean;
+  manager: object;
   subscribers: unknown[];
   driver: { postgres?: object; mysql?: object };
   createQueryRunner(): QueryRunner;
@@ -109,6 +109,8 @@ export function joinTypeorm(source: DataSource, joinModule: (module: object) => 
   if (source.isInitialized) throw new TypeError("txcoord: pass the DataSource to joining() before initialize()");
   driver[name] = joinModule(driver[name]!);
 
+  patchBlocks(source.manager, "transaction");
+
   const runner = source.createQueryRunner();
   patchBroadcaster(runner.broadcaster);
   void runner.release();
@@ -116,8 +118,7 @@ export function joinTypeorm(source: DataSource, joinModule: (module: object) => 
 
 /** A driver's module does not show who uses it.  This finds TypeORM unless a bundler or a test runner has loaded it. */
 export function patchLoadedTypeorm(): void {
-  for (const [path, module] of Object.entries(createRequire(process.execPath).cache)) {
-    if (!/typeorm.subscriber.Broadcaster\.js$/.test(path)) continue;
-    patchBroadcaster((module!.exports as { Broadcaster: { prototype: object } }).Broadcaster.prototype);
+  for (const module of loadedModules(/typeorm.subscriber.Broadcaster\.js$/)) {
+    patchBroadcaster((module as { Broadcaster: { prototype: object } }).Broadcaster.prototype);
   }
 }

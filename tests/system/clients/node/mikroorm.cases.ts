@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { RequestContext } from "@mikro-orm/core";
+import { type Collection, EntitySchema, RequestContext } from "@mikro-orm/core";
 import { joining, run } from "txcoord";
 
 import { closedAtTheEnd, ignore, isPlanned, isRefusal, Job, newPools, planned, twice } from "./bank.ts";
@@ -11,6 +11,24 @@ import { newMikroOrm, Work } from "./orms.ts";
 import { together } from "./together.ts";
 
 const { query } = newPools().both[0];
+
+interface Tree {
+  id: number;
+  job: string;
+  parent?: Tree;
+  children: Collection<Tree>;
+}
+
+const tree: EntitySchema<Tree> = new EntitySchema<Tree>({
+  name: "Tree",
+  tableName: "work",
+  properties: {
+    id: { type: "number", primary: true },
+    job: { type: "string" },
+    parent: { kind: "m:1", entity: () => tree, fieldName: "step", nullable: true },
+    children: { kind: "1:m", entity: () => tree, mappedBy: "parent", orphanRemoval: true },
+  },
+});
 
 for (const db of ["pg", "my"] as const) {
   describe(db, async () => {
@@ -70,6 +88,60 @@ for (const db of ["pg", "my"] as const) {
       );
       assert.deepEqual(answers, [undefined, planned, undefined]);
       await has(job, [1, 3]);
+    });
+
+    test("the request's manager goes on with what a run has committed", async () => {
+      const job = new Job();
+      const [changed, removed] = [await newAccount(job), await newAccount(job)];
+      await inRequest(async () => {
+        const [older] = await em.find(Work, [changed, removed], { orderBy: { id: "asc" } });
+        const debit = async () => void ((await em.findOneOrFail(Work, changed)).step -= 5);
+        await assert.rejects(
+          run(() => debit().then(() => Promise.reject(planned))),
+          isPlanned,
+        );
+        const created = await run(async () => {
+          await debit();
+          em.remove(await em.findOneOrFail(Work, removed));
+          return em.create(Work, { job: job.id, step: 1 });
+        });
+        assert.equal(await em.findOne(Work, changed), older);
+        assert.equal(await em.findOne(Work, removed), null);
+        older!.step -= 10;
+        created.step++;
+        await em.flush();
+      });
+      await has(job, [2, 85]);
+    });
+
+    test("the request's manager finds nothing to flush after runs that load and change its relations", async (t) => {
+      const trees = joining(`bank_${db}`, await newMikroOrm(db, { entities: [tree], contextName: `tree ${db}` }));
+      t.after(() => trees.close());
+      const [job, { em }] = [new Job(), trees];
+      await RequestContext.create(em, async () => {
+        const root = await run(() => em.create(tree, { job: job.id, children: [{ job: "" }, { job: "" }] }));
+        await run(async () => {
+          const parent = await em.findOneOrFail(tree, root.id, { populate: ["children"] });
+          parent.children[0]!.job = "moved";
+          em.remove(parent.children[1]!);
+          em.create(tree, { job: job.id, parent });
+        });
+        await run(() => em.find(tree, { job: job.id }));
+        await em.flush();
+        assert.equal(root.children[0]!.job, "moved");
+        assert.equal(await em.count(tree, { parent: root }), 2);
+
+        const changes = [
+          () => root.children.add(em.create(tree, { job: job.id }, { persist: false })),
+          () => root.children.remove(root.children[0]!),
+        ];
+        for (const change of changes) {
+          change();
+          await assert.rejects(run(ignore), isRefusal(/not flushed/));
+          await em.flush();
+          await run(ignore);
+        }
+      });
     });
 
     test("an older manager or entity cannot write", async () => {

@@ -1,12 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ORMs and query builders, without faults of the servers.
 import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
 import { describe, test } from "node:test";
 
+import knex from "knex";
 import { DataTypes, Sequelize } from "sequelize";
-import { alone, joining, run } from "txcoord";
+import { afterCommit, afterRollback, alone, joining, run } from "txcoord";
 
-import { closedAtTheEnd, ignore, isPlanned, Job, newPools, pgSettings, planned, until, admin } from "./bank.ts";
+import {
+  admin,
+  closedAtTheEnd,
+  ignore,
+  isPlanned,
+  isRefusal,
+  Job,
+  newPools,
+  pgSettings,
+  planned,
+  until,
+} from "./bank.ts";
 import { ORMS, type Writer } from "./orms.ts";
 import { together } from "./together.ts";
 
@@ -55,6 +68,58 @@ for (const [name, open] of Object.entries(ORMS)) {
         ),
       );
       await job.has([2, 4]);
+    });
+
+    test("a rollback beside other work takes only its own hooks along, or the run is refused", async () => {
+      const [job, events] = [new Job(), [] as string[]];
+      const watch = (what: string) => {
+        afterCommit(() => events.push(`commit ${what}`));
+        afterRollback(() => events.push(`rollback ${what}`));
+      };
+      const work = () => {
+        const [begun, watched] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+        const fails = async (inner: Writer) => {
+          await inner.insert({ job: job.id, step: 1 });
+          watch("pg");
+          begun.resolve();
+          await watched.promise;
+          throw planned;
+        };
+        const succeeds = async (inner: Writer) => {
+          await begun.promise;
+          await inner.insert({ job: job.id, step: 2 });
+          watch("my");
+          watched.resolve();
+        };
+        return Promise.allSettled([stores[0]!.transaction(fails), stores[1]!.transaction(succeeds)]);
+      };
+      if (["prisma", "mikroOrm", "sequelize", "typeorm"].includes(name)) {
+        await run(work);
+        assert.deepEqual(events, ["rollback pg", "commit my"]);
+        await job.has([], [2]);
+      } else {
+        await assert.rejects(run(work), isRefusal(/one after the other/));
+        assert.deepEqual(events, ["rollback pg", "rollback my"]);
+        await job.has([]);
+      }
+    });
+
+    test("a rollback takes the hooks of its function along, also from a listener and another database", async () => {
+      const [job, events, emitter] = [new Job(), [] as string[], new EventEmitter()];
+      await run(async () => {
+        emitter.on("saved", (what: string) => {
+          afterCommit(() => events.push(`commit ${what}`));
+          afterRollback(() => events.push(`rollback ${what}`));
+        });
+        await inBoth((store) => store.insert({ job: job.id, step: 1 }));
+        const fails = async () => {
+          await stores[1]!.transaction(async () => emitter.emit("saved", "inside"));
+          throw planned;
+        };
+        await stores[0]!.transaction(fails).catch(ignore);
+        emitter.emit("saved", "outside");
+      });
+      assert.deepEqual(events, ["rollback inside", "commit outside"]);
     });
 
     test("shares a batch, in which a rejected call and a rolled-back transaction leave nothing", async () => {
@@ -118,6 +183,18 @@ for (const [name, open] of Object.entries(ORMS)) {
     });
   });
 }
+
+test("Knex's executionPromise, which would report a commit too early, is refused in a run", async (t) => {
+  const itself = joining("bank_pg", knex({ client: "pg", connection: pgSettings }));
+  t.after(() => itself.destroy());
+  for (const orm of [itself, knex({ client: "pg", connectionPool: newPools().pgPool })]) {
+    let mails = 0;
+    const work = () => orm.transaction(async (inner) => void inner.executionPromise.then(() => mails++, ignore));
+    await assert.rejects(run(work), isRefusal(/afterCommit/));
+    await work();
+    assert.equal(mails, 1);
+  }
+});
 
 test("Sequelize's findOrCreate works in PostgreSQL, also if another transaction creates the row first", async (t) => {
   const settings = { ...pgSettings, username: "app", dialect: "postgres", logging: false } as const;

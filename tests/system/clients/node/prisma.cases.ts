@@ -2,6 +2,7 @@
 // What is special about Prisma.  orms.cases.ts has what all ORMs must do.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { PrismaMariaDb } from "@prisma/adapter-mariadb";
 import { PrismaPg } from "@prisma/adapter-pg";
@@ -9,11 +10,23 @@ import { PrismaClient as PrismaOfMy } from "bank_my/client.ts";
 import { PrismaClient } from "bank_pg/client.ts";
 import mariadb from "mariadb";
 import pg from "pg";
-import { bind, joining, run } from "txcoord";
+import { afterRollback, bind, joining, run } from "txcoord";
 
-import { closedAtTheEnd, ignore, isPlanned, isRefusal, Job, mySettings, pgSettings, planned } from "./bank.ts";
+import {
+  closedAtTheEnd,
+  ignore,
+  isPlanned,
+  isRefusal,
+  Job,
+  mySettings,
+  newPools,
+  pgSettings,
+  planned,
+  twice,
+} from "./bank.ts";
 import { newPrisma } from "./orms.ts";
 
+const { query } = newPools().both[0];
 const outside = bind(<T>(work: () => PromiseLike<T>) => work());
 
 for (const db of ["pg", "my"] as const) {
@@ -65,6 +78,34 @@ for (const db of ["pg", "my"] as const) {
         run(() => prisma.work.create({ data: rows[0]! })),
         { code: "P2002" },
       );
+    });
+
+    test("each try sends a lazy call again that was made before the run", async () => {
+      const job = new Job();
+      const extended = prisma.$extends({ query: { $allOperations: ({ args, query }) => query(args) } });
+      const calls = [
+        newRow(job, 1),
+        prisma.$executeRawUnsafe(job.insert(2)),
+        extended.work.create({ data: { job: job.id, step: 3 } }),
+      ];
+      const inPg = db === "pg" ? (sql: string) => prisma.$executeRawUnsafe(sql) : query;
+      await run(() => Promise.all(calls).then(() => Promise.reject(planned))).catch(ignore);
+      await twice(inPg, () => Promise.all([...calls, ...calls]));
+      await run(() => Promise.all(calls));
+      await Promise.all(calls);
+      await has(job, [1, 2, 3]);
+    });
+
+    test("a failed call, which has a transaction of its own, keeps the hook of other work", async () => {
+      const [job, events] = [new Job(), [] as string[]];
+      const data = await newRow(job);
+      await run(async () => {
+        let isOver = false;
+        const failed = prisma.$transaction([newRow(job, 1), prisma.work.create({ data })]).catch(() => (isOver = true));
+        for (; !isOver; await sleep(1)) afterRollback(() => events.push("rollback"));
+        await failed;
+      });
+      assert.deepEqual(events, []);
     });
 
     test("an extended client takes part, also after a reconnection", async () => {
