@@ -80,7 +80,8 @@ def test_the_program_reports_an_unknown_outcome(cluster, name):
 
 @pytest.mark.parametrize("name", transfers_of("c"))
 def test_the_c_of_a_page_is_a_part_of_a_program(name):
-    assert any(transfers_of("c")[name] in (EXAMPLES / file).read_text() for file in PROGRAMS)
+    run_elsewhere = ["batch.c"]  # by test_batches.py
+    assert any(transfers_of("c")[name] in (EXAMPLES / file).read_text() for file in [*PROGRAMS, *run_elsewhere])
 
 
 def completed(cluster, block):

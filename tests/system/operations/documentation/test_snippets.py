@@ -30,7 +30,8 @@ def examples_of(manual):
 
 def errors_of(code):
     has_functions = re.search(r"^(static|int main) ", code, re.M)
-    source = code if has_functions else f"{CONTEXT} int snippet (void) {{\n{code}\nreturn 0; }}"
+    source = f"extern txc_pool_t *pg_pool, *my_pool;\n{code}" if has_functions \
+        else f"{CONTEXT} int snippet (void) {{\n{code}\nreturn 0; }}"
     flags = subprocess.check_output(["pkg-config", "--cflags", "libpq", "libmariadb"], text=True).split()
     return subprocess.run(["cc", "-xc", "-c", "-o/dev/null", f"-I{TOP}/src/include", *flags, "-"], text=True,
                           input="".join(f"#include <{name}>\n" for name in HEADERS) + source,
