@@ -2,12 +2,12 @@
 """Keeps a later try of txcoord.django.run from saving the changes of an earlier one a second time.
 
 A rollback does not restore the instances of models.  So a later try may save a field only if it has loaded that field
-itself, or if the field has the value that an earlier try has saved.
+itself, or if the field has the value that an earlier try has saved.  Nor may it leave out an older instance
+that an earlier try has saved, because it may have taken that try's changes for work that is done.
 """
 import contextlib
 import copy
 import functools
-import itertools
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextvars import ContextVar
@@ -20,8 +20,9 @@ from django.db.models.signals import pre_save  # type: ignore
 
 _OLD_INSTANCE = ("run has tried the function again, which now saves a {} that is older than this try, and may have the "
                  "changes of both tries: load or create it inside of the function, or call refresh_from_db() first")
+_LEFT_ALONE = ("run has tried the function again, but a {} that is older than this call still has the changes of a try "
+               "that was rolled back: load it inside of the function, or call refresh_from_db() first")
 
-_numbers = itertools.count(1)
 _present: ContextVar[Tries | None] = ContextVar("txcoord.tries", default=None)
 
 
@@ -60,20 +61,32 @@ class Tries:
 
     def __init__(self) -> None:
         self._block: Any = None
-        self.number = 0  # unique for each try but the first, which marks no instance
+        self.marks: list[object] = []  # Each try puts its own on the instances that it loads or creates.
         self._saved: weakref.WeakKeyDictionary[Any, _Saved] = weakref.WeakKeyDictionary()
         self._fresh: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()  # fields, in this try
 
     @contextlib.contextmanager
     def next(self, block: Any) -> Iterator[None]:
-        if self._block is not None:
-            self.number = next(_numbers)
+        self.marks.append(object())
+        if self.is_repeated:
             self._fresh.clear()
             for saved in list(self._saved.values()):
                 saved.restore()
         self._block = block
         with _present.set(self):
             yield
+        if self.is_repeated:
+            self._refuse_left_alone()
+
+    @property
+    def is_repeated(self) -> bool:
+        return len(self.marks) > 1
+
+    def _refuse_left_alone(self) -> None:
+        for state, saved in list(self._saved.items()):
+            is_older = vars(state).get("txcoord_try") not in self.marks
+            if is_older and not saved.is_new and state not in self._fresh and (one := saved.instance()) is not None:
+                self._block.refuse(_LEFT_ALONE.format(type(one).__name__))
 
     def refreshes(self, instance: Any, names: Iterable[str] | None) -> None:
         self._fresh.setdefault(instance._state, set()).update(_columns(instance, names))
@@ -83,7 +96,7 @@ class Tries:
         block: Any = getattr(connections[alias], "txcoord_block", None)
         if block is not self._block:
             return
-        if self.number and vars(state).get("txcoord_try") != self.number:
+        if self.is_repeated and vars(state).get("txcoord_try") is not self.marks[-1]:
             columns, saved = _columns(instance, names), self._saved.get(state)
             for name in columns - self._fresh.get(state, set()):
                 if saved is None or not saved.has_value(name):
@@ -100,8 +113,8 @@ def _columns(instance: Any, names: Iterable[str] | None) -> set[str]:
 
 
 def _is_created(state: Any) -> None:
-    if (tries := _present.get()) is not None and tries.number:
-        state.txcoord_try = tries.number
+    if (tries := _present.get()) is not None:
+        state.txcoord_try = tries.marks[-1]
 
 
 def _saves(instance: Any, using: str, update_fields: Any, **_more: Any) -> None:
@@ -113,7 +126,7 @@ def _noting_refresh(refresh: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(refresh)
     def call(instance: Any, using: Any = None, fields: Any = None, *arguments: Any, **more: Any) -> None:
         refresh(instance, using, fields, *arguments, **more)
-        if (tries := _present.get()) is not None and tries.number:
+        if (tries := _present.get()) is not None and tries.is_repeated:
             tries.refreshes(instance, fields)
 
     return call

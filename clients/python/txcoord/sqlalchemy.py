@@ -1143,6 +1143,8 @@ def _object_changes(state: Any, values: Any, attribute: Any, /, *arguments: Any,
 
 
 def _session_commits(session: Any) -> None:
+    if session._tries is not None and not session.in_nested_transaction():
+        session._refuse_object(session._tries.commits())
     if session._block is not None:
         session._block.before_commit()
 

@@ -20,6 +20,8 @@ _CHANGED_DETACHED = ("this {} was changed while it had no session, and another t
                      "change: load it inside of the function, and change it there")
 _OF_OTHER_SESSION = ("this {} belongs to another session, so its change would not be part of the transaction: load it "
                      "inside of the function of run, through the session that the function gets")
+_LEFT_ALONE = ("run has tried the function again, but a detached {} still has the changes of a try that was rolled "
+               "back: load this object inside of the function")
 _CONTAINERS = list, dict, set
 
 
@@ -77,6 +79,8 @@ class Tries:
         self._earlier: weakref.WeakKeyDictionary[Any, _Values] = weakref.WeakKeyDictionary()
         self._present: weakref.WeakKeyDictionary[Any, _Values] = weakref.WeakKeyDictionary()
         self._added: weakref.WeakSet[Any] = weakref.WeakSet()  # the new objects of this try
+        self._changed: weakref.WeakSet[Any] = weakref.WeakSet()  # the detached objects that any try has changed
+        self._changed_keys: set[Any] = set()  # the identities of those that this try has changed
 
     def begin(self) -> None:
         """The session has no transaction yet."""
@@ -89,6 +93,7 @@ class Tries:
         self._earlier.update(self._present)
         self._present.clear()
         self._added.clear()
+        self._changed_keys.clear()
 
         states = session.identity_map.all_states()
         session.expire_all()
@@ -121,6 +126,9 @@ class Tries:
     def changes(self, state: Any, block: Any) -> str:
         """The function sets an attribute of a persistent object."""
         other = state.session
+        if other is None:
+            self._changed.add(state)
+            self._changed_keys.add(state.key)
         if other is None or other is self._session:
             return ""
         try:
@@ -128,3 +136,8 @@ class Tries:
         except UnboundExecutionError:
             return ""
         return _OF_OTHER_SESSION.format(state.class_.__name__) if block.names(bind) else ""
+
+    def commits(self) -> str:
+        """A try that does not repeat a change of a detached object may have taken it for work that is done."""
+        left = (state for state in self._changed if state.detached and state.key not in self._changed_keys)
+        return next((_LEFT_ALONE.format(state.class_.__name__) for state in left), "")

@@ -9,7 +9,7 @@ from sqlalchemy import JSON, Column, ForeignKey, Integer, Table, func
 from sqlalchemy.orm import Session, declarative_base, relationship
 
 import txcoord
-from python_calls import DEADLOCK, LATE, SESSIONS, ids, in_ways, open_bank, transfer
+from python_calls import DEADLOCK, LATE, SESSIONS, ids, credit, in_ways, open_bank, transfer
 from transfer_sqlalchemy import Payee, Payer
 
 Base = declarative_base()
@@ -133,6 +133,25 @@ def test_a_detached_object_is_read_again_or_refused(bench):
 
 
 @in_ways(SESSIONS)
+def test_a_later_try_cannot_take_the_change_of_a_detached_object_for_done(bench):
+    def pays(call):
+        if payer.bal == before:
+            sets(call)
+
+    def sets(call):
+        payer.bal = before - 1
+        call.session.merge(payer)
+        credit(call, 1)
+
+    payer, = detached(bench, (Payer, 1))
+    before = payer.bal
+    with refused("rolled back"):
+        bench.way.run(deadlocking_once(pays))
+    bench.way.run(deadlocking_once(sets))
+    assert bench.moved() == {1: 1}
+
+
+@in_ways(SESSIONS)
 def test_a_change_of_the_object_of_another_session_is_refused(bench):
     def swallows(call):
         call.session.get(Payee, 1).bal += 5
@@ -244,6 +263,29 @@ def test_a_later_try_of_django_refuses_an_instance_with_the_changes_of_both(benc
         with refused("changes of both tries"):
             bench.way.run(work)
     assert totals(bench) == [1] * len(works)
+
+
+@in_ways(["django"])
+def test_a_later_try_of_django_cannot_take_the_work_of_an_earlier_one_for_done(bench):
+    def pays(cart):
+        if cart.total == 1:
+            add(cart)
+            cart.save()
+
+    def keeps_its_own(call):
+        kept.append(model().objects.get(pk=cart.pk))
+        pays(kept[-1])
+
+    cart, kept = model().objects.create(total=1), []
+    with refused("rolled back"):
+        bench.way.run(deadlocking_once(lambda call: pays(cart)))
+    assert totals(bench) == [1]
+    bench.way.run(deadlocking_once(keeps_its_own))
+    assert totals(bench) == [6]
+
+    cart = model().objects.create(total=1)
+    bench.way.run(deadlocking_once(lambda call: (cart.refresh_from_db(), pays(cart))))
+    assert totals(bench) == [6, 6]
 
 
 @in_ways(["django"])
