@@ -17,6 +17,7 @@ from .enlist import Enlisted
 from .errors import Error, RolledBack
 from .postponed import PostponedBegin
 from .shared_handle import SharedHandle
+from .stale_reads import Snapshots
 from .tracing import UNTRACED
 from .transaction import Transaction
 from .uninterrupted import RLock, in_background, uninterrupted
@@ -65,7 +66,7 @@ class Batch(Transaction):
         self.turn: Any = None  # of the call whose function runs
         self.is_broken = False  # Its sessions are being ended, because a function may still use them.
         self.failure: BaseException | None = None  # of the commit
-        self.snapshots: set[str] = set()  # the databases in which a call may have fixed the snapshot
+        self.snapshots = Snapshots()
         self.keeps_snapshot: dict[str, bool] = {}  # for each database that was asked for its isolation level
         self._gate = RLock()  # guards turn, is_broken and _busy, and is never held during a statement
         self._busy: list[str] = []  # the database of each statement that runs

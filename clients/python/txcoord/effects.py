@@ -7,7 +7,7 @@ from .drivers import POSTGRESQL
 
 START = r"(?:[\s(]|--[^\n]*|/\*.*?\*/)*+"
 _CHANGE = r"(?:insert|update|delete|merge|replace|truncate)\b(?!\s*\()"
-FLAGS = re.IGNORECASE | re.DOTALL
+FLAGS: re.RegexFlag = re.IGNORECASE | re.DOTALL
 
 _WRITES = re.compile(rf"{START}(?:{_CHANGE}|copy\s[^;]*\sfrom\s+stdin\b|with\b.*[()]\s*{_CHANGE})", FLAGS)
 _READS = re.compile(START + r"(?:select|with|values|table|show|describe|explain|set(?!\s+statement)|reset|use|begin|"

@@ -4,7 +4,11 @@
 At REPEATABLE READ, the first read fixes the snapshot of a branch.  A function that locks a row, and then reads for the
 first time, sees all that was committed before it got the lock.  In a batch, an earlier call may have fixed the snapshot
 before that.
+
+MariaDB and MySQL also write on the latest version of a row, which the branch then sees beside its snapshot.  After such
+a write of an earlier call, a read could show one half of another transaction.
 """
+import dataclasses
 import re
 
 from .drivers import POSTGRESQL
@@ -32,12 +36,20 @@ def keeps_snapshot(dialect: int, level: object) -> bool:
     return not name.upper().startswith("READ" if dialect == POSTGRESQL else ("READ", "SERIALIZABLE"))
 
 
+@dataclasses.dataclass
+class Snapshots:
+    """What the statements of a batch may have done to the snapshots of its databases."""
+
+    fixed: set[str] = dataclasses.field(default_factory=set)
+    torn: set[str] = dataclasses.field(default_factory=set)  # A write has brought in rows from after the snapshot.
+
+
 class Reads:
     """The statements of one call."""
 
-    def __init__(self, fixed: set[str]) -> None:
-        """fixed: the databases whose snapshot a statement of the batch may have fixed.  This object adds to it."""
-        self._fixed, self._inherited = fixed, set(fixed)
+    def __init__(self, snapshots: Snapshots) -> None:
+        """snapshots: those of the batch.  This object adds to them."""
+        self._snapshots, self._inherited, self._torn = snapshots, set(snapshots.fixed), set(snapshots.torn)
         self._has_locked = False
         self.suspects: set[str] = set()  # the databases in which the call's read is stale, if they keep a snapshot
 
@@ -51,10 +63,12 @@ class Reads:
             may_read, locks = True, may_lock(sql)
 
         if may_read and rm in self._inherited:
-            if self._has_locked or not sql or _PROCEDURE.match(sql):
+            if self._has_locked or rm in self._torn or not sql or _PROCEDURE.match(sql):
                 self.suspects.add(rm)
             elif _TAKES_SNAPSHOT.match(sql) if dialect == POSTGRESQL else not locks and _READS_A_TABLE.match(sql):
                 self._inherited.discard(rm)  # Alone, the call would fix its snapshot now.
         if may_read:
-            self._fixed.add(rm)
+            self._snapshots.fixed.add(rm)
+        if locks and dialect != POSTGRESQL and rm in self._snapshots.fixed and not _LOCKING_READ.match(sql):
+            self._snapshots.torn.add(rm)
         self._has_locked |= locks

@@ -22,7 +22,7 @@ from python_steps import commit_unseen
 from python_ways import ALIASES, now
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code, batcher
-from txcoord.stale_reads import Reads
+from txcoord.stale_reads import Reads, Snapshots
 
 pytestmark = pytest.mark.damages
 
@@ -169,6 +169,22 @@ def test_a_read_after_a_lock_does_not_get_the_snapshot_of_an_earlier_call(bench)
     assert reads_after_its_lock(bench, "postgres", isolation="repeatable read") == 2
 
 
+@in_ways(ALL)
+def test_a_read_does_not_see_half_of_a_transaction_through_the_write_of_an_earlier_call(bench):
+    def writes_after_a_commit(call):
+        total(call)
+        if bench.runs[0] == 1:
+            contextvars.Context().run(bench.cluster.mariadb.rows,
+                                      "UPDATE acct SET bal = bal + IF(id = 1, -5, 5) WHERE id IN (1, 2)")
+        call.my.execute("UPDATE acct SET bal = bal + IF(id = 1, 1, -1) WHERE id IN (1, 3)")
+
+    def total(call):
+        return int(call.my.execute("SELECT sum(bal) FROM acct"))
+
+    before = bench.way.run(total)
+    assert bench.batch(writes_after_a_commit, total) == [None, before]
+
+
 @pytest.mark.parametrize("is_stale, statements", [
     (True, ["UPDATE a SET b = 1", "SELECT b FROM a"]), (True, ["CALL book(1)"]),
     (True, ["SELECT 1", "SELECT GET_LOCK('a', 1)", "SELECT b FROM a"]),
@@ -177,7 +193,7 @@ def test_a_read_after_a_lock_does_not_get_the_snapshot_of_an_earlier_call(bench)
     (False, ["/* a */ SELECT count(*) FROM a", "UPDATE a SET b = 1", "SELECT b FROM a"]),
     (False, ["SAVEPOINT a", "SELECT b FROM a"]), (False, ["UPDATE a SET b = 1", "SELECT b FROM a\nFOR UPDATE"])])
 def test_these_statements_of_mariadb_may_read_a_stale_snapshot(is_stale, statements):
-    reads = Reads({"my"})
+    reads = Reads(Snapshots(fixed={"my"}))
     for sql in statements:
         reads.note("my", txcoord.MARIADB, sql)
     assert bool(reads.suspects) == is_stale
@@ -604,7 +620,7 @@ def test_each_call_has_its_own_unit_of_work_and_listeners(bench):
         for name in "after_commit", "after_rollback":
             sqlalchemy.event.listen(call.session, name, lambda _, name=name: heard.append(
                 (account, name, bench.moved())))
-        payer, payee = call.session.get(Payer, account), call.session.get(Payee, account)
+        payer, payee = call.session.get(Payer, account), call.session.get(Payee, account, with_for_update=True)
         payer.bal -= 1
         payee.bal += 1
         fails(call)
