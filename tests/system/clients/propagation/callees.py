@@ -77,6 +77,11 @@ def add_hooks(account, wrap=lambda function: function):
     txcoord.after_rollback(wrap(hook(account, "txcoord rollback")))
 
 
+def add_listeners(session, account):
+    for name in "commit", "rollback":
+        event.listen(session, f"after_{name}", lambda _, name=name: hook(account, f"own {name}")())
+
+
 def status(then):
     if then in ("raise", "hook-raise"):
         raise ArithmeticError()
@@ -89,8 +94,7 @@ def commits_itself(account: int, then: str):
         session.execute(text(work(account, then)))
         if then.startswith("hook"):
             add_hooks(account)
-            for name in "commit", "rollback":
-                event.listen(session, f"after_{name}", lambda _, name=name: hook(account, f"own {name}")())
+            add_listeners(session, account)
         if then not in ("forget", "read"):
             session.commit()
         if then == "twice":
@@ -164,6 +168,8 @@ async def has_a_dependency(account: int, then: str, session=Depends(committed_af
     await session.execute(text(work(account, then)))
     if then.startswith("hook"):
         add_hooks(account, lambda function: lambda: asyncio.to_thread(function))
+    if then == "hook":
+        add_listeners(session.sync_session, account)
     if then.startswith("call-"):
         async with httpx.AsyncClient(transport=AsyncTransport(OTHER), timeout=60) as other:
             await other.post(f"{OTHER}/django/", params={"account": account, "then": then.removeprefix("call-")})

@@ -539,28 +539,45 @@ def test_each_failure_of_a_service_rolls_back(call, ask, path, then, status, rea
     assert re.search(reason, str(call.rolls_back())) and call.changes(call.account + 150) == [0, 0]
 
 
+def hooks_of(call, urls):
+    return sorted(httpx.get(f"{urls[call.kind]}/plain/hooks", params={"account": call.account}).json())
+
+
+def assert_hooks_hear(call, urls, path, then, heard):
+    # Django has no hook after a rollback, and an asynchronous session that raises has never committed.
+    has_own = {"sync": True, "async": then == "hook", "django/": heard == "commit"}[path]
+    expected = sorted(f"{kind} {heard} {int(heard == 'commit')}" for kind in ("txcoord", "own")[:1 + has_own])
+    poll(lambda: len(hooks_of(call, urls)) >= len(expected), 60, "the hooks run")
+    assert hooks_of(call, urls) == expected
+
+
 @each_framework
 @pytest.mark.parametrize("then, end, heard", [("hook", "commit", "commit"), ("hook", "rollback", "rollback"),
                                               ("hook", "drop", "rollback"), ("hook-raise", "rollback", "rollback")])
 def test_the_hooks_of_a_service_follow_its_own_work(call, urls, path, then, end, heard):
-    def hooks():
-        return httpx.get(f"{urls[call.kind]}/plain/hooks", params={"account": call.account}).json()
-
     ticket = call.tx.export()
     response = httpx.post(f"{urls[call.kind]}/{path}", params={"account": call.account, "then": then},
                           headers={"Txcoord-Ticket": ticket}, timeout=60)
-    assert then == "hook-raise" or (response.status_code, hooks()) == (200, [])
+    assert then == "hook-raise" or (response.status_code, hooks_of(call, urls)) == (200, [])
     if end == "drop":
         call.tx.drop(ticket)
     elif then == "hook":
         call.tx.reattach(response.headers["Txcoord-Receipt"])
     (call.tx.rollback if end == "rollback" else call.tx.commit)()
+    assert_hooks_hear(call, urls, path, then, heard)
 
-    # Django has no hook after a rollback, and the asynchronous session has no listener.
-    has_own = path == "sync" or (path == "django/" and heard == "commit")
-    expected = sorted([f"{kind} {heard} {int(heard == 'commit')}" for kind in ("txcoord", "own")[:1 + has_own]])
-    poll(lambda: len(hooks()) >= len(expected), 60, "the hooks run")
-    assert sorted(hooks()) == expected
+
+@pytest.mark.slow
+@each_framework
+@pytest.mark.parametrize("end, changes", [("commit", [-1, 1]), ("rollback", [0, 0])])
+def test_the_hooks_of_a_service_outlive_the_leader(call, urls, ask, path, end, changes):
+    assert ask(path, "hook").status_code == 200
+    call.site.restart("txcoord")
+    call.site.wait_ready()
+    assert hooks_of(call, urls) == []
+    getattr(call.tx, end)()
+    assert call.changes() == changes
+    assert_hooks_hear(call, urls, path, "hook", end)
 
 
 @each_framework
