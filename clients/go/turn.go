@@ -37,6 +37,10 @@ type turn struct {
 type snapshotUse struct {
 	byEarlierCall bool
 	byThisCall    atomic.Bool // on the carrier's branch: by any call
+
+	// InnoDB writes on the latest version of a row, which the branch then sees beside its snapshot.
+	wasTorn bool        // by an earlier call
+	isTorn  atomic.Bool // by this call; on the carrier's branch: by any call
 }
 
 // borrow begins the branch of a later call, on the carrier's connection.
@@ -63,7 +67,7 @@ func (t *turn) borrow(ctx context.Context, own *branch, spare int) error {
 		return errWithdrawn
 	}
 	own.dialect, own.conn = b.dialect, b.conn
-	own.snapshot.byEarlierCall = b.snapshot.byThisCall.Load()
+	own.snapshot.byEarlierCall, own.snapshot.wasTorn = b.snapshot.byThisCall.Load(), b.snapshot.isTorn.Load()
 	var err error
 	if own.loan, err = lend(own); err != nil {
 		t.shared.isDoomed = true
@@ -87,7 +91,8 @@ func (s *sharedTx) run(ctx context.Context, b *branch, text string) bool {
 
 // checkSnapshot precedes each statement of a call. At REPEATABLE READ, the first read of a batch fixes the snapshot for
 // all its calls. A function that locks a row and then reads would miss what the previous holder of the lock has
-// committed, although it would see that in a transaction of its own.
+// committed, although it would see that in a transaction of its own. And a torn snapshot can show one half of another
+// transaction.
 func (g *Guard) checkSnapshot(m *meaning) error {
 	b, call := g.branch, g.branch.tx.batched
 	if call == nil || m.statements == 1 && len(m.commands)+len(m.changes) > 0 {
@@ -101,12 +106,15 @@ func (g *Guard) checkSnapshot(m *meaning) error {
 	}
 	locksFirst := m.effect == acts || m.statements > 1 && m.effect > reads
 	isStale := mayRead && b.snapshot.byEarlierCall && !b.snapshot.byThisCall.Load() &&
-		(locksFirst || call.turn.hasLocked.Load())
+		(locksFirst || call.turn.hasLocked.Load() || b.snapshot.wasTorn)
 	if isStale {
 		return g.stop(errWithdrawn)
 	}
 
 	b.snapshot.byThisCall.CompareAndSwap(false, mayRead)
+	if m.mayWrite && b.dialect != "postgresql" && (b.snapshot.byEarlierCall || b.snapshot.byThisCall.Load()) {
+		b.snapshot.isTorn.Store(true)
+	}
 	if m.effect > reads {
 		call.turn.hasLocked.Store(true)
 	}
@@ -135,6 +143,7 @@ func (t *turn) end(tx *Tx, failure error) event {
 		b := s.carrier.branches[rm]
 		b.isAbandoned, b.mustWarn = own.isAbandoned, own.mustWarn
 		b.snapshot.byThisCall.CompareAndSwap(false, own.snapshot.byThisCall.Load())
+		b.snapshot.isTorn.CompareAndSwap(false, own.snapshot.isTorn.Load())
 		s.isDoomed = s.isDoomed || b.isAbandoned || b.mustWarn
 	}
 	switch {

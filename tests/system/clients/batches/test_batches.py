@@ -148,8 +148,26 @@ def test_a_read_after_a_lock_sees_the_work_of_the_former_holder(puppet, cluster,
 @in_both
 @shaped
 def test_a_call_that_reads_first_shares_the_snapshot(puppet):
-    script = f"my SELECT count(*) FROM receipts|{TXID}|{WRITE}|my SELECT count(*) FROM work"
-    assert ends(puppet.share(script, script, probe=False)) == [("committed", 1)] * 2
+    reads = f"my SELECT count(*) FROM receipts|{TXID}"
+    writes = f"{reads}|{WRITE}|my SELECT count(*) FROM work"
+    assert ends(puppet.share(reads, writes, probe=False)) == [("committed", 1)] * 2
+
+
+@in_both
+@shaped
+def test_a_read_does_not_see_half_of_a_transaction_through_the_write_of_an_earlier_call(puppet, cluster):
+    total = "my SELECT sum(bal) FROM acct WHERE id IN (5, 6, 7)"
+    move = "my UPDATE acct SET bal = bal + IF(id = 5, 1, -1) WHERE id IN (5, {})"
+    first, second = puppet.form(f"{total}|{TXID}|once gate|{move.format(7)}", f"{total}|{TXID}", probe=False)
+    puppet.wait(lambda: first.runs[0] or first.answer)
+    outside = puppet.start("outside", move.format(6))
+    if puppet.way != "c":  # In C, it waits for the first call's shared locks.
+        puppet.finish([outside])
+    puppet.open(first)
+    assert puppet.finish([first, second, outside])[:2] == ["committed"] * 2
+    if len(second.runs) == 1 and second.runs[0][1] != first.runs[0][1]:
+        raise Shapeless
+    assert second.runs[-1][0] == first.runs[0][0]
 
 
 @in_both

@@ -14,9 +14,9 @@ import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 
 /**
- * Makes batched transfers from PostgreSQL to MariaDB, for test_batch_kills.py. The arguments are a prefix for the names
- * of the transfers, the file for their answers, and a fault for the control of the checker. A line of input stops the
- * load.
+ * Makes batched transfers from PostgreSQL to MariaDB, for test_java_batch_kills.py. The arguments are a prefix for the
+ * names of the transfers, the file for their answers, and a fault for the control of the checker. A line of input stops
+ * the load.
  */
 public final class BatchedBank {
     private static final int CALLERS = 16, ACCOUNTS = 20, TIMEOUT_SECONDS = 3;

@@ -100,6 +100,21 @@ for (const db of both) {
   });
 }
 
+test("a read does not see half of a transaction through the write of an earlier call", async () => {
+  const total = "SELECT sum(bal) FROM acct WHERE id IN (15, 16, 17)";
+  const move = (from: number) => `UPDATE acct SET bal = bal + IF(id = 15, 1, -1) WHERE id IN (15, ${from})`;
+  const before = await inMy.values(total);
+  const plan = (): Work[] => [
+    async (runs) => {
+      await inMy.values(total);
+      if (runs === 1) await outside(admin[inMy.name], move(16));
+      await inMy.query(move(17));
+    },
+    () => inMy.values(total),
+  ];
+  assert.deepEqual((await together(plan, { repeated: 1 })).answers, [undefined, before]);
+});
+
 describe("a call that fails", () => {
   test("leaves nothing, and the others commit", async () => {
     const { job, answers } = await together((job) => [

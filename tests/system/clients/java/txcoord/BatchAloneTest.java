@@ -160,6 +160,21 @@ class BatchAloneTest extends BatchFixture {
     }
 
     @Test
+    void aReadDoesNotSeeHalfOfATransactionThroughTheWriteOfAnEarlierCall() throws Exception {
+        String total = "SELECT sum(bal) FROM acct";
+        String move = "UPDATE acct SET bal = bal + IF(id = 1, 1, -1) WHERE id IN (1, %d)";
+        long before = Db.MY.run(total);
+        Call a = new Call(() -> {
+            Db.MY.run(total);
+            start(() -> Db.MY.run(move.formatted(2))).get();
+            Db.MY.run(move.formatted(0));
+        }), b = new Call(() -> assertEquals(before, Db.MY.run(total)));
+        runTogether(a, b);
+        assertSucceeded(a, b);
+        assertTries("1 2", a, b);
+    }
+
+    @Test
     void aCallWhoseSnapshotIsGoodEnoughStaysInItsBatch() throws Exception {
         Call writes = good("a"), takesTheSnapshot = new Call(() -> {
             commitElsewhere(Db.MY);

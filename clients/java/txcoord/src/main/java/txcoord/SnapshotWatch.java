@@ -10,7 +10,12 @@ import java.util.regex.Pattern;
  *
  * <p>At REPEATABLE READ, the first read of a transaction fixes its snapshot. A call may lock a row and then read, in
  * order to see all that was committed before it got the lock. The snapshot of an earlier call can lack that. A call
- * that reads before it locks has no such promise when it runs alone, either. The branch's lock guards this object.
+ * that reads before it locks has no such promise when it runs alone, either.
+ *
+ * <p>InnoDB also writes on the latest version of a row, which the branch then sees beside its snapshot. After such a
+ * write, the snapshot is <em>torn</em>: a later call could read one half of another transaction.
+ *
+ * <p>The branch's lock guards this object.
  */
 final class SnapshotWatch {
     private static final String START = "(?is)(?:\\s++|\\(|/\\*.*?\\*/)*+";
@@ -23,7 +28,7 @@ final class SnapshotWatch {
             FURTHER_STATEMENT = Pattern.compile(";\\s*+\\S");
 
     private final JdbcBranch branch;
-    private boolean hasPresentCallRead, hasOldSnapshot;
+    private boolean hasPresentCallRead, hasOldSnapshot, hasPresentCallTorn, isTorn;
 
     SnapshotWatch(JdbcBranch branch) {
         this.branch = branch;
@@ -42,15 +47,19 @@ final class SnapshotWatch {
 
     /** Comes before each statement. hasLocked: the call may have written or locked something, in any database. */
     boolean isTooOldFor(String sql, boolean hasLocked) throws SQLException {
-        if (hasPresentCallRead || !mayUseSnapshot(sql)) return false;
-        hasPresentCallRead = true;
-        return hasOldSnapshot && (hasLocked || mayHaveSteps(sql)) && keepsSnapshot();
+        boolean isFirstRead = !hasPresentCallRead && mayUseSnapshot(sql);
+        hasPresentCallRead |= isFirstRead;
+        if ((hasPresentCallRead || hasOldSnapshot) && !isPostgres()) {
+            hasPresentCallTorn |= !QUERY.matcher(sql).lookingAt() || mayHaveSteps(sql);
+        }
+        return isFirstRead && hasOldSnapshot && (hasLocked || isTorn || mayHaveSteps(sql)) && keepsSnapshot();
     }
 
     /** In PostgreSQL, the statements that have begun the branch fix the snapshot, too. */
     void endTurn() {
         hasOldSnapshot |= hasPresentCallRead || isPostgres();
-        hasPresentCallRead = false;
+        isTorn |= hasPresentCallTorn;
+        hasPresentCallRead = hasPresentCallTorn = false;
     }
 
     /** InnoDB uses no snapshot for the rows that a statement changes or locks, but may use one for a subquery. */
