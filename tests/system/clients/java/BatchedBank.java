@@ -71,8 +71,9 @@ public final class BatchedBank {
                 int account = random.nextInt(ACCOUNTS), rejectedAt = random.nextInt(20);
                 Callable<Transaction> work = () -> transfer(name, account, rejectedAt);
                 String answer = answerOf(work);
-                if (fault.equals("twice") && number == 0) answerOf(work);
-                if (fault.equals("lie") && number == 0) answer = "rejected";
+                boolean isCommitted = answer.startsWith("committed");
+                if (fault.equals("twice") && isCommitted) answerOf(work);
+                if (fault.equals("lie") && isCommitted && number % 10 == 0) answer = "rejected";
                 answers.write((name + " " + answer + "\n").getBytes(StandardCharsets.US_ASCII));
             }
         } catch (Exception | Error e) {

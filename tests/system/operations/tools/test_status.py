@@ -108,10 +108,11 @@ def fields(value, path=()):
 def each_dropped(answer):
     """Removes one field after the other, and yields its path meanwhile.  An answer without "ok" is a refusal.
 
-    Only a leader sends the versions, and only some databases have a state of the replication.
+    Only a leader sends the versions, and only some databases have a state of the replication.  A replica of 0.7
+    knows of no missing gateways.
     """
     for parent, path in fields(answer):
-        if path not in (("ok",), ("versions",), ("rms", "replication")):
+        if path not in (("ok",), ("versions",), ("missing_gateways",), ("rms", "replication")):
             value = parent.pop(path[-1])
             yield ".".join(path)
             parent[path[-1]] = value
