@@ -35,6 +35,7 @@ typedef struct model {
 } model_t;
 
 static model_t s_model;
+static bool s_is_control;
 static int s_number;     /* of the latest row */
 static bool s_is_in_run; /* txc_run commits */
 static bool s_has_savepoint[RMS];
@@ -295,9 +296,17 @@ static void s_make_calls (void)
     }
 }
 
-static int s_work (txc_tx_t *tx, void *arg)
+static void s_begin_model (void)
 {
-    (void) arg;
+    s_model = (model_t){.at_commit[MY].n_rows = s_is_control};
+    memset (s_has_savepoint, 0, sizeof s_has_savepoint);
+}
+
+/* Work that cannot be batched runs again alone, and nothing of its first run may stay. */
+static int s_work (txc_tx_t *tx, void *runs_left)
+{
+    MUST (--*(int *) runs_left >= 0 && !s_model.was_told_committed);
+    s_begin_model();
     s_tx = tx;
     s_make_calls();
     if (s_below (8) > 0)
@@ -318,7 +327,8 @@ static void s_run_transaction (void)
     printf ("\nrun %d, mode %d, parallel %d, batch %d, nonblocking %d", s_is_in_run, options.mode,
             options.parallel, options.batch, options.nonblocking);
     if (s_is_in_run) {
-        s_note_outcome (txc_run (s_client, &options, s_work, NULL));
+        int runs_left = options.batch ? 2 : 1;
+        s_note_outcome (txc_run (s_client, &options, s_work, &runs_left));
         s_tx = NULL;
         s_note_report (txc_run_report());
         return;
@@ -370,6 +380,7 @@ static void s_check (int before)
 int main (int argc, char **argv)
 {
     MUST (argc >= 3);
+    s_is_control = argc > 3;
     setvbuf (stdout, NULL, _IONBF, 0);
     srandom ((unsigned) strtoul (argv[1], NULL, 10));
     s_client = s_client_new();
@@ -378,8 +389,7 @@ int main (int argc, char **argv)
     int n_committed = 0;
     for (long round = strtol (argv[2], NULL, 10); round > 0; round--) {
         int before = s_number;
-        s_model = (model_t){.at_commit[MY].n_rows = argc > 3};
-        memset (s_has_savepoint, 0, sizeof s_has_savepoint);
+        s_begin_model();
         s_run_transaction();
         s_check (before);
         n_committed += s_model.was_told_committed;
