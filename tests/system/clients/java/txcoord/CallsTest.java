@@ -76,6 +76,7 @@ class CallsTest extends JdbcFixture {
         tm.begin();
         call(() -> {
             tm.begin();
+            Db.PG.run(ADD);
             tm.getTransaction().registerSynchronization(new Synchronization() {
                 @Override
                 public void beforeCompletion() {}
