@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * net.c - connections, and receiving.
+ *
+ * This directory calls libzmq directly, because it also runs inside applications. czmq would give such a
+ * process a global context, signal handlers and a handler for its exit, and it aborts when memory is
+ * short.
+ */
 #include "config.h"
 
 #include "net/net_impl.h"

@@ -1,4 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * budget.c - counts the memory of large results.
+ *
+ * The client libraries read each row whole.  So the agent can exceed its budget by one row for each
+ * connection: if a large row follows another row in MariaDB or MySQL, or if PostgreSQL pauses in the
+ * middle of a large row.
+ *
+ * A row or a statement of more than 1 MiB keeps its memory until its transaction ends.  While open
+ * transactions keep a quarter of the budget in this way in one database, or half of it in all, other rows
+ * that may be large wait there.
+ */
 #include "config.h"
 
 #include "txagent/budget.h"

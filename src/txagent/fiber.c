@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fiber.c - the coroutines of the agent's workers.
+ *
+ * A branch has dozens of points that wait for its server.  Coroutines let the plugins keep their straight
+ * code, which XA switches and MySQL's library need in its blocking form anyway.  MariaDB and MySQL run on
+ * threads, because only the blocking calls are the same in their two client libraries.
+ */
 #include "config.h"
 
 #include "txagent/fiber.h"

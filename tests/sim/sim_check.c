@@ -1,5 +1,93 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Invariants of what leaves a process. */
+/*
+ * Invariants of what leaves a process.
+ *
+ * Under the following conditions, the checker counts a waiver (sim_waiver.h) instead of a violation.  A
+ * waiver covers one transaction, and all other invariants stay in force.  Only MIXED_UNSEEN excuses a
+ * mixed outcome to which health does not object.  Some faults show only once in 200,000 seeds, which is
+ * far more than the tests run.
+ *
+ * - NO_MARKERS: The resource manager has no markers.  By X/Open's rule, a branch that it no longer lists
+ *   counts as ended as decided.  So an end by hand, or an older copy, goes unnoticed.  An enlisted branch
+ *   of XA cannot test the agent's lock, so its vote also counts on a second primary.
+ * - MIXED_UNSEEN: A transaction is mixed, and health does not object.  Each branch that has ended against
+ *   the decision lacks a witness: its resource manager has no markers, its application has committed it by
+ *   its own SQL, or it is missing from a commit that neither the log nor a marker shows.  An application
+ *   that has heard of the mixed outcome must have died, or a restored log must lack its session.
+ * - LOST_ONE_PHASE: A promoted replica or a restored backup has never received a one-phase commit.  The
+ *   log has no record of it, so nothing can name it.  A loss by a mere crash is a violation.
+ * - BEYOND_HISTORY: A copy lacks a commit that the log has forgotten.  The cursor must have reported a
+ *   gap.
+ * - UNSURE: After accept-log, a commit that the database has is listed as perhaps lost.
+ * - LOST_DECISION: An outcome changed, because the restored log lacks it and no database showed a marker
+ *   of it.  If the participants of a three-phase commit had decided to commit, and the log gets no
+ *   outcome, no branch may have committed.
+ * - LOG_AND_DATA_LOST: The restored log and a database both lack a commit.  If the log has aborted the
+ *   transaction, and a newer copy of that database returns, the operator must have accepted the log.
+ * - LOST_HEURISTIC: Somebody committed a branch by hand, and the sweep deleted its marker after that was
+ *   recorded.  The restored log lacks this record, so the answer is "rolled back" instead of "mixed".
+ * - TWO_PRIMARIES: An answer was true only for one of two primaries.
+ * - EARLY_ANSWER: Somebody committed a branch by hand, and "rolled back" was answered before that was
+ *   reported.  The leader waits only for branches whose yes it knows in time, and not for a caller that
+ *   asks only for the decision.  The mixed outcome must still be reported.
+ * - OPERATOR_WORD: An answer rests on what an operator said about a branch, or on an operator's Commit
+ *   record.
+ * - OWN_COMMIT: An application has run CLOSE ALL, which lifts the refusal of its COMMIT, and has committed
+ *   an enlisted branch.  That leaves no marker, so only its connection shows it.  The answer is "rolled
+ *   back" if this connection is lost first, or to others until the library's report is in the log.  A
+ *   refused COMMIT has no waiver.
+ * - UNSEEN_SESSION: With --stopped: the stopped application holds a MariaDB branch that has no marker yet,
+ *   or has reset the name of its PostgreSQL session.  So the agent cannot find the session.  With
+ *   --snapshots: a reader times out behind such a MariaDB branch.
+ * - SNAPSHOT_LOST: A snapshot lacks a branch that had been prepared or ended before, and of which its copy
+ *   of the database had nothing.  A failover or a restore had lost it, or it was rolled back by hand or on
+ *   the word of an operator, a restored log or a stale participant.  A branch that is prepared again is no
+ *   excuse, nor is a snapshot of another primary than the accepted one.
+ * - SNAPSHOT_BY_HAND: A snapshot has a branch that was committed without a decision: by hand, by its
+ *   application's own SQL, or as a last resource against an operator's rollback.  The leader cannot know
+ *   when that happens.
+ * - SNAPSHOT_SOLE_WRITER: A snapshot has a one-phase commit, and lacks a one-phase commit that it has read
+ *   in another database.  The leader has seen neither.
+ * - SNAPSHOT_TWO_PRIMARIES: A snapshot has a last resource that committed on one primary, while the agent
+ *   of the other one ruled that out.  The transaction is mixed for good.
+ * - REFUSED_STAYS: A marker refused is still in its table at the end.
+ * - ROW_LOST: An outcome changed, because a copy of a database lacks a participant's row or a change of
+ *   it.  The loss of a branch's commit counts only if the row had missed PreCommit.
+ * - MISSED_TWICE: A complete commit is reported as a hazard.  The library has not found a branch without
+ *   markers, and an agent has said presumed about this branch, or about one that the leader's answer
+ *   cannot tell from it.
+ * - LEARNED_LATE: The log has learned a three-phase commit from its participants after the agent took its
+ *   lock, and the copy lacks the branch.  Branches can begin until the next sweep, which must hold the
+ *   copy.
+ * - MEMBER_HAZARD: A branch that only read is reported as a hazard, and as perhaps lost, because the log
+ *   has learned the commit without this fact, and no row has it.
+ * - MEMBER_UNDECIDED: A transaction stays pending.  It has lost its majority, or it is older than an
+ *   accepted loss of the log.
+ * - MEMBER_BLOCKED: With --group-gone: a branch waits, because a copy of its database lacks its row, or an
+ *   agent had not registered at the time of the prepare.  Or it is pre-committed, and another participant
+ *   no longer has its row.
+ *
+ * These waivers count what the operator had to do:
+ *
+ * - ACCEPTED_OLD_LOG: The operator accepted a restored log that a database had rejected.
+ * - ACCEPTED_BY_HAND: The operator accepted the log, because a commit by hand has left a marker without an
+ *   outcome.  A last resource that has committed against an operator's rollback counts as such.
+ * - ACCEPTED_COPY: The operator chose one of two copies of a database that had been writable at once, or
+ *   accepted a copy that lacks commits.
+ * - RESOLVED_AFTER_LOSS: The operator ended a branch, or answered for a last resource, that is older than
+ *   an accepted loss.
+ * - RESOLVED_FORGOTTEN: The operator ended a branch whose outcome the log may have forgotten, in a
+ *   database with a gap or without markers.
+ * - RESOLVED_MEMBER: The operator ended a branch of a three-phase commit that has lost its majority.
+ * - RESTARTED_HOLDERS: The operator restarted the applications once, because a lock or an ephemeral entry
+ *   was left long after the log was restored.
+ * - LOCK_BROKEN: The operator broke a lock that waited for a branch for which an operator had answered.
+ *
+ * Two waivers count whole seeds:
+ *
+ * - NAMES_RESTORED: With --kv: entries and locks are not checked after the log was restored.
+ * - HOSTILE: With --hostile: a lie broke an invariant other than "no process dies".
+ */
 #include "sim_check.h"
 
 #include <inttypes.h>

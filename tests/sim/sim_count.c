@@ -1,4 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sim_count.c - counts the messages and writes of one commit, with N branches and 2F+1 replicas.
+ *
+ * Gray and Lamport ("Consensus on Transaction Commit") count 3N-1 messages and N+1 writes for two-phase
+ * commit with one transaction manager.  Skeen's three-phase commit, counted in their way, has 5N-1
+ * messages and 2N+1 writes. txcoord differs from these formulas as follows:
+ *
+ * - The decision goes to 2F+1 replicas, which adds 4F messages, 2F writes and two delays.  All replicas
+ *   are told, so that the fastest majority counts.
+ * - The application is a separate process.  Its request, one more prepare request and its answer add 3
+ *   messages.
+ * - In three-phase commit, the participant's row and the prepare are two writes in a row, which adds N
+ *   writes and one write delay.
+ * - With enlisted branches, the votes travel with the commit request, which saves two delays and 3N
+ *   messages.  The caller also waits for the commit in its databases, which is one more write in a row.
+ */
 #include "sim_count.h"
 
 #include <stdio.h>

@@ -5,7 +5,7 @@
  * The product's own state machines, with a message taking exactly one delay
  * and a forced write exactly one write delay, and nothing else any time at
  * all; so that what passes between the commit request and its effects is a
- * number of each.  doc/internals/architecture.md has the table beside Gray & Lamport's
+ * number of each.  sim_count.c compares these numbers with Gray & Lamport's
  * formulas.
  */
 #ifndef SIM_SIM_COUNT_H

@@ -1,5 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* txsim: runs seeds, replays the first one that fails, sums up. */
+/*
+ * txsim: runs seeds, replays the first one that fails, sums up.
+ *
+ * Each of these options concentrates a run on one subject, and most add checks of their own:
+ *
+ * - --replicas N, --mode MODE: The group has 1, 3 or 5 replicas; otherwise each seed chooses.  The mode is
+ *   2pc (the default), 3pc or mixed.
+ * - --enlisted: Most branches are on connections of the applications.
+ * - --lists: Most transactions have lists, savepoints or pieces, and more threads commit in batches
+ *   (sim_batches.h).
+ * - --goes-back: In each seed, the group's log is restored from backups.
+ * - --forgets: The log forgets within seconds, and databases return from old backups.
+ * - --standbys: Each database has standbys, and most faults concern these.
+ * - --bad-standby: The only fault is a standby that stalls, lags or restarts for up to minutes, or a
+ *   primary that is cut off and replaced.  No call fails before a failover.  Commits pause for at most 2 s
+ *   in all, or for 42 s and the lag if the standby is the only one.  Status names a bad standby until it
+ *   has returned.
+ * - --maintenance: The tables of the markers are locked for seconds at a time.
+ * - --forger: An attacker forges markers, names and requests (sim_forger.h).
+ * - --revocations: An operator revokes the agents' keys (sim_revocation.h).
+ * - --any-candidate: Pre-votes refuse nobody, so replicas that are far behind stand for election.
+ * - --services: Calls of a service are lost, repeated and late.  No try has its effect twice, or after its
+ *   cancel.
+ * - --kv: Applications use locks, entries, watches and caches.  Each answer is linearizable.  After a
+ *   replica's clock has jumped, cached reads and the states of locks are not checked.
+ * - --propagation: Most transactions call other processes, which call further ones.  Requests and
+ *   responses are lost, doubled and late.  Exactly the statements whose receipts have reached the root
+ *   commit.
+ * - --crowded: Agents have 1 to 4 connections and stop as planned, servers are full at times, and clients
+ *   use several sessions.  No pool is exceeded.  Without faults, no wait or stop takes 20 s, and only the
+ *   victims of deadlocks fail; the run prints their number.
+ * - --cut-link: The only fault is one link that is cut, in one direction or in both.  Applications never
+ *   rest.  Each commits again within 5 s, and goes on committing.  If it has lost its link to an agent, it
+ *   commits after the repair.  The 5 s leave no room for the waits and refusals of --crowded,
+ *   --propagation and --kv, or of --services in the mode 3pc.
+ * - --lasting: Disks are slow at times.  At the end, one fault stays: slow disks, slow links, a hung disk,
+ *   or a partition in one direction.  A useful leader emerges and stays.  The group gives way to a better
+ *   replica at most once a minute.
+ * - --snapshots: Applications take snapshots, and faults strike at the worst moment for them.  A snapshot
+ *   is neither mixed nor stale, and pauses keep their limits.
+ * - --members-alone: The participants of a three-phase commit are cut off one after the other.  All end in
+ *   the same way.
+ * - --group-gone: Every replica dies for good.  Three-phase commits of two or more branches end.
+ * - --stopped: An application, or one of its threads, stops for good.  It holds no branch 14 s after its
+ *   stop, or after the thread's time-out.  If its connection has closed, it must lose them before its
+ *   lease ends.
+ * - --hostile: Messages arrive a second time, with some bytes changed.  No process dies.
+ *
+ * A run fails on a violation.  With 200 seeds or more, it also fails if a kind of fault never occurred.
+ */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
  *
  * The checker excuses nothing silently.  Where a documented limit applies, it
  * counts a waiver instead of a violation, and each run prints these counts.
- * Each waiver has a condition of its own, which doc/internals/testing.md describes.
+ * Each waiver has a condition of its own, which the header of sim_check.c states.
  */
 #ifndef SIM_SIM_WAIVER_H
 #define SIM_SIM_WAIVER_H

@@ -10,6 +10,12 @@
  *   Its session lives.  It counts as an open branch, which ends with that session.
  *   Its session is gone.  Its commit was never answered.  It is a prepared branch like any other, and nothing
  *                         but a rollback can follow.
+ *
+ * The prepare is not the decision, or a promoted replica that has only the prepare would commit a branch
+ * that was told "rolled back".  A writer still needs the leader with synchronous_failover, because only
+ * the leader asks for the proof that a replica has the branch.  It also does in three-phase commit,
+ * without the repair of binlog.c, and on a server whose flush is not tested.  The binary log can be turned
+ * on only by a restart, which ends the agent's lock, so no branch commits by what the library knew before.
  */
 #include "config.h"
 

@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * db_sessions.c - asks a database for its lock waits, and ends the sessions of dead applications.
+ *
+ * A wait can lead through sessions that have no global transaction.  MariaDB does not tell who holds a
+ * table's metadata lock, so a session that has waited a second for one counts as waiting for each
+ * transaction that is older than its wait.
+ */
 #include "core/agent/db_sessions.h"
 
 #include <stdlib.h>

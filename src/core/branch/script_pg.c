@@ -17,6 +17,12 @@
  *
  * A failed transaction answers no such test.  If the binding does not watch the connection, and nothing stops
  * its writes, a savepoint tells whether the failed transaction is the branch.
+ *
+ * The refusal is a cursor WITH HOLD whose query fails, and which only the marking function closes.  This
+ * cursor cannot identify the branch, because a harmless CLOSE ALL would then look like a ROLLBACK.  So the
+ * setting txcoord.branch does that, or after RESET ALL the branch's lock on the view txcoord.enlisted.
+ * With libpq, the library also commits default_transaction_read_only = on before the branch, and resets it
+ * inside, so that only a commit or a prepare lifts it.
  */
 #include <stdio.h>
 #include <stdlib.h>

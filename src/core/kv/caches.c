@@ -4,6 +4,11 @@
  *
  * A client may cache entries.  So an entry changes only after each cache that may have it has dropped it, or
  * after the lease of that cache has ended.
+ *
+ * From the invalidation until the change is applied, no answer about the entry may be cached.  A new
+ * leader changes no entry until each session that caches has named its epoch, or a lease has passed.  The
+ * end of a session does not delete its ephemeral entries, because caches may have them: the leader deletes
+ * them afterwards, with ordinary changes.
  */
 #include <stdlib.h>
 

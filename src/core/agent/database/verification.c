@@ -1,4 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * verification.c - compares a copy of a database with the leader's list, and keeps its hold.
+ *
+ * A commit that the copy has as a prepared branch causes no hold, because phase 2 or the sweep commits it.
+ * If the copy lacks a branch that has voted yes and is undecided, new branches wait for the decision.
+ *
+ * The hold is a second row in the table of the cursor.  An operator consents with txctl accept-database,
+ * or with txctl lost RM repaired.  The row then stores the cursor of that moment, and later verifications
+ * leave out the commits up to it.  So a lost commit that cannot end needs consent only once.
+ *
+ * These losses are reported, but cause no hold: a branch that is rolled back by hand after the
+ * verification, a missing branch whose transaction an operator resolves, and a commit that is only
+ * "perhaps lost" because the log or the tables were replaced.
+ */
 #include "core/agent/database/verification.h"
 
 #include <stdlib.h>

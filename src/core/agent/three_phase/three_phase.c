@@ -1,4 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * three_phase.c - answers the leader and the terminators for the participants of this agent.
+ *
+ * - A row that was read may not be on disk or on the synchronous replicas yet.  So the agent writes it
+ *   again before it answers from it.
+ * - A copy of a database that has lost both PreCommit and the commit of its branch cannot tell that a
+ *   refusal comes from a participant that has ended.  If no leader answers first, it rolls its branch
+ *   back, and the sweep reports the lost commit.
+ * - An agent that had not registered at the time of the prepare can ask, but nobody asks it.  Participants
+ *   that need its answer wait for a leader.
+ * - The agent drops its vote if the leader has changed since the request.  With this vote, the former
+ *   leader could commit the branch during a snapshot.
+ */
 #include "core/agent/three_phase/three_phase.h"
 
 #include <stdlib.h>

@@ -1,4 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * offers.c - computes the steps of a branch in advance, and takes their replies later.
+ *
+ * If an offer has the steps of the prepare, its branch can vote early.  That has these consequences:
+ *
+ * - The vote carries the epoch of the offer, so a newer leader does not count it, and asks the agent.
+ * - The steps name the agent's lock of that time.  After a restart of the agent, PostgreSQL refuses them,
+ *   and the transaction rolls back with a retryable error.
+ * - The transaction never commits in one phase, because its branch may be prepared already.  If no report
+ *   comes, the agent settles the branch.
+ * - A rollback goes through the leader, which logs an Abort.  Otherwise a prepared branch could keep its
+ *   locks after the answer "rolled back".
+ */
 #include "core/client/protocols/offers.h"
 
 #include <inttypes.h>

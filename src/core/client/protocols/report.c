@@ -1,4 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * report.c - chooses the answer to a commit or a rollback.
+ *
+ * - "Committed" waits until every branch has ended, or with TXC_DECISION_LOGGED only for the decision.  If
+ *   the second phase takes long, the low-water mark passes the transaction meanwhile, so that one silent
+ *   database does not use up the session.
+ * - "Rolled back" waits until the branches that had voted yes are rolled back.  If one of them stays
+ *   silent, the answer is TXC_UNKNOWN, because somebody may have committed it by hand.
+ * - "Mixed" means that a branch has ended against the decision.  An answer can come before txcoord has
+ *   noticed that: with TXC_DECISION_LOGGED, to a query for the outcome, or in a rollback before that
+ *   branch's vote has arrived.
+ *
+ * After a lost reply, a transaction that has only read can be answered "rolled back" after "committed".
+ * Both answers are true, because it has changed nothing.
+ */
 #include "core/client/protocols/report.h"
 
 static void s_complete (client_parts_t *self, uint64_t operation, int code, const errinfo_t *error,

@@ -1,4 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * links.c - the flow control of a client's requests to agents.
+ *
+ * - A request waits in its branch while its link has no connection, or has used its window.  The oldest
+ *   transaction goes first.  If the agent reads nothing, the client queues at most two windows and one
+ *   statement.
+ * - A statement's data is sent once.  Each repetition is a reminder without a body, which an agent that
+ *   lacks the statement answers with TXC_ENOTREADY.  A reminder names the agent's incarnation or the
+ *   branch's token, so another agent refuses it.
+ * - After a lost connection, all unanswered statements get a reminder at once.  Each connection has a new
+ *   number, so the client also notices one that has broken and returned between two reports of the shell.
+ * - On a working connection, the statements of a link share rare reminders.  A reminder with news is not
+ *   limited: the transaction has got a connection elsewhere, or the client pauses results.
+ * - A new transaction also waits while so many first statements wait for its database that the agent's
+ *   queue would refuse it.  A transaction that holds a connection passes, and so does one that is nested
+ *   in it.
+ *
+ * When a link is cut, its statements fail with TXC_ECONN, and so does a commit in one phase that was not
+ * sent yet.  A commit in two phases needs only the leader, and goes on.  TCP closes a connection that has
+ * lost all packets for 10 s, so a link that is cut while in use is noticed after about 16 s.
+ */
 #include "core/client/tables/links.h"
 
 #include <stdlib.h>

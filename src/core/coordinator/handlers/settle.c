@@ -1,4 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * settle.c - lets another process of the same client give a transaction up.
+ *
+ * The first outcome in the log still wins, so a commit that the owner has requested meanwhile either
+ * counts or fails as a whole.  A plain query, such as txgate's GET, sends no fence, because it must not
+ * end a running transaction.
+ *
+ * The owner's notice of its deciding branch can be lost, and a new leader has none.  So the query can name
+ * this branch, too.  Without a name, the answer is "unknown".
+ */
 #include "core/coordinator/handlers/settle.h"
 
 #include <stdlib.h>

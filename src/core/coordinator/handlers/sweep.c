@@ -1,4 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sweep.c - lists the due markers of a database, and checks its cursor and its other markers.
+ *
+ * A sweep changes nothing unless the database still has the cursor for which the list was made.  Otherwise
+ * a repeated sweep would find no markers, and call every commit lost.
+ *
+ * Maintenance can queue for the table of the markers behind a prepared branch.  The check of the log would
+ * then wait for the maintenance, and the branch for the check.  So the agent reports such a database as
+ * blocked, and its branches wait only for the checks of all other databases.  A database with too many
+ * unswept markers counts as blocked, too.
+ *
+ * While a marker questions the log, the leader cannot abort its transaction.  If another branch is
+ * missing, the waiting program is told "mixed" without a record, which would hide the sign of an older
+ * log.
+ */
 #include "core/coordinator/handlers/sweep.h"
 
 #include <inttypes.h>

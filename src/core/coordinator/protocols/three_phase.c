@@ -1,4 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * three_phase.c - the group as a terminator and as a participant of three-phase commits.
+ *
+ * The log keeps the group's state only until the horizon, which is a sixth of transaction/keep after the
+ * close of the session.  Afterwards the group abstains if it has no record, because its earlier grants may
+ * be forgotten.  It says "rolled back" only to the sole branch of a transaction, since it then belongs to
+ * every majority.  If the group does not know a commit after the horizon, the participants keep their
+ * rows, because another participant may still ask.
+ *
+ * The group also abstains for sessions from before this leadership while its log may be an older copy, and
+ * after txctl accept-log.  The other participants do not wait for it.
+ *
+ * A branch that wrote nothing leaves no marker.  So its vote says that it has only read, and PreCommit,
+ * the rows and the records pass this fact on.  A restored log can learn a commit without it, and the
+ * missing marker is then reported as a hazard.
+ */
 #include "core/coordinator/protocols/three_phase.h"
 
 #include <string.h>

@@ -1,4 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * databases.c - chooses the agent of each database, and notices two writable copies.
+ *
+ * The leader keeps its chosen agent while this agent holds a lock and is heard, and otherwise takes a
+ * standby that holds one.  An agent that reaches its database, but not the leader, would keep its lock for
+ * ever.  So the leader orders one standby to end the holder's database session.  Without a leader nobody
+ * gives this order, so the holder can still end three-phase commits.
+ *
+ * After a Copy record, the next sweep moves the cursor of the served copy past this record.  Its standbys
+ * and later backups inherit that cursor, so a failover to them needs no consent, while a copy with an
+ * older cursor does.  Without markers there is no cursor, and only the agent that had reached the other
+ * copy is refused.
+ */
 #include "core/coordinator/tables/databases.h"
 
 #include <stdlib.h>
