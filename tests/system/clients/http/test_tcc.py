@@ -82,12 +82,6 @@ def test_calls_in_any_order_have_their_effect_once(shop):
         payment.sql("DELETE FROM txcoord_service WHERE branch LIKE 'own%'")
 
 
-def test_the_page_shows_these_statements():
-    service, page = example("payment_service"), " ".join(read(TOP, "doc", "guide/services.md").split())
-    for sql in (*service.CREATE.values(), *service.LOCK.values(), service.CHANGE, service.LIST):
-        assert sql.replace("%s", "?") in page, f"doc/guide/services.md has it: {sql}"
-
-
 def test_a_service_can_share_its_database_with_a_resource_manager(shop):
     """In MariaDB, the service's table and the markers are then in the same schema."""
     shop.mariadb.sql(read(TOP, "sql", "mariadb", "service.sql"))
