@@ -3,6 +3,14 @@
 See doc/guide/sagas-and-messages.md.
 
 usage: outbox_relay.py REDIS_URL [ENDPOINTS]      start it twice: one relay works, and the other waits for the lock
+
+For another broker, replace the function publish, and the client and its errors in main.  publish must return only when
+the message is stored durably, and must fail after a time limit.  Only Redis is tested.
+
+    Redis     appendonly yes and appendfsync always.  A failover to a replica can still lose messages.
+    Kafka     acks=all, and a wait for the delivery report.  Only messages with the same key stay in order.
+    RabbitMQ  A durable queue, persistent messages, the flag mandatory, and publisher confirms.
+    NATS      JetStream with file storage, and a wait for its acknowledgement.
 """
 import sys
 import time

@@ -24,6 +24,13 @@ up.
 
 A claim lasts until the row is due again.  A worker changes the row only while the row has its claim.  All times come
 from the clock of the table's database.
+
+The worker changes the row through the agent, so a step must not use last=True or tx.enlist in that database.  Changes
+to a step's argument, and the result of an undo, are dropped.
+
+A saga that has started keeps its steps and their order, and runs their present functions.  So a later step must also
+work without the result of a step that was inserted since.  An undo that is added counts only for steps that run
+afterwards, and one that is removed is still needed for steps that have run.
 """
 import contextlib
 import copy
