@@ -298,4 +298,4 @@ def test_the_comparison_notices_a_library_that_meddles(puppet, database, step):
 
 def test_the_page_lists_each_difference():
     page = Path(TOP, "doc/guide/connections.md").read_text(encoding="utf-8")
-    assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY] if f"**{name}.**" not in page] == []
+    assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY] if f"**{name}**" not in page] == []

@@ -409,7 +409,7 @@ def run_at_agent(tx, rm, sql, params):
 
 
 def play_transaction(rng, client, driver):
-    """After an error, the program rolls back to a savepoint, or gives up: doc/guide/c.md lists that difference."""
+    """After an error, the program rolls back to a savepoint, or gives up: doc/guide/c.md says so."""
     rm = driver.rm
 
     def succeeds(sql, params):
