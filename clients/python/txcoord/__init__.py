@@ -15,6 +15,24 @@ RolledBack, Mixed, Hazard, OutcomeUnknown.
 
 pip puts the library into the package. Without it, the system's libtxcoord.so.3 is used. TXCOORD_LIBRARY can name
 another file.
+
+An interrupt is an exception from outside of a call: that of a signal handler, gevent.Timeout, the kill of a greenlet,
+or the cancellation of a task.  The package raises it when the call has ended, and run does not try again.
+
+- A statement ends at once, and leaves only a rollback.
+- A wait for a lock, a read of entries and a step of a watch end at once.  They keep no lock, and lose no change.
+- A commit, a rollback, a close and a release run to their end.  Transaction.outcome then tells the outcome.
+- put_entry, delete_entry, outcome, join, reattach and the opening of a client run until their end or their time-out.
+- oneshot rolls back, unless its commit has begun or it has the option batch.  So it may have committed.
+- run with the option batch ends at once before its turn.  After its function, it waits for the end of its batch, and
+  may have committed.
+
+If a signal handler raises just before a `with` block or its cleanup begins, the lock or the transaction ends when the
+program drops its variable and the exception.  If a handler forks during a call, the child's call raises EFORKED.
+
+Each call of the main thread, a greenlet or a task takes a worker thread while it waits.  With gevent, the monkey
+patches can come before or after the import.  Callbacks of gevent's event loop, where the handlers of signal.signal
+usually run, can only call Transaction.cancel and read Lock.state, so use gevent.signal_handler.
 """
 lazy from . import propagation  # noqa: F401  Its import wraps ThreadPoolExecutor.submit.
 from .batcher import BatchCounts

@@ -9,6 +9,12 @@
 
 Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the
 block when the transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
+
+A task notices its cancellation only while it waits, so a block that reaches its end without another await commits
+first.  In a cancelled scope of anyio, await the calls directly: with asyncio.gather or a task, anyio keeps the event
+loop busy until the call ends.  After a fork or a lost session, Client.begin blocks the event loop while it connects.
+
+On an enlisted connection, asyncpg's transaction() is a savepoint, and its reset() rolls the global transaction back.
 """
 import asyncio
 import contextlib

@@ -4,6 +4,13 @@
 A transaction of a framework has a *claim* on the databases that it names.  A context gets a note of the claim when it
 uses the transaction, and passes its notes on to the tasks, jobs and threads that it starts (threads.py).  Work without
 such a note has nothing to do with the transaction.
+
+- In the thread of a block, each use of another connection of the framework is refused, even a read.
+- Beside a GlobalSession without a block, the writes of such connections are refused, from its first use until its
+  end.  A second GlobalSession may write while the first one has only read.
+- The same writes are refused in the work that the block or the session starts, and with FastAPI in the whole
+  request.  After a failure they stay refused, except in a daemon thread.
+- Other requests, older threads and FastAPI's background tasks commit by themselves.
 """
 import os
 import threading

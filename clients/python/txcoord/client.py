@@ -92,7 +92,11 @@ class Client:
     @uninterrupted
     def close(self) -> None:
         """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for
-        statements, locks and watches.  May be called again."""
+        statements, locks and watches.  May be called again.
+
+        Close each client.  One that caches entries and just exits delays their changes until its session ends, after
+        ten seconds.
+        """
         self.shared_handle.is_closed = True
         for wait in self.shared_handle.waits.copy():
             wait.cancel()
@@ -501,6 +505,15 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
     once more, even with one try.
 
     Never again where the transaction may have been committed: that is raised, as every other error is.
+
+    A call runs without a batch inside of a transaction, a lock's block or a called service, with `recorded`, as a
+    snapshot, and in the main thread without asyncio or gevent.  It leaves its batch if it reads the gtrid, uses
+    Transaction.enlist, an agent, a service, txcoord.alone or another transaction, takes a lock, changes an entry, or
+    hands a connection to a plain thread.
+
+    Ten tries last about 1.3 s, and each further one adds about 0.3 s.  So they can bridge the restart of a database, if
+    the function replaces a closed connection.  A connection to a former primary is closed.  The pools of SQLAlchemy,
+    asyncpg and psycopg_pool 3.3 then replace all their connections; with other pools, each costs one try of up to 3 s.
     """
     retries = Retries(tries, options, "" if snapshot is False else None)
     return run_tries(client, functools.partial(call_now, function), retries, snapshot)

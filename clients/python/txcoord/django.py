@@ -124,6 +124,9 @@ def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acqu
     Inside of the block, other aliases for the same databases are refused.
 
     With batch=True, a decorated function is called as by `run`.  A `with` block cannot run twice, and so runs alone.
+
+    An inner block's timeout has no effect, and an isolation that the outer block does not give is refused.  For
+    asynchronous code, decorate a plain function, and call it with sync_to_async.
     """
     def new_block() -> contextlib.AbstractContextManager[Transaction]:
         return _atomic(client, databases, guard, savepoint, durable, {**options, "batch": False})
@@ -168,6 +171,9 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
 
     With batch=True, the calls of several threads may share one transaction (doc/guide/batches.md).
     Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
+
+    The check of older instances does not cover values that are passed to update(), or a condition on the fields of an
+    older instance.
     """
     def once(tx: Transaction) -> Returned:
         block = (BatchBlock if shared_turn(tx) else Block)(tx, options)

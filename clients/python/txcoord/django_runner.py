@@ -15,7 +15,11 @@ __all__ = ["Runner"]
 
 
 class Runner(DiscoverRunner):  # type: ignore[misc]
-    """Runs txcoord on the test databases of settings.TXCOORD_DATABASES, and lets txcoord.django.client use it."""
+    """Runs txcoord on the test databases of settings.TXCOORD_DATABASES, and lets txcoord.django.client use it.
+
+    In a TestCase, a block of txcoord.django.atomic is a savepoint in each database.  It ignores `isolation`, and
+    refuses no other connection, and a snapshot is refused.  The tests run in one process, also with --parallel.
+    """
 
     def __init__(self, *arguments: Any, parallel: int = 0, **options: Any) -> None:
         if parallel > 1:

@@ -121,6 +121,11 @@ class Lock:
     As a context manager it guards each transaction that begins inside of the block, in the same thread or task, and is
     released at the end of the block.  That raises LockLost if the lock was lost before, unless another exception leaves
     the block.  A lock that is collected as garbage is released.  Any thread can use it.
+
+    A thread with the caller's context, as from asyncio.to_thread, is inside of the block.  A task that was made in the
+    block is guarded until the block ends; if an exception ends it, the task's transactions go on raising LockLost.  A
+    GlobalSession is guarded if it commits inside of the block.  A guarded transaction cannot use three-phase commit, a
+    batch or a lock of another cluster.  A snapshot has no guard.
     """
 
     def __init__(self, shared: SharedHandle, name: str) -> None:

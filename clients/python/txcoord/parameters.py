@@ -2,6 +2,18 @@
 """Parameters of statements.
 
 A value whose meaning is not certain is an error, because a wrong guess could change the wrong rows.
+
+- A dict, a tuple or a set raises TypeError.  To send JSON, write Json(value).
+- A list is an array of PostgreSQL, whose elements must have one type.  A list of str is a text[], so other types need a
+  cast: $1::mood[].  An empty list takes its type from the statement.  MariaDB and MySQL refuse a list.
+- PostgreSQL infers the type of a str, Json, time or timedelta from the statement.  Where it cannot, write a cast,
+  such as $1::interval.  A timedelta is sent in hours.
+- MariaDB converts an aware datetime to the time zone of the session.  It can do so only from 1970 to January 2038, and
+  other aware times are refused.
+- MariaDB refuses a number with more than 38 digits after the point, or more than 65 in all.
+
+In a result, PostgreSQL's interval and MariaDB's UUID and JSON are a str.  So is an array of a type that Python lacks,
+unless the statement casts it: moods::text[].
 """
 import ctypes
 import dataclasses

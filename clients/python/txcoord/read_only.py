@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lets the database refuse the writes of a connection that must not commit by itself."""
+"""Lets the database refuse the writes of a connection that must not commit by itself.
+
+A guarded connection runs read-only transactions, which also refuse SELECT ... FOR UPDATE.  In PostgreSQL, that costs
+one round trip for each transaction, or two for each statement with autocommit.  In MariaDB and MySQL, it costs four
+each time that the pool lends the connection.  Statements on SQLAlchemy's driver_connection bypass the guard.
+"""
 import contextlib
 import functools
 from collections.abc import Callable, Iterator, Sequence

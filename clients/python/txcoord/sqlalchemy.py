@@ -72,6 +72,12 @@ class GlobalSession(Session):
 
     Each transaction is global from its first statement.  An engine is enlisted when the session first uses it.  A
     failed commit raises as Transaction.commit does.
+
+    A transaction has one connection to each named database.  All copies from engine.execution_options() use it, also
+    those with AUTOCOMMIT.  It has the options and the event listeners of the session's bind, or among several copies
+    those of the one with the strongest isolation level.  A later request for a level that the branch does not give is
+    refused.  So is one for options that may change a statement's meaning, such as another schema_translate_map: give
+    these to the statement.  An engine that is not named must be one of PostgreSQL, MariaDB, MySQL or SQLite.
     """
 
     def __init__(self, *arguments: Any, engines: Mapping[Any, str], client: Union[Client, aio.Client, str, None] = None,

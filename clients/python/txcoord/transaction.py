@@ -463,6 +463,8 @@ class Transaction:
 
         Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows
         raises, only rollback is left.  Error.statement has the index of the row.
+
+        A round trip has up to 32 KiB, which the agent's statement_size must allow.
         """
         n_sent = affected = 0
         try:
@@ -556,7 +558,7 @@ class Transaction:
     def rollback_to(self, rm: str, name: str) -> None:
         """Undoes what was done since the savepoint.
 
-        It undoes work, not failures: after an error only rollback is left.
+        The transaction can then go on after a database's error.  Guards and changes of entries stay.
         """
         with self._lock:
             self._call(lib.txc_tx_rollback_to_savepoint, encode(rm, "rm"), encode(name, "name"))
@@ -580,6 +582,19 @@ class Transaction:
         The connection must have no open transaction.  Until this transaction ends, the connection's statements belong
         to it, and the connection's own commit and rollback are refused.  Afterwards the connection is as it was before.
         If it cannot be enlisted, the transaction can only be rolled back.
+
+        The branch has the connection's isolation level, unless Client.begin names one, and is read-only if the
+        connection is.  If the package cannot restore the connection, as after OutcomeUnknown, it ends the session.  A
+        connection of psycopg2 must belong to a subclass, such as txcoord.psycopg2.Connection.
+
+        The package cannot see SQL on psycopg's pgconn, on a Driver, or on a cursor of psycopg2 that is older than the
+        transaction and not of a txcoord.psycopg2.Connection.  If something has committed there, the block raises Mixed
+        or Hazard.  The commit raises RolledBack after an unread SSCursor of mysqlclient, inside of psycopg's copy or
+        stream, and with an open cursor WITH HOLD.
+
+        With SQLAlchemy, enlist the result of engine.connect(), and flush a session that uses it before the commit.  The
+        blocks of engine.begin() and of a Session end once more after the transaction.  If the connection is lost just
+        then, their error hides the outcome, so try again only if `outcome` is None or ROLLED_BACK.
         """
         self._refuse_forked()
         self._begin_if_postponed()
@@ -703,6 +718,9 @@ class Transaction:
 
         The function runs as inside of txcoord.alone().  Its exception is only logged.  It does not run after a rollback
         to an older savepoint, or after an outcome that is unknown, mixed or hazard.  A crash can skip it.
+
+        Django's on_commit and SQLAlchemy's listeners of after_commit run before the hooks, and raise as usual.  In a
+        called service, all of them run later, in another thread, and a coroutine runs in the event loop of its request.
         """
         self._add_hook(function, Code.OK)
         self.must_show_rows = True

@@ -378,7 +378,7 @@ def test_the_database_s_words_are_told(cluster, client):
 
 
 def is_closed(connection):
-    """As python.md says it."""
+    """True if the session has ended, which Transaction.enlist promises for a connection that it cannot restore."""
     if isinstance(connection, MySQLdb.connections.Connection):
         try:
             connection.ping()

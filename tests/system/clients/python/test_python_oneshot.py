@@ -189,7 +189,7 @@ def test_the_guide_s_program_prints_what_its_comments_say(cluster):
                           env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH},
                           capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0 and done.stdout.splitlines() == re.findall(r"# prints: (.*)", program), done.stderr
-    moved = 5 * (4 + 64)
+    moved = 2 * 5
     assert (int(cluster.postgres.psql("-c", total)),
             int(cluster.mariadb.sql(total))) == (before[0] - moved, before[1] + moved)
 

@@ -67,7 +67,7 @@ def test_the_report_is_right_only_with_a_snapshot(said):
 
 
 def test_each_example_moves_five(said):
-    assert len(PROGRAMS) == 2
+    assert len(PROGRAMS) == 1
     balances = [int(balance) for balance in re.findall(r"^balance (\d+)$", said, re.MULTILINE)]
     assert balances == [balances[0] - 5 * number for number in range(len(PROGRAMS) + 3)], said
 
