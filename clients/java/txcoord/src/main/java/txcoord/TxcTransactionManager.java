@@ -44,6 +44,11 @@ import javax.transaction.xa.XAResource;
  *
  * <p>The manager loads libtxcoord from its jar, unless the environment variable {@code TXCOORD_LIBRARY} names a file. A
  * commit does not pin a virtual thread to its carrier, and an interrupt does not end it.
+ *
+ * <p>The time-out also runs while a transaction is suspended, or waits for its pool. It cancels a running statement,
+ * and another try is then safe. A commit without an answer throws {@link OutcomeUnknownException} ten seconds after the
+ * time-out. Synchronizations get {@link Status#STATUS_UNKNOWN} after an unknown or a mixed outcome. If the program's
+ * own SQL has ended a branch, {@link #rollback} throws a SystemException whose cause is a HeuristicMixedException.
  */
 public final class TxcTransactionManager
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
@@ -133,6 +138,20 @@ public final class TxcTransactionManager
      * <p>Several pools can have the same {@code rm} if their connections are alike. A transaction then takes its one
      * connection from the pool that it uses first.
      *
+     * <p>A refusal rolls the transaction back, even if the program catches it. An Array, a large object and the result
+     * of {@code unwrap} to a class are not guarded, so do not use them after the transaction. A pool that is set to
+     * read-only begins read-only branches, which cost no marker, no prepare and no fsync.
+     *
+     * <p>In MariaDB and MySQL, a pool without autocommit must not test its connections with a query that reads a table,
+     * because that begins a local transaction. The manager aborts a connection after a time-out, or if its state is
+     * unknown. HikariCP, DBCP and Tomcat's pool replace it, but Tomcat 10.1.34 needs {@code testOnBorrow} for that, and
+     * MariaDbPoolDataSource of Connector/J 2.7 can run out of connections. After a switchover, HikariCP and Tomcat's
+     * pool replace all their connections. In other pools, each try ends one.
+     *
+     * <p>The comparison of two pools with the same name cannot see what a wrapper sets at each checkout. After a pool's
+     * first local transaction, a fifth of its connections is reserved for local work, which thus goes on while txcoord
+     * is slow.
+     *
      * @param rm the name of the resource manager in its agent's configuration
      * @param pool the source of the connections; the caller closes it after this manager
      * @return a data source that all threads can share
@@ -159,6 +178,15 @@ public final class TxcTransactionManager
     /**
      * Wraps a factory of XA connections, so that {@link Transaction#enlistResource} accepts its resources. The
      * wrapper enlists nothing by itself. Use {@link #register} to check that the agent reaches the same server.
+     *
+     * <p>Enlist the XAResource of a session in each transaction, before the session sends or receives. If the resource
+     * fails its commit with XAER_RMERR or a rollback code, the manager repeats the call. If that does not commit the
+     * branch, the manager throws a HeuristicMixedException.
+     * If a commit in one phase fails with XAER_RMERR or XAER_RMFAIL, the outcome is unknown.
+     * If the agent's commit fails with XAER_RMERR and the branch is gone, the outcome is a hazard.
+     *
+     * <p>No agent can end the session of a stopped program that has not prepared. ActiveMQ ignores the time-out, and
+     * takes a received message back when it closes the silent connection ({@code wireFormat.maxInactivityDuration}).
      *
      * @param <T> the interface of the factory
      * @param rm the name of the resource manager in txagent.cfg
@@ -556,6 +584,9 @@ public final class TxcTransactionManager
     /**
      * Tells whether a transaction that has failed can succeed in another try, by the rule of txc_error_is_retryable(3).
      * Call this method after the rollback. If the rollback has thrown an exception, pass that one.
+     *
+     * <p>Rules that look for a {@link java.sql.SQLTransientException} also find a lost session if the pool reports the
+     * connection as closed, and a temporary failure of an ORM's last flush.
      *
      * @param failure an exception of a statement or of the commit, also inside those of a framework; can be null
      * @return true after a deadlock, a serialization failure or a lost connection, for example; false if the

@@ -69,6 +69,10 @@ public @interface GlobalTransactional {
      * Lets concurrent calls of this method share one commit (doc/guide/batches.md). Each call runs in its caller's
      * thread, and gets a true answer for its own work. <b>The method can run several times</b>, of which at most one
      * commits. It runs without a batch if it joins a transaction.
+     *
+     * <p>A call runs alone if it uses REQUIRES_NEW, a service, a broker, {@code unwrap}, a large object or its
+     * transaction's id. It gets no batch and no retries if "open in view" has already loaded entities, or if Hibernate
+     * has a second-level cache. The keys of a router get separate batches by themselves.
      */
     boolean batch() default false;
 

@@ -14,7 +14,12 @@ import txcoord.TransactionOptions;
 import txcoord.TransactionOptions.Isolation;
 import txcoord.TxcTransactionManager;
 
-/** Tells whether the application can commit now, by committing an empty transaction in each of its databases. */
+/**
+ * Tells whether the application can commit now, by committing an empty transaction in each of its databases.
+ *
+ * <p>If that fails or takes more than 0.7 s, the status is DEGRADED, which Boot's overall status ignores. With
+ * txcoord.global-by-default, the check waits for 5 s, and the status is then DOWN.
+ */
 final class HealthCheck {
     private static final int SECONDS = 5;
     /** A probe that gets no answer counts as failed, in Kubernetes by default after a second. */

@@ -30,6 +30,10 @@ import txcoord.spring.PoolWrapper.Pool;
  *
  * <p>A database and its replicas count as one. A writing transaction uses the primary, so that it sees its own changes.
  * A read-only one keeps the first of these targets that the router has chosen.
+ *
+ * <p>A target that is added later, without a property, serves only local transactions. A statement fails if an inner
+ * method has cleared the key with which the transaction began. A global transaction cannot notice that if the router
+ * puts the default's key in place of a missing one.
  */
 final class Router implements PoolWrapper.Source {
     /** A target with its name in the properties. A target without an entry there serves only local transactions. */

@@ -34,6 +34,9 @@ import txcoord.TxcTransactionManager;
 /**
  * Spring's manager for JTA, which begins global transactions. Unlike its base class, it supports the attributes
  * readOnly and isolation, and the propagation NESTED. It works without Boot, too.
+ *
+ * <p>Each database refuses the writes of a read-only transaction. READ_UNCOMMITTED becomes READ_COMMITTED. A deadlock
+ * in MariaDB or MySQL drops all savepoints, so it fails the whole transaction also inside of NESTED.
  */
 @SuppressWarnings("serial")
 public class TxcoordJtaTransactionManager extends JtaTransactionManager {
