@@ -89,6 +89,14 @@ function register(name: string, moment: Moment, hook: () => unknown): void {
  * In a called service, it runs after the response.  Its error becomes a warning of the process.
  *
  * A crash or an unknown outcome skips the hook.  Work that must not be lost needs an outbox.
+ *
+ * A hook counts as rolled back with the transaction of an ORM in which it was added.  With Prisma, MikroORM, TypeORM
+ * and Sequelize, that covers the hooks of the function that the ORM gets.  With Knex, Kysely, Drizzle or an explicit
+ * begin, it covers all hooks that are added while that transaction is open, even by other code that has only waited for
+ * a timer.
+ *
+ * Knex's `executionPromise` cannot wait for the real commit, and is refused.  If a bundler or Jest loads Knex, that
+ * refusal needs Knex itself to join, and not only its pool.
  */
 export function afterCommit(hook: () => unknown): void {
   register("afterCommit", "commit", hook);

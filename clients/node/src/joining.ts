@@ -92,6 +92,19 @@ function joinPool(rm: string, pool: unknown): JoiningPool {
  *
  * `pool` is a pool of pg, mysql2 or mariadb, a PrismaClient, a DataSource of TypeORM, or an instance of MikroORM,
  * Sequelize or Knex.  It can also be the module of a driver.  The result is then a copy of it whose pools join.
+ *
+ * In a transaction, other work on the database waits while a transaction of the program or its ORM is open, until that
+ * has been idle for a second.  If a statement must run while a stream, a cursor or COPY TO is open, the remaining rows
+ * are first read into memory.  After a driver's own time-out, the statement may still succeed, so `run` rolls back.  A
+ * pool of the same database that has not joined can only read in `run`.
+ *
+ * This function wraps the methods of the drivers that send a statement, and those of EventEmitter that add a listener.
+ * A listener that is added in `run` then runs in that transaction, so add one that also serves other work in `alone`.
+ * It also listens to the event `error` of a pool of pg, so that the restart of a database does not end the process.
+ *
+ * With MikroORM, `run` flushes `orm.em` when its function returns, unless one of its transactions has rolled back.
+ * After the commit, the manager of the RequestContext takes over the entities.  If it already has one, it keeps its own
+ * copy, and reloads that if the function has flushed a change to it.
  */
 export function joining<Pool extends object>(rm: string, pool: Pool): Pool {
   if (typeof rm !== "string" || !rm) throw new TypeError("txcoord: joining() needs the name of a database first");

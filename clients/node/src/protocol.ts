@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages of txgate.  doc/guide/http.md of txcoord explains their members.
+// The messages of txgate.  Its /v1/openapi.json explains their members.
 import { type ErrorDetails, RefusedError } from "./errors.ts";
 
 /** The result of a step, or an error of the program.  Only txgate decides what the codes mean. */

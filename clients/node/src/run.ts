@@ -28,6 +28,10 @@ export const busyParts = new WeakSet<Turn>();
  * may be committed, and after a `MixedError` a part may be.  After any other error, nothing is committed.
  *
  * In a request that has joined its caller's transaction, `work` runs once, and commits if the caller does.
+ *
+ * `work` gets `{ id, signal }`: the id of this try, and a signal that fires when the try can only roll back.  A run
+ * whose function declares this parameter begins at txgate before it waits for a connection, so leave it out if you can.
+ * After the timeout or the option `signal`, `run` rolls back and throws at once, even if `work` is still waiting.
  */
 export async function run<Value>(work: Work<Value>, options: Options = {}): Promise<Value> {
   if (typeof work !== "function") throw new TypeError("txcoord: run() needs a function, such as async () => { ... }");
