@@ -64,6 +64,17 @@ type Client struct {
 //
 // If ctx is that of a request which has joined its caller's transaction (see Join), work runs once, in that
 // transaction. nil then means that the work commits if the caller does, and an error fails the whole request.
+//
+// Run refuses the context of an open transaction: pass that context to the statements, or give the inner Run
+// Alone(ctx). A transaction that holds a connection tries again if another pool stands still for a second, which ends a
+// deadlock between two pools. Run ends the session of a connection that it cannot return in a clean state, and after a
+// switchover those of all idle connections. If other code has left a transaction open on a pooled connection, Run ends
+// that session, too, and fails with TXC_EPROTO.
+//
+// If the gateway is lost during the commit, Run asks another one for the outcome. The databases of called services may
+// then show the commit up to a second later. While it has transactions, a process keeps one request to txgate waiting,
+// which ignores the time-outs of Client.HTTP. If a proxy cuts that request short, the open transactions are tried
+// again, and the process does without it for ten minutes.
 func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	if call := scopeOf(ctx).served; call != nil {
 		return call.run(c, work)

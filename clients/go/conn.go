@@ -16,6 +16,9 @@ import (
 // A Conn runs statements in one database, as a branch of a global transaction. It is a sql.Tx, so failed statements,
 // savepoints and prepared statements behave as in a local transaction. Only Run may end it: its Commit and Rollback
 // return ErrRefused, and the global transaction then rolls back. In PostgreSQL, so do COMMIT and ROLLBACK as SQL.
+//
+// Prepare statements on the Conn, because Stmt and StmtContext refuse those of the pool. Close the rows of a query
+// before the next statement.
 type Conn = sql.Tx
 
 // A loan gives the program a sql.Tx for a branch that has already begun. database/sql makes a Tx only by a driver's

@@ -83,7 +83,7 @@ func (e *UnknownError) Error() string {
 	return fmt.Sprintf("txcoord: %s may be committed, so do not run it again: %v", e.ID, e.Reason)
 }
 
-// An Error is a refusal by txgate. The fields are explained in doc/guide/http.md of txcoord.
+// An Error is a refusal by txgate. The fields are explained in txgate's /v1/openapi.json.
 type Error struct {
 	Status                     int
 	Code, Detail, Retry, State string

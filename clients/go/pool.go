@@ -22,6 +22,14 @@ import (
 //     write, and the error is ErrRefused.
 //
 // The statements of a sql.Tx run where it has begun. If its BeginTx has no such context, its first statement decides.
+//
+// A statement that can only read costs two more round trips. In a transaction, goroutines take turns on one connection,
+// and a write waits for the open sql.Tx of another goroutine until that has been idle for a second. If a statement runs
+// while other rows are open, those rows are first read into memory. The transaction rolls back if the context of a
+// running statement ends, because the driver then closes the connection.
+//
+// Prepare sends nothing: a statement is prepared in the database when a transaction runs it for the second time.
+// Conn.Raw does not show the driver's connection, but driver.ErrBadConn from it discards that connection.
 func Joining(rm string, db *sql.DB) *sql.DB {
 	p := openPool(&pool{rm: rm, real: realPool(db)})
 	realPools.Store(p.db, p.real)

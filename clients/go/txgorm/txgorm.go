@@ -21,6 +21,9 @@ import (
 // until the function that got tx returns.
 //
 // Transaction and Begin refuse an isolation level whose guarantees the branch lacks.
+//
+// GORM prepares no statements in this session, whatever PrepareStmt says in gorm.Config. The plugin dbresolver routes
+// nothing, so all statements go to the database of gorm.Open.
 func DB(ctx context.Context, tx *txcoord.Tx, rm string, db *gorm.DB) (*gorm.DB, error) {
 	switch db.Statement.ConnPool.(type) {
 	case gorm.TxCommitter, *entrance:

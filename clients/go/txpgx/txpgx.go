@@ -38,6 +38,9 @@ func (p *Pool) Close() error { return p.db.Close() }
 // Tx returns the branch of tx in this database, and begins it at the first call. Like every pgx.Tx, the result is for
 // one goroutine at a time, and its Begin makes a savepoint. Its Commit and Rollback fail as those of a txcoord.Conn do.
 // Close its rows and batches before the function that got tx returns.
+//
+// The pgx.Conn below the result is not guarded. If the program ends the branch there, Run returns txcoord.ErrMixed,
+// unless the server has refused its COMMIT.
 func (p *Pool) Tx(ctx context.Context, tx *txcoord.Tx) (pgx.Tx, error) {
 	b, err := p.branch(ctx, tx)
 	if err != nil {
