@@ -71,6 +71,7 @@ pods:
   extraPodSpec: {}
 
 replicas:
+  # Kubernetes cannot change this for a StatefulSet that exists.
   storage:
     size: 2Gi
     # The default is the default class. The volumes must honour fsync.
@@ -87,7 +88,8 @@ agents:
 
 # txgate serves transactions over HTTP, the console and the metrics.
 gate:
-  # A Secret of the type kubernetes.io/tls. It takes the place of the certificates from txctl.
+  # A Secret of the type kubernetes.io/tls. It takes the place of the certificates from txctl. It must be valid for
+  # the Service's name, and for *.txcoord-gate.NAMESPACE.svc.cluster.local. After a renewal, restart the gateways.
   tlsSecret: ""
   # More options of txgate(8), for example [--host=gate.example].
   options: []

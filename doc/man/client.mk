@@ -1,5 +1,6 @@
 # The manual pages of library and tools, and an example that compiles.
 dist_man_MANS += doc/man/libtxcoord.3 doc/man/txctl.8 doc/man/txcoord-cluster.cfg.5 doc/man/txsql.1
+dist_man_MANS += doc/man/txcoord-keyring.5
 
 check_PROGRAMS += doc/examples/transfer doc/examples/last_resource
 doc_examples_transfer_SOURCES = doc/examples/transfer.c
