@@ -316,8 +316,10 @@ def test_a_prepared_database_needs_no_administrator(site):
     site.postgres.psql("-c", "ALTER ROLE ready PASSWORD 'one'", "-c", "ALTER ROLE ready_recovery PASSWORD 'two'")
 
     operator = "unset PGPASSWORD; export PGPASSFILE=/none"
-    said = site.refused(f"{operator}; txctl init ready --prepared --replicas localhost --work ready "
-                        "bank=postgres://10.77.0.254/ready")
+    (init,) = lines(*blocks("cluster.md", "Without an administrator's password"))
+    init = re.sub(r"cluster (.*)--replicas \S+ bank_pg=(\S+)/bank",
+                  r"ready \1--replicas localhost --work ready bank=\2/ready", init)
+    said = site.refused(f"{operator}; {init}")
     work, recovery = re.findall(r"belongs into (\S+)", said)
     assert "login" in site.refused(f"{operator}; echo wrong >{work}; echo two >{recovery}; txctl apply ready")
     assert "no revision was written" in site.refused(f"{operator}; echo typo >{work}; txctl apply ready")
