@@ -182,7 +182,7 @@ def test_other_roles_that_dump_are_named(site):
     site.start_servers()
     site.postgres.psql("-c", "ALTER DATABASE bank OWNER TO postgres; CREATE ROLE backup LOGIN; GRANT SELECT ON acct, "
                        "ledger TO backup")
-    assert "but those of txcoord: backup, owner [" in site.setup("pg", "--dry-run").stderr
+    assert "but those of txcoord: backup, owner [" in site.shell(PROCEDURES["dry-run"], URL=site.postgres.url())
     site.setup("pg")
     assert "permission denied" in site.shell("pg_dump -U backup", status=1)
     site.shell(PROCEDURES["dump-role"] + "pg_dump -U backup", ROLE="backup")
