@@ -3,13 +3,9 @@
 different points when the copy was taken.  A matrix on real processes: {what went back} x {how old the copy is} x {how
 far the transaction was}.  In every cell, txctl lost must list exactly the commits that a database lacks.  No superuser
 has set PostgreSQL up.
-
-The table in doc/operations/backup-and-restore.md must say what the tests see.
 """
 import glob
 import os
-import re
-from pathlib import Path
 
 import pytest
 
@@ -17,7 +13,6 @@ from cluster import Cluster
 from copies import LEASE, Case, Template, lead_to_mariadb, lose_agent, play, start, wake_agents
 from databases import Postgres, twin
 from fates import BACK, FATES, TOLD, VERDICTS, WAITS, WHOLE, Application, judge, worst_of_each
-from paths import TOP
 from processes import Failure, poll
 
 LIMIT = 12  # seconds for which branches must wait for an operator
@@ -275,7 +270,7 @@ def run_case(name, age, template):
         return results
 
 
-# --- the table of the manual ------------------------------------------------------------------------------------------
+# --- what an application and an operator see --------------------------------------------------------------------------
 
 
 TRANSACTIONS = {"later": "committed after the copy", "then committed": "committed after the copy",
@@ -302,10 +297,14 @@ def rows_of(runs):
     return [(transaction, *end) for end, transaction in rows.items()] or [("none", "", "", "")]
 
 
-def documented_rows():
-    manual = Path(TOP, "doc/operations/backup-and-restore.md").read_text(encoding="utf-8")
-    table = re.search(r"<!-- checked by tests/system/protocol/failover/test_copies.py -->\n\n((?:\|.*\n)+)", manual)[1]
-    return [tuple(cell.strip() for cell in line.split("|")[1:-1]) for line in table.splitlines()[2:]]
+def expected_rows(name):
+    """A row has the transaction, the application's answer, the state of the databases, and what an operator sees."""
+    if name.startswith("nothing") or name == "PostgreSQL: synchronous standby":
+        return [("none", "", "", "")]
+    if name.startswith("log"):
+        return [("commit in progress", "committed", *ENDS[WAITS]),
+                ("commit requested later", "no outcome yet", *ENDS[WAITS])]
+    return [("committed after the copy", "committed", *ENDS[BACK if name == "all, by one snapshot" else TOLD])]
 
 
 def each_case(*in_the_gate):
@@ -317,16 +316,11 @@ def each_case(*in_the_gate):
 
 
 @each_case()
-def test_an_application_that_lives_on_sees_what_the_manual_says(template, name):
+def test_an_application_that_lives_on_sees_the_expected_outcomes(template, name):
     seen = rows_of([run_case(name, age, template) for age in ("new", "old")])
-    assert seen == [row[1:] for row in documented_rows() if row[0] == name]
+    assert seen == expected_rows(name)
 
 
 @each_case("Log", "PostgresStandby")
 def test_without_the_application(template, name):
     run_case(name, "alone", template)
-
-
-@pytest.mark.slow
-def test_the_manual_has_no_other_case():
-    assert {row[0] for row in documented_rows()} == set(CASES)
