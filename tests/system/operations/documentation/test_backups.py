@@ -2,8 +2,10 @@
 """One dump and one point-in-time restore by the commands of doc/operations/backup-and-restore.md, and the mistakes that
 the commands refuse."""
 import os
+import re
 import shutil
 import stat
+from pathlib import Path
 
 import pexpect
 import pytest
@@ -12,6 +14,8 @@ import txcoord
 from backups import PROCEDURES, RMS, entry, new_site
 from cluster import poll
 from databases import MariaDb
+from manual import read_procedures
+from paths import TOP
 
 DUMP = 'txctl dump "$DUMP"'
 PG, MY = 'bank_pg="$PG_URL"', 'bank_my="$MY_URL"'
@@ -161,6 +165,20 @@ def test_a_dump_fails_if_two_tables_of_mariadb_are_swapped(site):
         mariadb.sql("DROP TABLE live, shadow")
 
 
+def test_the_commands_that_only_read_answer(site):
+    """Under load, a command can find a slow write or cannot see a daemon, which gives the statuses 3 and 4."""
+    for command in read_procedures("operations/monitoring.md")["look"].splitlines():
+        site.follow(command, (0, 3, 4))
+
+
+def test_the_binary_log_shows_what_a_transaction_has_changed(site):
+    page = Path(TOP, "doc/operations/troubleshooting.md").read_text(encoding="utf-8")
+    search = re.search(r"^ +GTRID=\S+\n(.*?)\n\n", page, re.MULTILINE | re.DOTALL)[1]
+    wanted, other = site.commit(), site.commit()
+    said = site.follow(f"set +x; GTRID={wanted}; OLD=$MYDATA\n{search}")
+    assert f"='{wanted}'" in said and other not in said
+
+
 def test_a_point_warns_of_a_table_whose_changes_may_not_replay(site):
     assert "primary key" not in site.follow("txctl restore-point with-keys")
     site.cluster.mariadb.sql("CREATE TABLE keyless (i INT)")
@@ -240,6 +258,7 @@ def test_a_restore_to_a_point_is_whole(site):
     poll(lambda: across[0] in cluster.txctl("--json", "lost", "bank_pg")[1], 60,
          "txctl lost lists the commit after the point")
     site.do("stop", "start")
+    assert across[0] in Path(cluster.path("backup/lost-bank_pg.json")).read_text(encoding="utf-8")
     site.assert_whole(has=before, lacks=across)
     site.commit()
 
