@@ -17,6 +17,12 @@ counterpart takes an advisory lock of PostgreSQL.  DATABASE is 0 for PostgreSQL,
     call      calls a service in the same process, which takes 1 from each of NUMBER accounts
 
 A program exits after any error.  The balances and the loaded rows are checked here.
+
+Where agents run the SQL, the plain counterparts are libpq and libmariadb for C, psycopg 3 and mysqlclient for Python,
+Go's database/sql for HTTP, and psql and mariadb for txsql.  psycopg 3 runs without its C extension, so it reads large
+results slowly.  The plain counterpart of a snapshot reads each database at its own moment.  Go and Node.js call their
+service over HTTP, and the others directly; under SQLAlchemy and Django it uses psycopg 3 without the ORM.  The JVM's
+compiler is still at work in these short rounds.
 """
 import argparse
 import contextlib

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Java shop under txcoord, Narayana and Atomikos: the same program, drivers and databases, without its HTTP
-server."""
+server.
+
+The JVMs are warm, and each manager writes its log durably.  Narayana has the pool Agroal, and Atomikos its own.
+"""
 import contextlib
 import os
 import re

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Java shop with the option batch, against Narayana without batches and with batches that are written by hand."""
+"""The Java shop with the option batch, against Narayana without batches and with batches that are written by hand.
+
+By hand, a few threads run the orders of all others.  They handle no failures, so their figures are an upper bound.
+"""
 import collections
 import os
 import statistics

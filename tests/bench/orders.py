@@ -1,5 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What txcoord costs an order-entry application, against plain commits and two-phase commit by hand."""
+"""What txcoord costs an order-entry application, against plain commits and two-phase commit by hand.
+
+A new order has 45 statements on average, and needs two lists.  For plain commits, a list is a pipeline of libpq, or one
+request to MariaDB with several statements.  Two-phase commit by hand prepares only the transactions that span both
+databases, and has no log.  The agents delete the markers of a round's last second during the next round, which favours
+txcoord a little.
+"""
 import contextlib
 import itertools
 import os

@@ -1,5 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The measurements of `run report`.  Each part starts clusters of its own, and returns rows with all their rounds."""
+"""The measurements of `run report`.  Each part starts clusters of its own, and returns rows with all their rounds.
+
+In the parts that time transfers, C programs choose random rows among 10,000, and each client begins its next transfer
+when the last one has ended.  txcoord's clients are threads, and one-shot transfers have the option parallel.  The
+clients of naive_2pc are processes, which commit in two phases without a log; the faster of its two modes counts.  The
+agent sweeps markers every 250 ms, so that a short round pays for its own markers.  Processor times include the kernel's
+share.  After each load, the databases must have booked exactly the amounts that were reported as committed.
+"""
 import argparse
 import collections
 import contextlib

@@ -126,14 +126,16 @@ def stamp(figures):
 # --- the blocks of the page -------------------------------------------------------------------------------------------
 
 
-def application(figures):
-    def case(row):
-        if row["binlog"]:
-            return "Production"
-        if row["round_trip_ms"]:
-            return f"Round trip of {row['round_trip_ms']:g} ms"
-        return "Minimal" if row["cross_percent"] == 10 else f"{min(row['cross_percent'], 88)} % span both"
+def case(row):
+    """Returns the heading of a row of the order-entry load."""
+    if row["binlog"]:
+        return "Production"
+    if row["round_trip_ms"]:
+        return f"Round trip of {row['round_trip_ms']:g} ms"
+    return "Minimal" if row["cross_percent"] == 10 else f"{min(row['cross_percent'], 88)} % span both"
 
+
+def application(figures):
     def rates(label, way):
         return [label, *(f"{row['tps']:,.0f}" for row in figures.orders(way))]
 
@@ -324,11 +326,14 @@ def conditions(figures):
 
 
 def readme_lines(figures):
-    return [wrap("The table gives the throughput of a shop in per cent of plain commits, which are not atomic. 10 % of "
-                 f"its transactions span both databases. The coordinator has {figures.orders('plain')[0]['replicas']} "
-                 f"replicas and MariaDB a binary log, and everything shares {figures.run['cores']} cores."),
-            table(["How the shop uses txcoord", "Throughput (range of the rounds)"],
-                  ([WAYS[way][0], per_cent(figures.shares(way)[0])] for way in OUR_WAYS))]
+    plain = figures.orders("plain")
+    shown = [0, *(index for index, row in enumerate(plain) if row["cross_percent"] > 10)]
+    return [wrap("The table gives the throughput of a shop in per cent of plain commits, which are not atomic, and the "
+                 f"range of the rounds. Everything shares {figures.run['cores']} cores. In production, 10 % of the "
+                 f"transactions span both databases, the coordinator has {plain[0]['replicas']} replicas, and MariaDB "
+                 "has a binary log. The other load has one replica and no binary log."),
+            table(["How the shop uses txcoord", *(case(plain[index]) for index in shown)],
+                  ([WAYS[way][0], *(per_cent(figures.shares(way)[index]) for index in shown)] for way in OUR_WAYS))]
 
 
 # --- the plots --------------------------------------------------------------------------------------------------------

@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transfers go on while a replicated database changes its primary: Patroni, MariaDB's replication, and Group
 Replication.  Each topology meets each fault in an installation of its own (replicated_site.py).
+
+A switchover is a planned change of the primary.  A kill ends the primary and its Patroni with SIGKILL, and a partition
+drops all packets of the primary's machine.  Shortly before both, the primary loses its link to the replicas, so an
+asynchronous replica always lacks the last changes.  Two clients let agents run their transfers, and two enlist their
+own connections.  doc/operations/performance.md gives the longer outage of these two kinds.
 """
 import contextlib
 import os
