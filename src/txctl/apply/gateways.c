@@ -27,7 +27,7 @@ bool gateways_check_choice (description_t *description, const layout_t *present,
                        "    gate_transport = " GATE_TLS
                        "           # clients then need https://, and the file " GATEWAYS_AUTHORITY_FILE "\n"
                        "    gate_transport = " GATE_PLAIN_TEXT "    # as before\n"
-                       "See \"Give the gateways TLS\" in doc/operations/upgrading.md",
+                       "See \"Give the gateways TLS\" in CHANGELOG.md",
                        directory);
 }
 
