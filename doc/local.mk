@@ -8,11 +8,11 @@ include doc/man/tx.mk
 # Installed as in the source tree, so that links between the pages work.
 dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 nobase_dist_doc_DATA = doc/README.md
-nobase_dist_doc_DATA += doc/guide/c.md doc/guide/connections.md doc/guide/errors-and-retries.md \
+nobase_dist_doc_DATA += doc/guide/batches.md doc/guide/c.md doc/guide/connections.md doc/guide/errors-and-retries.md \
 	doc/guide/glossary.md doc/guide/go.md doc/guide/guarantees.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/java.md doc/guide/limits.md doc/guide/locks.md doc/guide/migrating.md doc/guide/node.md \
 	doc/guide/python.md doc/guide/sagas-and-messages.md doc/guide/services.md doc/guide/tutorial.md \
-	doc/guide/txsql.md
+	doc/guide/txsql.md doc/guide/hooks.md
 nobase_dist_doc_DATA += doc/operations/backup-and-restore.md doc/operations/cluster.md \
 	doc/operations/databases.md doc/operations/install.md doc/operations/kubernetes.md \
 	doc/operations/monitoring.md doc/operations/performance.md doc/operations/replication.md \
