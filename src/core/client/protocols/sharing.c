@@ -52,7 +52,8 @@ void sharing_advance (client_parts_t *self, client_tx_t *tx)
 
 void sharing_end (client_parts_t *self, const client_tx_t *tx)
 {
-    bool is_whole = tx->code == TXC_OK || tx->code == TXC_ROLLED_BACK;
-    if (tx->shares_outcome && !tx->snapshot && is_whole && tx->decision == TXC_PENDING)
+    /* An Abort in the log need not prove a rollback to others, because it bars no commit in one phase. */
+    bool is_news = tx->code == TXC_ROLLED_BACK || (tx->code == TXC_OK && tx->decision == TXC_PENDING);
+    if (tx->shares_outcome && !tx->snapshot && is_news)
         s_notice (self, tx, tx->code)->may_wait = true;
 }

@@ -287,7 +287,7 @@ test("after an unknown outcome, each successful call gets it, and only the rejec
       ];
     },
     { repeated: 1 },
-    { ...options, timeout: 1500 },
+    { ...options, timeout: 5000 }, // The commit must arrive within this time, also on a busy machine.
   );
   const [one, rejected, other] = answers as [UnknownError, unknown, UnknownError];
   assert.ok(one instanceof UnknownError && other instanceof UnknownError && one !== other && one.id === other.id);

@@ -169,3 +169,17 @@ test("the key does not cross the network in plain text", async () => {
   // A connection to 0.0.0.0 stays on this machine, but the address is not one of the loopback interface.
   await assert.rejects(run(ignore, { url: process.env.TXGATE!.replace("127.0.0.1", "0.0.0.0") }), /plain text/);
 });
+
+test("each gateway learns of a rollback that another one has asked for first", async (t) => {
+  const { first, second, options, both } = await site(t);
+  second.die();
+  const job = new Job();
+  first.faultOf = (path) => (path.endsWith("/commit") ? { delivers: false, end: "drop" } : undefined);
+  // The gateway rounds this time-out up to 3 s, so the other one asks before that.
+  const error: unknown = await run(() => job.write(both), { ...options, timeout: 2100 }).catch((e: unknown) => e);
+  assert.ok(error instanceof UnknownError);
+
+  assert.equal(await resolve(error.id, { url: second.target, timeout: 20_000 }), false);
+  await nothingIsPrepared();
+  await job.has([]);
+});
