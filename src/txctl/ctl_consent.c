@@ -74,8 +74,8 @@ ctl_status_t ctl_agent (const ctl_options_t *options)
 {
     if (!ctl_confirm (
             options,
-            "The coordinator will no longer wait for this agent, nor for databases that only this agent\n"
-            "has served. If the log was restored from an older copy, and only such a database shows a\n"
+            "The coordinator will no longer wait for this agent, nor for databases that only this agent "
+            "has served. If the log was restored from an older copy, and only such a database shows a "
             "commit, the other databases roll the transaction back."))
         return CTL_USAGE;
     json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", options->words[1]);
@@ -86,8 +86,8 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options)
 {
     if (!ctl_confirm (
             options,
-            "A database shows commits that the coordinator's log lacks, for example after the log was\n"
-            "restored from a backup. If a newer log still exists, put it back instead. If you accept this\n"
+            "A database shows commits that the coordinator's log lacks, for example after the log was "
+            "restored from a backup. If a newer log still exists, put it back instead. If you accept this "
             "log, all sessions are closed, and txctl in-doubt says how to end their prepared branches."))
         return CTL_USAGE;
 
