@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -79,7 +80,7 @@ func (c Client) serve(next http.Handler, w http.ResponseWriter, r *http.Request)
 
 	if status := part.responseStatus(); status != response.status {
 		response = &heldResponse{header: w.Header().Clone()}
-		http.Error(response, fmt.Sprint("the call has failed: ", err), status)
+		http.Error(response, "the call has failed; its receipt has the reason", status)
 	}
 	if part.ending.Receipt != "" {
 		response.header.Set(ReceiptHeader, part.ending.Receipt)
@@ -152,6 +153,7 @@ func (call *servedCall) end(method string, status int, failure error) error {
 		failure = fmt.Errorf("%w: the handler has returned while one of its Runs was at work", ErrRefused)
 	}
 	if failure != nil {
+		addReason(response, cmp.Or(part.failed(), failure))
 		if _, err := part.rollBack(failure, response); isMixed(err) {
 			return fmt.Errorf("%w, after %v", err, failure)
 		}
@@ -160,9 +162,11 @@ func (call *servedCall) end(method string, status int, failure error) error {
 
 	if first := call.failure.Load(); first != nil {
 		response["failure"] = replyOf(*first)
+		addReason(response, *first)
 	} else if last := part.lastError.Load(); last != nil {
 		explained := fmt.Errorf("it has answered with the status %d, after this error: %w", status, *last)
 		response["last_error"] = replyOf(explained)
+		addReason(response, *last)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), part.client.Timeout)
 	defer cancel()
@@ -171,6 +175,17 @@ func (call *servedCall) end(method string, status int, failure error) error {
 	part.trace.call("PREPARE", start, got.Timings, err)
 	part.release(got, err == nil)
 	return err
+}
+
+// addReason tells the caller of a refusal by this package. The text of any other error can have values, also that of
+// an error which wraps a refusal.
+func addReason(response map[string]any, err error) {
+	for err = causeOf(err); err != nil; err = errors.Unwrap(err) {
+		if errors.Unwrap(err) == ErrRefused || err == (endedError{}) {
+			response["reason"] = err.Error()
+			return
+		}
+	}
 }
 
 // A heldResponse is an http.ResponseWriter that keeps the response in memory.

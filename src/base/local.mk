@@ -11,6 +11,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/hash.c src/base/hash.h \
 	src/base/heap.c src/base/heap.h \
 	src/base/id.c src/base/id.h \
+	src/base/redaction.c src/base/redaction.h \
 	src/base/bounds.h src/base/bytes.h src/base/list.h \
 	src/base/mem.c src/base/mem.h \
 	src/base/parts.c src/base/parts.h \

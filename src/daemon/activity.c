@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/redaction.h"
 #include "status/answers.h"
 
 typedef struct step {

@@ -196,6 +196,7 @@ void txc_tx_destroy (txc_tx_t **self_p)
     loans_return (&self->loans);
     engine_unref (&self->engine);
     tx_snapshot_destroy (&self->snapshot);
+    free (self->for_caller);
     free (self);
     guest_leave (guest_state);
 }

@@ -12,6 +12,7 @@
 #include "core/client/tables/ticket.h"
 #include "libtxcoord/client.h"
 #include "libtxcoord/options.h"
+#include "libtxcoord/retryable.h"
 #include "libtxcoord/savepoints.h"
 #include "libtxcoord/transaction.h"
 
@@ -202,7 +203,7 @@ int txc_tx_forbid_writes (txc_tx_t *self, const char *reason)
                         "only a called service can do this: begin the transaction as read-only");
 
     errinfo_t error;
-    error_set (&error, TXC_EPROTO, "%s", reason ? reason : "the call has written, which it must not do");
+    error_set (&error, TXC_ECALL, "%s", reason ? reason : "the call has written, which it must not do");
     return tx_run (self, &(client_event_t){.op = OP_FORBID_WRITES, .error = &error}, NULL);
 }
 
@@ -224,7 +225,12 @@ int txc_tx_respond (txc_tx_t *self, const char *method, int status, const txc_er
     /* The error of a database tells the caller whether another try can help. */
     tx_adopt_errors (self, false);
     error_set (&self->error, TXC_EPROTO, "it has answered with the status %d", status);
-    if (failure && failure->text && *failure->text)
+    self->has_programs_reason |= !txc_tx_is_rollback_only (self);
+    bool has_text = failure && failure->text && *failure->text;
+    bool is_for_caller = has_text && failure->code == TXC_ECALL;
+    if (!self->for_caller && (is_for_caller || verdict != HTTP_SUCCESS))
+        self->for_caller = strdup (is_for_caller ? failure->text : self->error.text);
+    if (has_text)
         copy_text (self->error.text, sizeof self->error.text, failure->text);
     if (failure && (failure->native || (failure->sqlstate && *failure->sqlstate))) {
         self->error.code = TXC_ERM;
@@ -261,6 +267,15 @@ static bool s_has_receipt (const txc_tx_t *self)
     return tx_is_at (self, STAGE_ENDED) && self->role == TX_CALLEE;
 }
 
+/* What a receipt tells of its failure beside the codes.  The caller decides about another try from that. */
+static const char *s_detail (const txc_tx_t *self)
+{
+    txc_error_info_t reason = client_error_info (&self->reason, self->gtrid);
+    if (reason.code != TXC_EPROTO)
+        return retryable_words (&reason);
+    return self->has_programs_reason ? self->for_caller : reason.text;
+}
+
 int txc_tx_detach (txc_tx_t *self, char **receipt)
 {
     if (receipt)
@@ -276,7 +291,7 @@ int txc_tx_detach (txc_tx_t *self, char **receipt)
             return code;
     }
 
-    int rc = s_get_text (self, (client_event_t){.op = OP_RECEIPT}, receipt);
+    int rc = s_get_text (self, (client_event_t){.op = OP_RECEIPT, .text = s_detail (self)}, receipt);
     if (rc != TXC_OK)
         return rc;
     self->error = self->reason;

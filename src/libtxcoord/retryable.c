@@ -2,9 +2,9 @@
 /* retryable.c - decides whether an error can go away when the transaction is run again. */
 #include "config.h"
 
-#include <string.h>
+#include "libtxcoord/retryable.h"
 
-#include <txcoord/txcoord.h>
+#include <string.h>
 
 /* An error of a server, a pooler or a driver.  It has the SQLSTATE or the number, and its text has the words.
  * A field that is zero fits each error.  Words are needed where one code has several meanings. */
@@ -133,19 +133,27 @@ static int s_fits (const txc_error_info_t *error, const reason_t *reason)
     return !reason->words || (error->text && strstr (error->text, reason->words));
 }
 
-static int s_is_among (const txc_error_info_t *error, const reason_t *reasons, size_t n)
+static const reason_t *s_find (const txc_error_info_t *error, const reason_t *reasons, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (s_fits (error, &reasons[i]))
-            return 1;
-    return 0;
+            return &reasons[i];
+    return nullptr;
+}
+
+const char *retryable_words (const txc_error_info_t *error)
+{
+    const reason_t *reason = s_find (error, s_lasting, sizeof s_lasting / sizeof *s_lasting);
+    if (!reason)
+        reason = s_find (error, s_temporary, sizeof s_temporary / sizeof *s_temporary);
+    return reason ? reason->words : nullptr;
 }
 
 /* True if the resource manager's own error (SQLSTATE, number or text) is a temporary one. */
 static int s_reason_is_retryable (const txc_error_info_t *error)
 {
-    return s_is_among (error, s_temporary, sizeof s_temporary / sizeof *s_temporary) &&
-           !s_is_among (error, s_lasting, sizeof s_lasting / sizeof *s_lasting);
+    return s_find (error, s_temporary, sizeof s_temporary / sizeof *s_temporary) &&
+           !s_find (error, s_lasting, sizeof s_lasting / sizeof *s_lasting);
 }
 
 static int s_has_reason (const txc_error_info_t *error)

@@ -257,6 +257,7 @@ int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
         return rc;
 
     tx_adopt_errors (self, false);
+    self->has_programs_reason |= !txc_tx_is_rollback_only (self);
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
                reason ? reason : "the program has set the transaction to rollback-only");

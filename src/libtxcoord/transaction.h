@@ -66,8 +66,12 @@ struct txc_tx {
     bool reads_with_locks;   /* further branches of MariaDB and MySQL take no snapshot */
     tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
-    bool is_in_work;                            /* txc_run has called its work, which must not commit */
-    bool has_called;                            /* it has made a ticket */
+    bool is_in_work;  /* txc_run has called its work, which must not commit */
+    bool has_called;  /* it has made a ticket */
+
+    /* The receipt of a called service has no text of its program, except one that is meant for the caller. */
+    bool has_programs_reason; /* for its rollback */
+    char *for_caller;         /* stands for that reason; NULL: none */
 
     /* The handle of a try of txc_run with the option batch (pools/batched.h) */
     struct batched *batched;

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/redaction.h"
 
 #include "core/paxos/paxos.h"
 #include "core/protocol/agent_lease.h"
@@ -16,7 +17,6 @@
 #include "net/roles.h"
 #include "os/system.h"
 #include "daemon/resources.h"
-#include "status/values.h"
 #include "txcoord/coord.h"
 
 enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, BLOCKED_MS = 1000 };

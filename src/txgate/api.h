@@ -389,6 +389,7 @@ typedef struct response {
     int status;
     bool has_failure;
     txc_sql_reply_t failure;
+    const char *reason; /* the failure in words for the caller, or NULL */
 } response_t;
 
 /* Reads the member "response" of a commit or a rollback, which can be NULL.  *self then points into it.

@@ -292,25 +292,32 @@ static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *
 }
 
 /* Lets the receipt of a part tell the program's error, and whether another try of the caller can help. */
-static void s_tell_caller (transaction_t *self, const txc_sql_reply_t *cause)
+static void s_tell_caller (transaction_t *self, const txc_sql_reply_t *cause, response_t response)
 {
     txc_error_info_t error = {
         .code = TXC_ERM, .native = cause->native, .sqlstate = cause->sqlstate, .text = cause->text};
 
     /* The program does not say which of its databases has failed, so the error names the first one. */
     const char *rm = json_object_iter_key (json_object_iter (self->rms));
-    if (rm && s_is_temporary (cause, false))
+    if (rm && s_is_temporary (cause, false)) {
         txc_tx_enlist_failed (self->tx, rm, &error);
-    else
-        txc_tx_set_rollback_only (self->tx, cause->text);
+        return;
+    }
+
+    response.method = nullptr; /* After a rollback, the status of a look-up excuses nothing. */
+    response.status = response.status ? response.status : 500;
+    response.has_failure = true;
+    response.failure = *cause;
+    response_announce (&response, self->tx);
 }
 
 /* Returns false if the program must run steps first. */
-static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cause)
+static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cause,
+                                 const response_t *response)
 {
     if (self->binding.task != BINDING_ROLLBACK) {
         if (cause->text[0] && self->is_part)
-            s_tell_caller (self, cause);
+            s_tell_caller (self, cause, *response);
         else if (cause->text[0] && !cause->lost) /* the console shows the errors of databases */
             txc_tx_set_rollback_only (self->tx, cause->text);
         txc_tx_rollback_start (self->tx);
@@ -343,7 +350,8 @@ static answer_t s_rollback_answer (int outcome, answer_t end)
     return answer;
 }
 
-static answer_t s_serve_rollback (const operation_t *operation, const txc_sql_reply_t *cause)
+static answer_t s_serve_rollback (const operation_t *operation, const txc_sql_reply_t *cause,
+                                  const response_t *response)
 {
     answer_t problem;
     transaction_t *self = transactions_hold (operation, false, &problem);
@@ -362,7 +370,7 @@ static answer_t s_serve_rollback (const operation_t *operation, const txc_sql_re
 
     if (transaction_is_active (self)) {
         transaction_take_replies (self, operation);
-        if (!s_continue_rollback (self, cause))
+        if (!s_continue_rollback (self, cause, response))
             return transactions_release (self, transaction_steps (self));
     }
 
@@ -384,7 +392,8 @@ answer_t transaction_roll_back_in_steps (const operation_t *operation)
     answer_t problem = response_read (response_json, transaction_id_is_part (operation->gtrid), &response);
     if (!problem.status && cause_json)
         problem = binding_read_reply (cause_json, &cause);
-    return problem.status ? problem : response_add_status (&response, s_serve_rollback (operation, &cause));
+    return problem.status ? problem
+                          : response_add_status (&response, s_serve_rollback (operation, &cause, &response));
 }
 
 static answer_t s_state (const char *name)

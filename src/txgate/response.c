@@ -18,8 +18,9 @@ answer_t response_read (json_t *json, bool is_part, response_t *self)
 
     if (!is_part)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "response is for the part of a called service");
-    if (json_unpack_ex (json, &error, JSON_STRICT, "{ss si s?o s?o}", "method", &self->method, "status",
-                        &self->status, "failure", &failure, "last_error", &last_error))
+    if (json_unpack_ex (json, &error, JSON_STRICT, "{ss si s?o s?o s?s}", "method", &self->method, "status",
+                        &self->status, "failure", &failure, "last_error", &last_error, "reason",
+                        &self->reason))
         return api_invalid (&error);
     if (self->status < HTTP_STATUS_MIN || self->status > HTTP_STATUS_MAX)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "status must be a status of HTTP, such as 200");
@@ -35,6 +36,8 @@ void response_announce (const response_t *self, txc_tx_t *tx)
 {
     txc_error_info_t failure = {
         .text = self->failure.text, .sqlstate = self->failure.sqlstate, .native = self->failure.native};
+    if (self->reason && !failure.sqlstate[0] && !failure.native)
+        failure = (txc_error_info_t){.code = TXC_ECALL, .text = self->reason};
     txc_tx_respond (tx, self->method, self->status, self->has_failure ? &failure : nullptr);
 }
 

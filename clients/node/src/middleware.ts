@@ -8,7 +8,7 @@ import { prepare, requestRollback } from "./ending.ts";
 import { RefusedError } from "./errors.ts";
 import { Silence } from "./link.ts";
 import { checkOptions, type Options, timeoutOf } from "./options.ts";
-import { type Answer, codesOf, isMixed, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
+import { type Answer, causesOf, codesOf, isMixed, RECEIPT_HEADER, textOf, TICKET_HEADER } from "./protocol.ts";
 import { outcomeOfCall } from "./receipts.ts";
 import { HeldResponse, sendError } from "./response.ts";
 import { busyParts, checkIsolation } from "./run.ts";
@@ -91,13 +91,13 @@ async function serve(
   const turn = new Turn(part, limit);
   parts.set(request, turn);
   const held = new HeldResponse(response);
-  const { answer, reason } = await handle(turn, request, response, held, next);
+  const answer = await handle(turn, request, response, held, next);
 
   const ending = answer instanceof Silence ? undefined : answer;
   const headers = new Map(ending?.receipt ? [[RECEIPT_HEADER, ending.receipt]] : []);
   const status = ending?.response_status ?? UNAVAILABLE;
   if (held.hasEnded && status === held.status) held.send(headers);
-  else held.replace(status, `the call has failed: ${reason}`, headers);
+  else held.replace(status, "the call has failed; its receipt has the reason", headers);
   if (turn.hooks.count > 0) await runHooks(turn, ending);
 }
 
@@ -116,7 +116,7 @@ async function handle(
   response: ServerResponse,
   held: HeldResponse,
   next: () => unknown,
-): Promise<{ answer: Answer | Silence; reason: string }> {
+): Promise<Answer | Silence> {
   const endCall = noteCall();
   const part = turn.transaction;
   const result = await turn.perform(async () => {
@@ -133,12 +133,19 @@ async function handle(
   else void Promise.race([held.ended, sleep(LINGER, 0, { ref: false })]).then(() => endCall(false));
 
   const facts = { method: request.method, status: held.hasEnded ? held.status : 500 };
-  if ("error" in result) return { answer: await requestRollback(part, facts), reason: textOf(result.error) };
+  if ("error" in result) {
+    return requestRollback(part, { ...facts, reason: refusalIn(part.failure ?? result.error) });
+  }
 
   const explanation = turn.lastError && {
     error: `it has answered with the status ${held.status}, after this error: ${textOf(turn.lastError)}`,
     ...codesOf(turn.lastError),
   };
-  const answer = await prepare(part, { ...facts, last_error: explanation });
-  return { answer, reason: reasonOf(answer) };
+  return prepare(part, { ...facts, last_error: explanation, reason: refusalIn(turn.lastError) });
+}
+
+/** The caller may read a refusal by this package.  The text of any other error can have values. */
+function refusalIn(error: unknown): string | undefined {
+  const refusal = causesOf(error).find((cause) => cause instanceof RefusedError);
+  return refusal && textOf(refusal);
 }

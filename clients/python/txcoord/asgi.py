@@ -13,7 +13,7 @@ from .codes import Code
 from .context import begin_request, end_request, joining, serving
 from .errors import Error
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
-from .served import ServedCall, status_after
+from .served import FAILED, ServedCall, status_after
 from .threads import watch_libraries
 from .transaction import Part
 
@@ -152,7 +152,7 @@ def _finish(call: ServedCall, messages: list[Any]) -> list[Any]:
             part.commit()  # After a failure, this raises the reason.
     except Error as error:
         if status_after(error, status) != status:
-            messages = _response(status_after(error, status), str(error))
+            messages = _response(status_after(error, status), FAILED)
 
     if part.receipt:
         header = RECEIPT_HEADER.lower().encode(), part.receipt.encode()

@@ -34,7 +34,7 @@ from .kv import Acquisition
 from .propagation import RECEIPT_HEADER, TICKET_HEADER
 from .read_only import ReadingCursor, is_beside_a_claim, is_restricted, lift
 from .refusals import Replacement, intercept, require_private
-from .served import ServedCall, status_after
+from .served import FAILED, ServedCall, status_after
 from .snapshot import Snapshot
 from .threads import watch_libraries
 from .transaction import Transaction
@@ -523,7 +523,7 @@ def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Func
             try:
                 part = client.join(ticket, **chosen)
             except errors.Error as error:
-                return _refusal(error, status_after(error))
+                return _refusal(str(error), status_after(error))
             return _serve(ServedCall(part, request.method, chosen), request, lambda: view(request, *arguments, **more))
 
         alone = _Reusable(lambda: _request(**options))(view)
@@ -557,8 +557,8 @@ def _watch_requests() -> None:
     request_finished.connect(lambda **_: end_request(), weak=False)
 
 
-def _refusal(error: errors.Error, status: int) -> Any:
-    return HttpResponse(f"{error}\n", "text/plain; charset=utf-8", status)
+def _refusal(text: str, status: int) -> Any:
+    return HttpResponse(f"{text}\n", "text/plain; charset=utf-8", status)
 
 
 @contextlib.contextmanager
@@ -618,7 +618,7 @@ def _serve(call: ServedCall, request: Any, view: Callable[[], Any]) -> Any:
         status = status_after(error, 0 if response is None else response.status_code)
         if response is None or status != response.status_code:
             logging.getLogger("txcoord").exception("a call has failed")
-            response = _refusal(error, status)
+            response = _refusal(FAILED, status)
     if part.receipt:
         response[RECEIPT_HEADER] = part.receipt
     return response

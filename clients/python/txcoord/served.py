@@ -13,6 +13,8 @@ from .transaction import Part
 ENDED = ("the request that has started this task or thread has ended, and its transaction with it: await the work "
          "before the response, or write inside of txcoord.alone()")
 
+FAILED = "the call has failed; its receipt has the reason"  # The text of an error can have values.
+
 
 def status_after(error: Error, status: int = 0) -> int:
     """Returns the status of the response after a failed join or detach.  status: the one that the service chose."""

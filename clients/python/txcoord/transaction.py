@@ -13,7 +13,7 @@ from typing import Any, Optional, TypeVar, Union, cast
 from .callers import run_now
 from .codes import Code, CommitReturn, Isolation
 from .enlist import Enlisted, run_steps
-from .errors import Error, database_text, is_driver_error, server_number, with_causes
+from .errors import Error, database_text, is_driver_error, server_number, sqlstate_of, with_causes
 from .hooks import Hook, Hooks
 from .kv import Acquisition, Data, expected_version, number, put_arguments
 from .late_hooks import follow_call
@@ -93,9 +93,19 @@ def _encoded(value: Optional[str]) -> Optional[bytes]:
 
 
 def _failure_of_service(error: BaseException) -> ErrorInfo:
-    """The SQLSTATE tells the caller that another try can help."""
-    said = database_text(error) or f"{type(error).__name__}: {error}"
-    return ErrorInfo(Code.ERM, 0, b"40001" if is_retryable(error) else b"", b"", _encoded(said.replace("\0", "")))
+    """What the caller may know of an error: the codes of a database, a refusal by this package, or the error's type."""
+    causes = list(with_causes(error))
+    own = next((one for one in causes if isinstance(one, Error)), None)
+    state = own.sqlstate if own else next(filter(None, map(sqlstate_of, causes)), "")
+    native = own.native if own else next(filter(None, map(server_number, filter(is_driver_error, causes))), 0)
+    said = _encoded((own.text if own else database_text(error)).replace("\0", ""))
+    info = ErrorInfo(Code.ERM, native, state.encode(), b"", said)
+    if (state or native) and bool(lib.txc_error_is_retryable(byref(info))) == is_retryable(error):
+        return info
+    if is_retryable(error):
+        return ErrorInfo(Code.ERM, 0, b"40001", b"", said)
+    is_refusal = own and own.code in (Code.EPROTO, Code.EINVAL, Code.ECALL) and not (state or native)
+    return ErrorInfo(Code.ECALL, 0, b"", b"", said if is_refusal else f"it has raised {type(error).__name__}".encode())
 
 
 def _is_of_framework(error: BaseException) -> bool:
@@ -938,19 +948,19 @@ class Part(Transaction):
 
     @uninterrupted
     def forbid_writes(self, reason: str) -> None:
-        """Makes the commit fail for this reason if the service has written."""
+        """Makes the commit fail for this reason, which the caller gets, if the service has written."""
         with self._lock:
             self._call(lib.txc_tx_forbid_writes, reason.encode(errors="replace"))
 
     @uninterrupted
     def fail_with(self, error: BaseException) -> None:
-        """Leaves only a rollback.  The caller hears of the error, and whether another try can help."""
+        """Leaves only a rollback.  The caller hears the kind of the error, and whether another try can help."""
         cause, held = _failure_of_service(error), [one.rm for one in self.enlisted if one.is_held]
         with self._lock, contextlib.suppress(Error):  # The part may have ended.
-            if held and cause.sqlstate:
+            if held and is_retryable(error):
                 self._call(lib.txc_tx_enlist_failed, held[-1].encode(), byref(cause))
             else:
-                self._call(lib.txc_tx_set_rollback_only, cause.text)
+                self._ask(lib.txc_tx_respond, None, 500, byref(cause))
 
     @uninterrupted
     def respond(self, method: str, status: int, failure: Optional[BaseException] = None) -> None:

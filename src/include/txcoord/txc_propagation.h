@@ -58,8 +58,9 @@ int txc_tx_detach (txc_tx_t *tx, char **receipt);
 int txc_client_call_outcome (txc_client_t *client, const char *receipt);
 
 /* Makes the detach of a called service fail with this reason if the service, or one that it has called, has
- * written.  So an answer such as "not found" need not fail the caller's transaction.  reason is copied, and
- * can be NULL.  Returns TXC_OK, or TXC_EPROTO if tx is no open part of a called service. */
+ * written.  So an answer such as "not found" need not fail the caller's transaction.  reason is copied, the
+ * caller gets it, and it can be NULL.   Returns TXC_OK, or TXC_EPROTO if tx is no open part of a called
+ * service. */
 int txc_tx_forbid_writes (txc_tx_t *tx, const char *reason);
 
 /* Adds the work of a call to the transaction, and sends nothing.  Returns TXC_OK, or an error.  TXC_ECALL:
@@ -114,7 +115,9 @@ int txc_tx_take_response (txc_tx_t *tx, const char *ticket, int status, const ch
 
 /* Tells the part of a called service how its request will be answered.  Call txc_tx_detach next, whatever the
  * result.  failure: NULL, or the first error that has ended one of the service's own transactions; its text,
- * sqlstate and native count, and are copied.
+ * sqlstate and native count, and are copied.  A text can quote values, so the caller gets only the codes.
+ * With the code TXC_ECALL and neither sqlstate nor native, the text is meant for the caller, and it gets
+ * that.
  *
  * TXC_OK: the detach will prepare the work; after a GET or a HEAD with the status 404, only if nothing was
  * written.  TXC_ECALL: it will roll back, because of the failure or of a status from 400 on.  TXC_EPROTO: tx

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/handlers/join.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/redaction.h"
 #include "core/client/context.h"
 #include "core/client/handlers/calls.h"
 #include "core/client/protocols/callee.h"
@@ -121,6 +123,19 @@ void join_reply (client_parts_t *self, const msg_t *message)
     client_commit_advance (self, tx);
 }
 
+/* The caller belongs to another service, so it gets the error's codes and none of its values.  `detail` is
+ * NULL, or a text without values.  Only the library writes the texts of TXC_ECALL. */
+static void s_hide_values (errinfo_t *error, const char *detail)
+{
+    char buffer[TEXT_MAX + 1];
+    const errinfo_t whole = *error;
+    const char *text = whole.code == TXC_ECALL ? whole.text : error_without_values (&whole, buffer);
+    if (detail && whole.code != TXC_EPROTO)
+        snprintf (error->text, sizeof error->text, "%.150s: %.100s", text, detail);
+    else
+        copy_text (error->text, sizeof error->text, detail ? detail : text);
+}
+
 void join_receipt (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_RECEIPT);
@@ -135,6 +150,7 @@ void join_receipt (client_parts_t *self, const client_event_t *event)
     receipt.has_only_readers = tx->joined->is_serializable && !enlisted_has_prepared_writer (tx);
     if (!receipt.error.text[0])
         error_set (&receipt.error, TXC_ECALL, "it has rolled its work back");
+    s_hide_values (&receipt.error, event->text);
 
     /* After a failure, the receipt lists the branches that still need a rollback. */
     for (uint32_t i = 0; i < tx->n_branches; i++) {

@@ -30,7 +30,8 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event);
 /* Takes JOIN_REPLY. */
 void join_reply (client_parts_t *self, const msg_t *message);
 
-/* Handles OP_RECEIPT. */
+/* Handles OP_RECEIPT.  The event's text is NULL, or tells more of a failure than its codes do, without
+ * values. */
 void join_receipt (client_parts_t *self, const client_event_t *event);
 
 void join_forbid_writes (client_parts_t *self, const client_event_t *event);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/redaction.h"
 #include "base/duration.h"
 #include "core/client/context.h"
 #include "core/client/protocols/callee.h"
@@ -97,8 +98,12 @@ static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
 static void s_forbid_retry (client_tx_t *tx)
 {
     const errinfo_t first = tx->error;
-    if (first.code != TXC_OK && first.code != TXC_ECALL && first.code != TXC_ETIMEDOUT)
-        error_set (&tx->error, TXC_ECALL, "a call has brought no receipt, and: %.210s", first.text);
+    if (first.code == TXC_OK || first.code == TXC_ECALL || first.code == TXC_ETIMEDOUT)
+        return;
+
+    char described[TEXT_MAX + 1]; /* The receipt of a called service has this text. */
+    error_set (&tx->error, TXC_ECALL, "a call has brought no receipt, and: %.210s",
+               tx->joined ? error_without_values (&first, described) : first.text);
 }
 
 void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)

@@ -145,7 +145,7 @@ func TestAFailedCallTellsItsReason(t *testing.T) {
 		for reason, fail := range map[string]func(ctx context.Context, w http.ResponseWriter){
 			"status 402": func(_ context.Context, w http.ResponseWriter) { w.WriteHeader(http.StatusPaymentRequired) },
 			"no receipt": func(context.Context, http.ResponseWriter) { panic(http.ErrAbortHandler) },
-			"gives up": func(ctx context.Context, _ http.ResponseWriter) {
+			"a reason of its own": func(ctx context.Context, _ http.ResponseWriter) {
 				p.service.Run(ctx, func(*txcoord.Tx) error { return errProgram })
 			},
 			"one transaction at a time": func(ctx context.Context, _ http.ResponseWriter) {

@@ -11,6 +11,7 @@ from test_http_api import Tx, ok, refused, request
 from test_http_enlist import Own
 
 POST = {"method": "POST", "url": "http://billing/charges", "body": ""}
+STALE_PLAN = {"error": "ann: cached plan must not change result type", "sqlstate": "0A000"}
 DEADLOCK = {"error": "a deadlock", "sqlstate": "40P01"}
 KEYS = itertools.count(1000)
 
@@ -72,15 +73,20 @@ def caller(shop):
     ("GET", 404, False, {"failure": {"error": "no rows"}}, 404, None),
     ("GET", 404, True, {}, 404, "has written"),
     ("POST", 402, True, {}, 402, "status 402"),
-    ("POST", 500, True, {"last_error": DEADLOCK}, 500, "a deadlock"),
-    ("POST", 200, True, {"failure": DEADLOCK}, 409, "a deadlock")])
+    ("POST", 500, True, {"last_error": DEADLOCK}, 500, "deadlock"),
+    ("POST", 200, True, {"failure": DEADLOCK}, 409, "deadlock"),
+    ("POST", 409, True, {"last_error": {"error": "Duplicate entry 'ann'", "number": 1062}}, 409, "duplicate key"),
+    ("POST", 200, True, {"failure": {"error": "ann is away"}}, 409, "a reason of its own"),
+    ("POST", 200, True, {"failure": {"error": "ann is away"}, "reason": "nobody is there"}, 409, "nobody is there"),
+    ("POST", 500, True, {"failure": STALE_PLAN}, 500, "cached plan")])
 def test_the_response_decides_about_the_call(caller, method, status, writes, errors, sent, reason):
     found, answer = caller.exchange(1, POST | {"method": method}, status, writes, **errors)
     assert (found, ok(answer)) == (sent, {})
     end = caller.commit().body
     assert caller.rows() == [reason is None] * writes
     if reason:
-        assert reason in end["detail"] and end["retry"] == ("transaction" if "deadlock" in reason else "no")
+        assert reason in end["detail"] and "ann" not in end["detail"]
+        assert end["retry"] == ("transaction" if reason in ("deadlock", "cached plan") else "no")
     else:
         assert end["state"] == "committed"
 

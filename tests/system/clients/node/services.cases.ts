@@ -77,7 +77,7 @@ test("a handler that throws fails the call", async (t) => {
       await job.write([inPg]);
       assert.equal((await fetchFor([url])(url, { method: "POST" })).status, 500);
     }),
-    /planned failure/,
+    /a called service has failed: it has answered with the status 500$/,
   );
   await job.has([]);
 });

@@ -31,6 +31,7 @@ from pathlib import Path
 
 import pytest
 
+import txcoord
 from cluster import Failure, Process, balances, poll
 from databases import free_port
 from jvm import jdbc_cluster
@@ -43,6 +44,15 @@ IN_THE_GATE = {(name, "c") for name in ADAPTERS} | {("c", name) for name in ADAP
 TICKET, RECEIPT = "Txcoord-Ticket", "Txcoord-Receipt"
 ACCOUNTS = itertools.count(1)
 N_ACCOUNTS = 3000
+SECRET = "ann@example.org"
+PG_PEOPLE = """
+    CREATE TABLE people (email text);
+    CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''not %'', NEW.email; END';
+    CREATE CONSTRAINT TRIGGER late AFTER INSERT ON people INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refuse();
+    GRANT ALL ON people TO app"""
+MY_PEOPLE = f"""
+    CREATE TABLE people (email varchar(50) PRIMARY KEY); INSERT INTO people VALUES ('{SECRET}');
+    GRANT ALL ON people TO app@localhost"""
 
 
 class Proxy(http.server.ThreadingHTTPServer):
@@ -102,6 +112,8 @@ def site():
     settings = {"scan": "300ms", "postgres": ["fsync=off"]}
     with jdbc_cluster(rows=N_ACCOUNTS, settings=settings) as cluster, Proxy() as proxy, contextlib.ExitStack() as stack:
         stack.callback(proxy.shutdown)
+        cluster.postgres.rows(PG_PEOPLE)
+        cluster.mariadb.sql(MY_PEOPLE)
         cluster.start_daemons()
         yield Site(cluster, proxy)
 
@@ -200,10 +212,29 @@ def test_a_call_rolls_back_with_its_caller(pair):
 
 
 @pairs()
-@pytest.mark.parametrize("step, status, reason", [("fail", 500, "planned failure|status 500"),
+@pytest.mark.parametrize("step, status, reason", [("fail", 500, "it has (raised|thrown)|status 500"),
                                                   ("status 422", 422, "status 422"), ("status 404", 404, "status 404")])
 def test_a_swallowed_failure_rolls_back(pair, step, status, reason):
     pair.run(pair.write, pair.call(pair.service_write, step)).logs(f"call {status}").rolls_back(reason)
+
+
+@pytest.mark.parametrize("service", [pytest.param(name, marks=one.get("MARKS", ())) for name, one in ADAPTERS.items()])
+@pytest.mark.parametrize("step, codes", [
+    (f"sql bank_my INSERT INTO people VALUES ('{SECRET}')", {"native": 1062}),
+    (f"sql bank_pg SELECT CAST(lower('{SECRET}') AS int)", {"sqlstate": "22P02"}),
+    (f"sql bank_pg INSERT INTO people VALUES ('{SECRET}')", {"sqlstate": "P0001"}),
+    ("fail", {"sqlstate": "", "native": 0})], ids=["duplicate", "value", "at the prepare", "exception"])
+def test_a_receipt_has_the_codes_and_no_values(site, service, step, codes):
+    site.start(service)
+    with txcoord.Client(site.cluster.endpoint) as client, pytest.raises(txcoord.Error) as caught, client.begin() as tx:
+        answer = send(site.ports[service], "POST", "/join" + query([step]), headers={TICKET: tx.export()})
+        tx.reattach(answer.headers[RECEIPT])
+
+    assert "a called service has failed" in caught.value.text and not caught.value.retryable
+    assert {name: getattr(caught.value, name) for name in codes} == codes
+    assert not re.search(f"{SECRET}|planned failure", caught.value.text)
+    if "people" in step and "bank_pg" in step:  # Here txcoord writes the body, and otherwise the service does.
+        assert answer.status == 409 and SECRET not in str(answer.body)
 
 
 @pairs()

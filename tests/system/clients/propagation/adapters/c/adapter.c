@@ -21,6 +21,7 @@ typedef struct job {
     FILE *log;
     int status, depth;
     txc_error_info_t failure; /* text NULL: the script has not failed */
+    char sqlstate[6];
 } job_t;
 
 static bool s_is (const char *word, const char *other)
@@ -53,11 +54,16 @@ static const char *s_run_sql (job_t *self, const char *rm, const char *sql)
     if (s_is (rm, "bank_pg")) {
         PGresult *result = PQexec (self->pg, sql);
         bool has_failed = PQresultStatus (result) == PGRES_FATAL_ERROR;
+        const char *state = PQresultErrorField (result, PG_DIAG_SQLSTATE);
+        snprintf (self->sqlstate, sizeof self->sqlstate, "%s", state ? state : "");
+        self->failure.sqlstate = self->sqlstate;
         PQclear (result);
         return has_failed ? PQerrorMessage (self->pg) : NULL;
     }
-    if (mysql_query (self->my, sql) != 0)
+    if (mysql_query (self->my, sql) != 0) {
+        self->failure.native = (int) mysql_errno (self->my);
         return mysql_error (self->my);
+    }
     mysql_free_result (mysql_store_result (self->my));
     return NULL;
 }

@@ -68,7 +68,10 @@ public final class JoinedCall {
 
         Exception error = null;
         try {
-            if (part.isActive()) part.withLibrary(library -> library.respond(method, status, cause));
+            if (!part.isOver()) {
+                Throwable first = part.rollbackCause() != null ? part.rollbackCause() : cause;
+                part.withLibrary(library -> library.respond(method, status, first));
+            }
         } catch (SQLException e) {
             part.setRollbackOnly(e);
         }

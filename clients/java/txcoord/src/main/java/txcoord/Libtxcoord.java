@@ -41,7 +41,8 @@ import javax.transaction.xa.Xid;
 /** All calls of the C library. */
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
-    static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
+    static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9,
+            ECALL = -14;
     /** The places of some fields in txc_tx_options_t, counted in integers. */
     private static final int NAME = 6, TRACEPARENT = 8, INDEPENDENT_CALLS = 17;
     /** TXC_DEFAULT_WAIT, as a signed number. */
@@ -280,10 +281,8 @@ final class Libtxcoord {
         /** The failure can be null. Its SQLSTATE tells the caller of this service whether it may try again. */
         int respond(String method, int status, Throwable failure) {
             if (failure == null) return C.txc_tx_respond(tx, method, status, null);
-            String state = TxcTransactionManager.isRetryable(failure) ? "40001" : null;
-            String text = shorten(failure instanceof SQLException ? failure.getMessage() : failure.toString());
             try (Arena arena = Arena.ofConfined()) {
-                return C.txc_tx_respond(tx, method, status, new NativeError(ERM, 0, state, null, text).write(arena));
+                return C.txc_tx_respond(tx, method, status, CallFailure.describe(failure).write(arena));
             }
         }
 
@@ -430,7 +429,7 @@ final class Libtxcoord {
     }
 
     /** An error of the library after which another try would not help, whatever its SQLSTATE is. */
-    private static final class LastingException extends SQLNonTransientException {
+    static final class LastingException extends SQLNonTransientException {
         private static final long serialVersionUID = 1;
 
         LastingException(String message, String state, int number) {
@@ -480,7 +479,7 @@ final class Libtxcoord {
                 new NativeError(ERM, failure.getErrorCode(), failure.getSQLState(), null, failure.getMessage()));
     }
 
-    private static boolean isRetryable(NativeError error) {
+    static boolean isRetryable(NativeError error) {
         try (Arena arena = Arena.ofConfined()) {
             return C.txc_error_is_retryable(error.write(arena)) != 0;
         }
@@ -510,7 +509,7 @@ final class Libtxcoord {
     }
 
     /** The library would cut a longer reason inside of a character. */
-    private static String shorten(String reason) {
+    static String shorten(String reason) {
         return reason == null ? null : new String(cut(reason, 200), UTF_8);
     }
 

@@ -98,7 +98,7 @@ final class JoinFilter extends OncePerRequestFilter {
         response.setHeader(JoinedCall.RECEIPT_HEADER, result.receipt());
         if (isReplaced) {
             logger.warn("a call has failed", result.failure());
-            refuse(response, result.status(), "the call has failed: " + result.failure().getMessage());
+            refuse(response, result.status(), "the call has failed; its receipt has the reason");
         } else {
             buffer.release();
         }

@@ -301,7 +301,7 @@ class CallsTest {
     @CsvSource({"/must/throw, 500, has failed", "/must/refuse, 402, status 402", "/must/overdraw, 500, has failed",
         "/must/hook, 500, ThreadLocal", "/must/habit/second-throws, 409, rolled back",
         "/must/habit/inner-new, 500, alone()", "/must/habit/jdbc-forget, 409, without a commit",
-        "/must/async, 500, has failed", "/must/habit/handled, 409, no stock", "/must/habit/returning, 500, read-only",
+        "/must/async, 500, has failed", "/must/habit/handled, 409, it has thrown", "/must/habit/returning, 500, read-only",
         "/must/strict, 500, isolation level", "/other/add, 400, no receipt"})
     void aSwallowedFailureRollsBack(String path, int answer, String reason) {
         assertThatThrownBy(() -> global(status -> assertThat(post(path)).isEqualTo(answer)))
