@@ -44,7 +44,7 @@ TXC_TX_EXPORT_LINKS = doc/man/links/txc_tx_join.3 doc/man/links/txc_tx_detach.3 
 TXC_TX_REQUEST_LINKS = doc/man/links/txc_tx_take_response.3 doc/man/links/txc_tx_respond.3 doc/man/links/txc_response_status.3
 TXC_RUN_LINKS = doc/man/links/txc_retry_pause_ms.3
 TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_rollback_only.3 doc/man/links/txc_tx_has_ended.3 \
-	doc/man/links/txc_error_is_retryable.3
+	doc/man/links/txc_tx_explain.3 doc/man/links/txc_error_is_retryable.3
 TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3 doc/man/links/txc_version.3
 TXC_LOCK_LINKS = doc/man/links/txc_lock_release.3 doc/man/links/txc_lock_sequencer.3 doc/man/links/txc_lock_state.3 \
 	doc/man/links/txc_lock_await.3 doc/man/links/txc_client_interrupt.3

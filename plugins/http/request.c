@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/cut.h"
 #include "http.h"
 #include "dialect/exact_json.h"
 #include "os/secret.h"
@@ -20,7 +21,7 @@ txc_rm_status_t http_fail (txc_rm_error_t *error, txc_rm_status_t status, int co
     *error = (txc_rm_error_t){.code = code};
 
     va_start (args, format);
-    vsnprintf (error->text, sizeof error->text, format, args);
+    cut_vformat (error->text, sizeof error->text, format, args);
     va_end (args);
     return status;
 }
@@ -101,12 +102,13 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
     const char *no_token = conn->rm->token_file ? s_set_token (conn) : NULL;
     CURLcode rc = no_token ? CURLE_READ_ERROR : curl_easy_perform (conn->curl);
     if (no_token)
-        http_fail (error, TXC_RM_LOST, TXC_ECONFIG, "token_file %.120s: %s", conn->rm->token_file, no_token);
+        http_fail (error, TXC_RM_LOST, TXC_ECONFIG, "token_file %s: %s", CUT (conn->rm->token_file, 120),
+                   no_token);
     else if (rc == CURLE_WRITE_ERROR)
         http_fail (error, TXC_RM_LOST, TXC_ELIMIT, "the service's answer is larger than 1 MiB");
     else if (rc != CURLE_OK)
-        http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the service does not answer: %.200s",
-                   reason[0] ? reason : curl_easy_strerror (rc));
+        http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the service does not answer: %s",
+                   CUT (reason[0] ? reason : curl_easy_strerror (rc), 200));
     else {
         curl_easy_getinfo (conn->curl, CURLINFO_RESPONSE_CODE, &answer.status);
         answer.body = json_loadb ((const char *) received.bytes, received.size,
@@ -114,8 +116,8 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
 
         /* The caller reports this error if it does not accept the answer. */
         http_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
-                   "the service answered %s %.170s with status %ld, not as doc/guide/services.md requires",
-                   method, path, answer.status);
+                   "the service answered %s %s with status %ld, not as doc/guide/services.md requires",
+                   method, CUT (path, 170), answer.status);
     }
 
     curl_easy_reset (conn->curl); /* the handle points to the memory that is freed below */

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/cut.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "http.h"
@@ -230,8 +231,8 @@ static bool s_give_result (const json_t *result, const txc_rm_sink_t *sink)
 static txc_rm_status_t s_refused (const http_answer_t *answer, txc_rm_error_t *error)
 {
     bool temporary = answer->status == 408 || answer->status == 429 || answer->status == 503;
-    http_fail (error, TXC_RM_ERROR, temporary ? TXC_ERMFAIL : TXC_ERM, "the service refused the call: %.200s",
-               s_text (answer->body, "reason"));
+    http_fail (error, TXC_RM_ERROR, temporary ? TXC_ERMFAIL : TXC_ERM, "the service refused the call: %s",
+               CUT (s_text (answer->body, "reason"), 200));
     error->native = (int) answer->status;
     return TXC_RM_ERROR;
 }

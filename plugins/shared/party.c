@@ -6,14 +6,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/mem.h"
+#include "base/cut.h"
 #include "dialect/sql_mask.h"
 
 static const char *s_join (const char *who, const char *statement, char text[TEXT_MAX + 1])
 {
-    char joined[2 * TEXT_MAX];
-    snprintf (joined, sizeof joined, "%s%s%s", who, *statement ? ": " : "", statement);
-    copy_text (text, TEXT_MAX + 1, joined);
+    cut_format (text, TEXT_MAX + 1, "%s%s%s", who, *statement ? ": " : "", statement);
     return text;
 }
 

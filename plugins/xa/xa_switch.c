@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "xa_rm.h"
@@ -36,7 +37,7 @@ s_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, int native, con
     *error = (txc_rm_error_t){.code = code, .native = native};
     va_list args;
     va_start (args, format);
-    vsnprintf (error->text, sizeof error->text, format, args);
+    cut_vformat (error->text, sizeof error->text, format, args);
     va_end (args);
     return status;
 }

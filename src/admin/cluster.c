@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/mem.h"
 #include "os/system.h"
 
 enum { OTHERS_LEAST_MS = 1000 };
@@ -30,20 +31,43 @@ const status_directory_t *cluster_ask_directory (const cluster_t *self, errinfo_
     return cluster_ask (self, "agents", NULL, status_directory_fields(), error);
 }
 
+bool cluster_is_silent (const cluster_t *self, const char *endpoint)
+{
+    for (uint32_t i = 0; self->silent && i < ARRAY_COUNT (cluster_endpoint_t, *self->silent); i++)
+        if (strcmp (ARRAY_OF (cluster_endpoint_t, *self->silent)[i].text, endpoint) == 0)
+            return true;
+    return false;
+}
+
+void cluster_note_silence (const cluster_t *self, const char *endpoint)
+{
+    if (!self->silent || cluster_is_silent (self, endpoint))
+        return;
+
+    cluster_endpoint_t entry;
+    copy_text (entry.text, sizeof entry.text, endpoint);
+    buffer_add (self->silent, &entry, sizeof entry);
+}
+
 const admin_reply_t *cluster_ask_agents (const cluster_t *self, const status_directory_t *directory,
                                          json_t *request, fields_t fields, errinfo_t *error)
 {
     field_texts_t endpoints = {0};
-    for (size_t i = 0; i < directory->agents.n; i++)
-        field_texts_add (&endpoints, directory->agents.items[i].endpoint, self->region);
+    for (size_t i = 0; i < directory->agents.n; i++) {
+        const char *endpoint = directory->agents.items[i].endpoint;
+        field_texts_add (&endpoints, cluster_is_silent (self, endpoint) ? "" : endpoint, self->region);
+    }
 
     const admin_reply_t *replies =
         admin_ask_all_for (self->viewer, endpoints, request, fields, cluster_others_ms (self), self->region);
-    for (size_t i = 0; i < endpoints.n; i++)
+    for (size_t i = 0; i < endpoints.n; i++) {
         if (replies[i].kind == REPLY_MALFORMED) {
             admin_refuse_field (replies[i].wrong_field, error);
             return NULL;
         }
+        if (replies[i].kind == REPLY_NONE)
+            cluster_note_silence (self, endpoints.items[i]);
+    }
     return replies;
 }
 

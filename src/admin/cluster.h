@@ -13,6 +13,7 @@
 #define ADMIN_CLUSTER_H
 
 #include "admin/admin.h"
+#include "base/buffer.h"
 
 typedef struct cluster {
     const char *endpoints; /* of the coordinator's replicas, separated by commas */
@@ -20,7 +21,18 @@ typedef struct cluster {
     uint32_t look_ms;      /* how long the agents may search their databases first; 0: no new search */
     region_t *region;
     const admin_viewer_t *viewer; /* whose rights decide about the values in reports; NULL: this process */
+    /* Unless NULL, a list of cluster_endpoint_t: the agents that have not answered, and are not asked again.
+     * Its owner frees it.  A report of many parts would otherwise wait for a dead agent in each part. */
+    buffer_t *silent;
 } cluster_t;
+
+typedef struct cluster_endpoint {
+    char text[ENDPOINT_MAX + 1];
+} cluster_endpoint_t;
+
+/* Adds an agent to `silent`, and tells whether one is there. */
+void cluster_note_silence (const cluster_t *self, const char *endpoint);
+bool cluster_is_silent (const cluster_t *self, const char *endpoint);
 
 /* Returns how long one round of requests to agents or replicas may take: half of the time-out, unless that is
  * less than a second. */
@@ -47,6 +59,10 @@ const admin_reply_t *cluster_ask_agents (const cluster_t *self, const status_dir
 /* Returns the process of each of these transactions, in the same order.  A name is "" for an empty gtrid, and
  * until the leader has received a keepalive of the session, which carries the name. */
 const char **cluster_name_clients (const cluster_t *self, field_texts_t gtrids, errinfo_t *error);
+
+/* Returns the names of these open transactions, in the same order.  A name is "" unless the leader knows it
+ * (core/client/protocols/naming.h). */
+const char **cluster_name_transactions (const cluster_t *self, field_texts_t gtrids, errinfo_t *error);
 
 /* Returns a remark for a daemon that does not answer at this endpoint, if a missing key can be the cause, or
  * else "". */
@@ -126,10 +142,12 @@ cluster_open_t *cluster_list_open (const cluster_t *self, errinfo_t *error);
 
 #define CLUSTER_LOCK_WAIT(X)                                                                                 \
     X (BASE, wait, answer_lock_wait)                                                                         \
-    X (TEXT_IF_ANY, remedy, )  /* if a session outside of txcoord has the lock */                            \
+    X (TEXT_IF_ANY, remedy, )  /* if a session outside of txcoord is known to block */                       \
     X (TEXT_IF_ANY, command, ) /* the SQL that ends this session */                                          \
     X (TEXT, client, )                                                                                       \
     X (TEXT, blocker_client, )                                                                               \
+    X (TEXT, label, ) /* the application's name for the waiting transaction, or "" */                        \
+    X (TEXT, blocker_label, )                                                                                \
     X (TEXT, waiter_session, ) /* the database's number for the session, or "" */                            \
     X (TEXT, blocker_session, )                                                                              \
     X (TEXT, waiter_detail, ) /* the description after that number */                                        \

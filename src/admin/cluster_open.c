@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ASKED_MAX = 100 }; /* sessions that one request names */
+enum { ASKED_MAX = 100 }; /* sessions or transactions that one request names */
 
 FIELDS_DEFINE (cluster_open_transaction, CLUSTER_OPEN_TRANSACTION)
 FIELDS_DEFINE (cluster_open, CLUSTER_OPEN)
@@ -25,42 +25,55 @@ static const char *s_session (const char *gtrid, region_t *region)
     return region_printf (region, "%" PRIx64, parsed.session);
 }
 
-static const char *s_client_of (const answer_clients_t *answer, const char *session)
+static const char *s_name_of (const answer_clients_t *answer, const char *key)
 {
     for (size_t i = 0; i < answer->clients.n; i++)
-        if (strcmp (answer->clients.items[i].key, session) == 0)
+        if (strcmp (answer->clients.items[i].key, key) == 0)
             return answer->clients.items[i].value;
     return "";
 }
 
-/* Sets the first n names, with one request. */
-static int s_name_clients (const cluster_t *self, const char *const *gtrids, size_t n, const char **names,
-                           errinfo_t *error)
+/* Sets the first n names, with one request.  `kind` is the member of the request that lists the keys. */
+static int s_ask_names (const cluster_t *self, const char *kind, const char *const *keys, size_t n,
+                        const char **names, errinfo_t *error)
 {
-    json_t *sessions = json_array();
+    json_t *list = json_array();
     for (size_t i = 0; i < n; i++)
-        json_array_append_new (sessions, json_string (s_session (gtrids[i], self->region)));
+        json_array_append_new (list, json_string (keys[i]));
 
-    json_t *request = json_pack ("{s:s, s:o}", "command", "clients", "sessions", sessions);
+    json_t *request = json_pack ("{s:s, s:o}", "command", "clients", kind, list);
     const answer_clients_t *answer =
         admin_ask (self->endpoints, request, answer_clients_fields(), self->timeout_ms, self->region, error);
     if (!answer)
         return error->code;
 
     for (size_t i = 0; i < n; i++)
-        names[i] = s_client_of (answer, s_session (gtrids[i], self->region));
+        names[i] = s_name_of (answer, keys[i]);
     return TXC_OK;
+}
+
+static const char **s_names (const cluster_t *self, const char *kind, field_texts_t keys, errinfo_t *error)
+{
+    const char **names = region_alloc (self->region, keys.n, sizeof *names);
+    for (size_t first = 0; first < keys.n; first += ASKED_MAX) {
+        size_t n = keys.n - first < ASKED_MAX ? keys.n - first : ASKED_MAX;
+        if (s_ask_names (self, kind, keys.items + first, n, names + first, error) != TXC_OK)
+            return NULL;
+    }
+    return names;
 }
 
 const char **cluster_name_clients (const cluster_t *self, field_texts_t gtrids, errinfo_t *error)
 {
-    const char **names = region_alloc (self->region, gtrids.n, sizeof *names);
-    for (size_t first = 0; first < gtrids.n; first += ASKED_MAX) {
-        size_t n = gtrids.n - first < ASKED_MAX ? gtrids.n - first : ASKED_MAX;
-        if (s_name_clients (self, gtrids.items + first, n, names + first, error) != TXC_OK)
-            return NULL;
-    }
-    return names;
+    field_texts_t sessions = {0};
+    for (size_t i = 0; i < gtrids.n; i++)
+        field_texts_add (&sessions, s_session (gtrids.items[i], self->region), self->region);
+    return s_names (self, "sessions", sessions, error);
+}
+
+const char **cluster_name_transactions (const cluster_t *self, field_texts_t gtrids, errinfo_t *error)
+{
+    return s_names (self, "gtrids", gtrids, error);
 }
 
 /* --- from branches to transactions ------------------------------------------------------ */
@@ -129,10 +142,14 @@ cluster_open_t *cluster_list_open (const cluster_t *self, errinfo_t *error)
     for (size_t i = 0; i < report->open.n; i++)
         field_texts_add (&gtrids, report->open.items[i].gtrid, self->region);
     const char **clients = cluster_name_clients (self, gtrids, error);
-    if (!clients)
+    const char **labels = clients ? cluster_name_transactions (self, gtrids, error) : NULL;
+    if (!labels)
         return NULL;
 
-    for (size_t i = 0; i < report->open.n; i++)
+    for (size_t i = 0; i < report->open.n; i++) {
         report->open.items[i].client = clients[i];
+        if (*labels[i])
+            report->open.items[i].label = labels[i];
+    }
     return report;
 }

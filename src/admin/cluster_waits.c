@@ -5,6 +5,7 @@
 #include "admin/cluster.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "os/system.h"
@@ -51,7 +52,7 @@ static cluster_lock_wait_t s_describe (const answer_lock_wait_t *wait, region_t 
                                  .blocker_detail = s_session_detail (wait->blocker_is)};
 
     bool is_blocked_by_outsider = !*wait->blocker && *entry.blocker_session;
-    if (!is_blocked_by_outsider)
+    if (!is_blocked_by_outsider || wait->guess)
         return entry;
 
     entry.remedy = region_printf (region, "let that session end its transaction, or end it in %s", wait->rm);
@@ -59,6 +60,62 @@ static cluster_lock_wait_t s_describe (const answer_lock_wait_t *wait, region_t 
     if (entry.command)
         entry.remedy = region_printf (region, "%s: %s", entry.remedy, entry.command);
     return entry;
+}
+
+/* --- databases of one server ----------------------------------------------------------------- */
+
+/* Compares two descriptions by their sessions and users, without the statements. */
+static int s_compare_sessions (const char *a, const char *b)
+{
+    size_t a_size = strcspn (a, ":"), b_size = strcspn (b, ":");
+    return a_size != b_size ? (a_size > b_size) - (a_size < b_size) : strncmp (a, b, a_size);
+}
+
+static int s_by_sessions (const void *a, const void *b)
+{
+    const answer_lock_wait_t *x = *(answer_lock_wait_t *const *) a, *y = *(answer_lock_wait_t *const *) b;
+    int order = s_compare_sessions (x->waiter_is, y->waiter_is);
+    return order != 0 ? order : s_compare_sessions (x->blocker_is, y->blocker_is);
+}
+
+/* Takes the reports of one wait.  Those that know less than another one lose their `rm`. */
+static void s_keep_best (answer_lock_wait_t **same, size_t n)
+{
+    const answer_lock_wait_t *of_waiter = NULL, *of_blocker = NULL;
+    for (size_t i = 0; i < n; i++) {
+        if (*same[i]->waiter)
+            of_waiter = same[i];
+        if (*same[i]->blocker)
+            of_blocker = same[i];
+    }
+
+    const answer_lock_wait_t *best = of_waiter ? of_waiter : of_blocker;
+    for (size_t i = 0; best && i < n; i++) {
+        answer_lock_wait_t *wait = same[i];
+        bool knows_less = of_waiter ? !*wait->waiter : !*wait->blocker;
+        if (knows_less && strcmp (wait->rm, best->rm) != 0)
+            wait->rm = NULL;
+        else if (!*wait->blocker && *wait->blocker_is && of_blocker)
+            wait->blocker = of_blocker->blocker;
+    }
+}
+
+/* MariaDB and MySQL list the waits of the whole server for each database, but an agent knows only the
+ * transactions in its own one.  The other reports of the same wait would take them for outsiders. */
+static void s_drop_reports_of_neighbours (answer_lock_wait_list_t waits, region_t *region)
+{
+    answer_lock_wait_t **sorted = region_alloc (region, waits.n + 1, sizeof *sorted);
+    size_t n = 0;
+    for (size_t i = 0; i < waits.n; i++)
+        if (strcmp (waits.items[i].plugin, "mysql") == 0)
+            sorted[n++] = &waits.items[i];
+    qsort (sorted, n, sizeof *sorted, s_by_sessions);
+
+    for (size_t first = 0, end = 0; first < n; first = end) {
+        while (end < n && s_by_sessions (&sorted[first], &sorted[end]) == 0)
+            end++;
+        s_keep_best (sorted + first, end - first);
+    }
 }
 
 /* --- all waits ----------------------------------------------------------------------------- */
@@ -81,12 +138,27 @@ static void s_add_answer (cluster_waits_t *report, const char *agent, const answ
         answer_rm_error_list_add (&report->unable, late, region);
     }
 
-    for (size_t i = 0; i < answer->waits.n; i++)
-        cluster_lock_wait_list_add (&report->waits, s_describe (&answer->waits.items[i], region), region);
     for (size_t i = 0; i < answer->queues.n; i++)
         s_add_queue (report, &answer->queues.items[i], region);
     for (size_t i = 0; i < answer->unable.n; i++)
         answer_rm_error_list_add (&report->unable, answer->unable.items[i], region);
+}
+
+static cluster_lock_wait_list_t s_collect_waits (const admin_reply_t *replies, size_t n, region_t *region)
+{
+    answer_lock_wait_list_t all = {0};
+    for (size_t i = 0; i < n; i++) {
+        const answer_waits_t *answer = replies[i].answer;
+        for (size_t k = 0; answer && k < answer->waits.n; k++)
+            answer_lock_wait_list_add (&all, answer->waits.items[k], region);
+    }
+    s_drop_reports_of_neighbours (all, region);
+
+    cluster_lock_wait_list_t waits = {0};
+    for (size_t i = 0; i < all.n; i++)
+        if (all.items[i].rm)
+            cluster_lock_wait_list_add (&waits, s_describe (&all.items[i], region), region);
+    return waits;
 }
 
 static bool s_is_any_looking (const admin_reply_t *replies, size_t n)
@@ -116,7 +188,7 @@ static const admin_reply_t *s_ask (const cluster_t *self, const status_directory
     }
 }
 
-/* Names the applications of all global transactions in the report. */
+/* Names all global transactions in the report, and their applications. */
 static int s_add_clients (const cluster_t *self, cluster_waits_t *report, errinfo_t *error)
 {
     field_texts_t gtrids = {0};
@@ -124,6 +196,10 @@ static int s_add_clients (const cluster_t *self, cluster_waits_t *report, errinf
         field_texts_add (&gtrids, report->waits.items[i].wait.waiter, self->region);
         field_texts_add (&gtrids, report->waits.items[i].wait.blocker, self->region);
     }
+    const char **label = cluster_name_transactions (self, gtrids, error);
+    if (!label)
+        return error->code;
+
     for (size_t i = 0; i < report->queues.n; i++)
         for (size_t k = 0; k < report->queues.items[i].oldest.n; k++)
             field_texts_add (&gtrids, report->queues.items[i].oldest.items[k].queued.gtrid, self->region);
@@ -136,6 +212,8 @@ static int s_add_clients (const cluster_t *self, cluster_waits_t *report, errinf
     for (size_t i = 0; i < report->waits.n; i++) {
         report->waits.items[i].client = *client++;
         report->waits.items[i].blocker_client = *client++;
+        report->waits.items[i].label = *label++;
+        report->waits.items[i].blocker_label = *label++;
     }
     for (size_t i = 0; i < report->queues.n; i++)
         for (size_t k = 0; k < report->queues.items[i].oldest.n; k++)
@@ -151,6 +229,7 @@ cluster_waits_t *cluster_list_waits (const cluster_t *self, errinfo_t *error)
         return NULL;
 
     cluster_waits_t *report = region_alloc (self->region, 1, sizeof *report);
+    report->waits = s_collect_waits (replies, directory->agents.n, self->region);
     for (size_t i = 0; i < directory->agents.n; i++) {
         if (replies[i].answer)
             s_add_answer (report, directory->agents.items[i].agent, replies[i].answer, self->region);

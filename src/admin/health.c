@@ -650,8 +650,8 @@ static void s_judge_checks (health_findings_t *findings, const survey_rm_t *rm)
     if (!rm->agent || rm->agent->reply == REPLY_MALFORMED)
         return;
     if (!rm->agent_view && rm->condition == CONDITION_UP)
-        health_add (findings, &s_not_asked, rm->entry.rm, "its agent cannot be asked at %s",
-                    rm->entry.endpoint);
+        health_add (findings, &s_not_asked, rm->entry.rm, "its agent %s cannot be asked at %s",
+                    rm->entry.agent, rm->entry.endpoint);
 
     for (size_t i = 0; rm->agent_view && i < rm->agent_view->warnings.n; i++) {
         const status_finding_t *check = &rm->agent_view->warnings.items[i];

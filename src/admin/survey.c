@@ -122,12 +122,12 @@ static status_finding_list_t s_warnings (region_t *region, const survey_rm_t *rm
         return (status_finding_list_t){0};
 
     status_finding_t *unknown = region_alloc (region, 1, sizeof *unknown);
-    *unknown = (status_finding_t){
-        .check = "examination",
-        .result = RESULT_WARNING,
-        .text = region_printf (region, "its agent cannot be asked at %s", rm->entry.endpoint),
-        .consequence = "the warnings about this database are not known",
-        .remedy = "check the agent, the network and your key"};
+    *unknown = (status_finding_t){.check = "examination",
+                                  .result = RESULT_WARNING,
+                                  .text = region_printf (region, "its agent %s cannot be asked at %s",
+                                                         rm->entry.agent, rm->entry.endpoint),
+                                  .consequence = "the warnings about this database are not known",
+                                  .remedy = "check the agent, the network and your key"};
     return (status_finding_list_t){unknown, 1};
 }
 
@@ -408,6 +408,10 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
             s_add_agent (self, daemons, &n, rms.items[i].agent, rms.items[i].endpoint);
 
     s_ask (self, daemons, n, NULL, STATUS_OF_AGENT, timeout_ms);
+    for (size_t i = 0; i < n; i++)
+        if (s_is_silent (&daemons[i]))
+            cluster_note_silence (cluster, daemons[i].endpoint);
+
     self->agents = (survey_daemons_t){daemons, n};
     s_await_probes (self, daemons, n, cluster, timeout_ms);
 }

@@ -83,9 +83,11 @@ static void s_add_rollback (merged_t *self, const answer_rollback_t *report)
 
     const char *label = *known->label ? known->label : report->label;
     bool is_earlier = report->time_ms < known->time_ms;
+    uint64_t first_ms = is_earlier ? report->time_ms : known->time_ms;
     if (report->weight > known->weight || (report->weight == known->weight && is_earlier))
         *known = *report;
     known->label = label;
+    known->time_ms = first_ms;
 }
 
 /* answer is NULL if the daemon has given no valid one. */
@@ -135,7 +137,7 @@ static survey_rollback_list_t s_newest_rollbacks (merged_t *self)
                                       .reason = report->reason,
                                       .rm = report->rm,
                                       .sqlstate = report->sqlstate,
-                                      .has_cause = report->weight == REASON_WITH_CAUSE,
+                                      .has_cause = report->weight >= REASON_WITH_CAUSE,
                                       .client = ""};
         survey_rollback_list_add (&list, rollback, self->region);
     }
@@ -172,7 +174,7 @@ static survey_steps_t s_report_steps (const merged_t *self, uint64_t now_ms)
 
 /* Returns the daemons that are known to answer, so that no time is lost with the others.  The first
  * *n_replicas of them are replicas. */
-static field_texts_t s_endpoints (const survey_t *self, size_t *n_replicas)
+static field_texts_t s_endpoints (const survey_t *self, const cluster_t *cluster, size_t *n_replicas)
 {
     field_texts_t endpoints = {0};
     for (size_t i = 0; self->replicas.n > 1 && i < self->replicas.n; i++)
@@ -182,7 +184,7 @@ static field_texts_t s_endpoints (const survey_t *self, size_t *n_replicas)
 
     for (size_t i = 0; self->coordinator && i < self->coordinator->agents.n; i++) {
         const status_known_agent_t *agent = &self->coordinator->agents.items[i];
-        if (*agent->endpoint && !agent->silent_ms)
+        if (*agent->endpoint && !agent->silent_ms && !cluster_is_silent (cluster, agent->endpoint))
             field_texts_add (&endpoints, agent->endpoint, self->region);
     }
     return endpoints;
@@ -191,7 +193,7 @@ static field_texts_t s_endpoints (const survey_t *self, size_t *n_replicas)
 survey_activity_t survey_ask_activity (const survey_t *self, const cluster_t *cluster)
 {
     size_t n_replicas;
-    field_texts_t endpoints = s_endpoints (self, &n_replicas);
+    field_texts_t endpoints = s_endpoints (self, cluster, &n_replicas);
     const admin_reply_t *replies =
         admin_ask_all_for (cluster->viewer, endpoints, admin_request ("activity"), answer_activity_fields(),
                            cluster_others_ms (cluster), self->region);
@@ -209,8 +211,11 @@ survey_activity_t survey_ask_activity (const survey_t *self, const cluster_t *cl
     merged->since_ms = now_ms + ACTIVITY_STEP_MS;
 
     s_add_answer (merged, single, true);
-    for (size_t i = 0; i < endpoints.n; i++)
+    for (size_t i = 0; i < endpoints.n; i++) {
         s_add_answer (merged, replies[i].answer, i < n_replicas);
+        if (i >= n_replicas && replies[i].kind == REPLY_NONE)
+            cluster_note_silence (cluster, endpoints.items[i]);
+    }
     s_count_rollbacks (merged);
 
     return (survey_activity_t){.rollbacks = s_newest_rollbacks (merged),

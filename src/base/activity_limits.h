@@ -12,4 +12,7 @@ enum {
     ACTIVITY_ROLLBACKS = 200 /* the newest rollbacks are kept with their reasons */
 };
 
+/* The reason of a rollback without an error.  Any cause that a daemon knows is shown in its place. */
+#define ACTIVITY_BY_APPLICATION "the application has rolled the transaction back"
+
 #endif

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/utf8.h"
+#include "base/cut.h"
 
 int error_set (errinfo_t *self, int code, const char *format, ...)
 {
@@ -16,9 +16,8 @@ int error_set (errinfo_t *self, int code, const char *format, ...)
     self->code = code;
     va_list args;
     va_start (args, format);
-    vsnprintf (self->text, sizeof self->text, format, args);
+    cut_vformat (self->text, sizeof self->text, format, args);
     va_end (args);
-    self->text[utf8_whole_size (self->text, strlen (self->text))] = '\0';
     return code;
 }
 

@@ -6,7 +6,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/blob.c src/base/blob.h \
 	src/base/buffer.c src/base/buffer.h \
 	src/base/codes.c src/base/txc_codes.h \
-	src/base/drain.h src/base/duration.c src/base/duration.h \
+	src/base/cut.h src/base/drain.h src/base/duration.c src/base/duration.h \
 	src/base/error.c src/base/error.h src/base/setting.h src/base/sized.h src/base/activity_limits.h \
 	src/base/hash.c src/base/hash.h \
 	src/base/heap.c src/base/heap.h \

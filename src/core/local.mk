@@ -152,6 +152,7 @@ client_sources = \
 	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \
 	src/core/client/protocols/kv.c src/core/client/protocols/kv.h src/core/client/protocols/queries.c \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
+	src/core/client/protocols/naming.c src/core/client/protocols/naming.h \
 	src/core/client/protocols/sharing.c src/core/client/protocols/sharing.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \

@@ -4,6 +4,7 @@
 #include "daemon/activity.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "base/redaction.h"
@@ -20,6 +21,8 @@ typedef struct rollback {
     uint64_t time_ms; /* 0: the entry is empty */
     char label[LABEL_MAX + 1];
     errinfo_t reason;
+    uint64_t weight; /* of that reason */
+    bool is_counted_failure;
 } rollback_t;
 
 /* Both arrays are rings. */
@@ -94,37 +97,54 @@ static rollback_t *s_find (activity_t *self, const gtrid_t *gtrid)
     return NULL;
 }
 
-static void s_add (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid)
+static rollback_t *s_add (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid)
 {
     rollback_t *rollback = &self->rollbacks[self->next_rollback];
     self->next_rollback = (self->next_rollback + 1) % ACTIVITY_ROLLBACKS;
     self->dropped_ms = rollback->time_ms;
     *rollback = (rollback_t){.gtrid = *gtrid, .time_ms = time_ms};
     s_step (self, time_ms)->rollbacks++;
+    return rollback;
+}
+
+static void s_explain (activity_t *self, rollback_t *rollback, const char *label, const errinfo_t *reason,
+                       uint64_t weight)
+{
+    if (*label)
+        copy_text (rollback->label, sizeof rollback->label, label);
+    if (weight <= rollback->weight)
+        return;
+
+    rollback->reason = *reason;
+    rollback->weight = weight;
+    if (error_is_outage (reason) && !rollback->is_counted_failure) {
+        rollback->is_counted_failure = true;
+        self->totals.failures++;
+    }
 }
 
 void activity_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid, const char *label,
                         const errinfo_t *reason)
 {
-    if (!s_find (self, gtrid))
-        s_add (self, time_ms, gtrid);
-    activity_explain (self, gtrid, label, reason);
+    rollback_t *rollback = s_find (self, gtrid);
+    if (!rollback)
+        rollback = s_add (self, time_ms, gtrid);
+    s_explain (self, rollback, label, reason, s_weight (reason));
 }
 
-void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason)
+void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason,
+                       bool is_copy)
 {
     rollback_t *rollback = s_find (self, gtrid);
     if (!rollback)
         return;
 
-    if (*label)
-        copy_text (rollback->label, sizeof rollback->label, label);
-    if (!reason || s_weight (reason) <= s_weight (&rollback->reason))
-        return;
-
-    if (error_is_outage (reason) && !error_is_outage (&rollback->reason))
-        self->totals.failures++;
-    rollback->reason = *reason;
+    uint64_t weight = s_weight (reason);
+    if (weight != REASON_ABSENT && strcmp (reason->text, ACTIVITY_BY_APPLICATION) != 0)
+        weight = REASON_OF_PROGRAM;
+    if (is_copy)
+        rollback->is_counted_failure = true;
+    s_explain (self, rollback, label, reason, weight);
 }
 
 activity_totals_t activity_totals (const activity_t *self)
@@ -161,7 +181,7 @@ static answer_rollback_t s_answer_rollback (const rollback_t *rollback, readable
                                .reason = region_text (region, text),
                                .rm = reason->rm,
                                .sqlstate = reason->sqlstate,
-                               .weight = s_weight (reason)};
+                               .weight = rollback->weight};
 }
 
 json_t *activity_answer (const activity_t *self, uint64_t now_ms, readable_t readable)

@@ -35,8 +35,10 @@ void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *befo
 void activity_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid, const char *label,
                         const errinfo_t *reason);
 
-/* Adds a label or a better reason to a rollback, if it is among the kept ones.  Counts nothing. */
-void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason);
+/* Adds a label and the program's own reason to a rollback, if it is among the kept ones.  is_copy: another
+ * daemon has passed the reason on, and has counted the failure. */
+void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason,
+                       bool is_copy);
 
 /* The counts since the daemon's start. */
 typedef struct activity_totals {

@@ -11,6 +11,7 @@
 #include <txcoord/txc_steps.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "libtxcoord-tx/state.h"
 #include "libtxcoord-tx/xa.h"
 
@@ -54,7 +55,7 @@ void *xo_rms_add (xo_rms_t *self, const txc_xopen_rm_t *rm, const txc_xopen_driv
     if (!conn)
         return NULL;
     if (tx && driver->enlist (tx, rm->name, conn) != TXC_OK) {
-        snprintf (why, TXC_TX_ERROR_SIZE, "%s: %s", rm->name, txc_tx_error (tx).text);
+        cut_format (why, TXC_TX_ERROR_SIZE, "%s: %s", rm->name, txc_tx_error (tx).text);
         driver->close (conn);
         return NULL;
     }
@@ -80,7 +81,7 @@ int xo_rms_close (xo_rms_t *self, char *why)
         self->items[self->n++] = one;
         if (result != TX_FAIL) {
             result = rc;
-            snprintf (why, TXC_TX_ERROR_SIZE, "%s: %.200s", one.rm->name, text);
+            cut_format (why, TXC_TX_ERROR_SIZE, "%s: %s", one.rm->name, CUT (text, 200));
         }
     }
     self->half_closed = self->n > 0;
@@ -109,13 +110,13 @@ int xo_rms_ready (xo_rms_t *self, char *why)
         xo_rm_t *one = &self->items[i];
         char text[TXC_TX_ERROR_SIZE] = "";
         if (s_is_lost (one) && one->driver.reopen (one->conn, one->rm, text) != TXC_OK) {
-            snprintf (why, TXC_TX_ERROR_SIZE, "the connection was lost: %.200s", text);
+            cut_format (why, TXC_TX_ERROR_SIZE, "the connection was lost: %s", CUT (text, 200));
             return TX_ERROR;
         }
         one->must_reopen = false;
         const char *outside = one->driver.outside ? one->driver.outside (one->conn) : NULL;
         if (outside) {
-            snprintf (why, TXC_TX_ERROR_SIZE, "%s: %.200s", one->rm->name, outside);
+            cut_format (why, TXC_TX_ERROR_SIZE, "%s: %s", one->rm->name, CUT (outside, 200));
             return TX_OUTSIDE;
         }
     }
@@ -139,7 +140,7 @@ int xo_rms_enlist (xo_rms_t *self, txc_tx_t *tx, bool *lost, char *why)
         if (one->driver.enlist (tx, one->rm->name, one->conn) == TXC_OK)
             continue;
         txc_error_info_t error = txc_tx_error (tx);
-        snprintf (why, TXC_TX_ERROR_SIZE, "%s: %s", one->rm->name, error.text);
+        cut_format (why, TXC_TX_ERROR_SIZE, "%s: %s", one->rm->name, error.text);
         *lost = s_is_lost (one);
         return s_of_enlist (&error);
     }

@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/bounds.h"
+#include "base/cut.h"
 #include "libtxcoord-tx/process.h"
 
 enum { THREAD_MAGIC = 0x7c07c0de };
@@ -147,7 +148,7 @@ static int s_begin (xo_thread_t *self, bool *lost, char *why)
     self->tx = txc_tx_begin (xo_process_client(), &options);
     if (!self->tx) {
         txc_error_info_t error = txc_last_error();
-        snprintf (why, TXC_TX_ERROR_SIZE, "cannot begin a transaction: %s", error.text);
+        cut_format (why, TXC_TX_ERROR_SIZE, "cannot begin a transaction: %s", error.text);
         return xo_of_error (error.code);
     }
 

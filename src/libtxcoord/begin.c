@@ -158,6 +158,7 @@ static void s_leave_core (txc_tx_t *self)
     loop_t *loop = &self->engine->loop;
     tx_disarm (self);
     tx_give_connections_back (self);
+    tx_report_abandonment (self);
 
     loop_lock (loop);
     self->pending = OP_NONE; /* No commit follows the statements that OP_FORGET interrupts. */

@@ -100,6 +100,7 @@ int txc_tx_rollback_start (txc_tx_t *self)
         return rc;
 
     tx_adopt_errors (self, false);
+    tx_explain_by_connections (self);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->pending = OP_ROLLBACK;
     return TXC_OK;
@@ -123,6 +124,7 @@ static void s_give_up (txc_tx_t *self, int code)
 {
     /* The core keeps an earlier reason, such as a deadlock. */
     tx_adopt_errors (self, false);
+    tx_explain_by_connections (self);
     error_set (&self->error, TXC_ECANCELED, "the program's work has returned %d", code);
     tx_set_rollback_only (self);
 

@@ -24,6 +24,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/steps.c \
 	src/libtxcoord/fork.c src/libtxcoord/fork.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
+	src/libtxcoord/notices.c src/libtxcoord/notices.h src/libtxcoord/reasons.c \
 	src/libtxcoord/kv.c src/libtxcoord/param.c \
 	src/libtxcoord/shell.c src/libtxcoord/shell.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c src/libtxcoord/retryable.h \

@@ -376,10 +376,10 @@ void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms)
     s_wait (self, waiter);
 }
 
-void loop_tell_leader (loop_t *self, const msg_t *message)
+void loop_send_notice (loop_t *self, const msg_t *notice)
 {
-    ASSERT (message->route == ROUTE_LEADER);
-    link_send (self->shell.link, client_leader (loop_lock (self)), message);
+    const char *leader = client_leader (loop_lock (self));
+    notices_send (&self->shell.notices, self->shell.link, leader, notice, shell_now_ms());
     self->shell.unsent++;
     loop_unlock (self);
 }

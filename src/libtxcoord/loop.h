@@ -128,8 +128,8 @@ bool loop_cancel (loop_t *self, cancel_t *cancel);
  * pauses, and reports all descriptors as ready. */
 void loop_poll (struct pollfd *fds, int n, int timeout_ms);
 
-/* Sends a message to the leader once, past the core.  Does not wait, and the message can be lost. */
-void loop_tell_leader (loop_t *self, const msg_t *message);
+/* Sends a ROLLBACK_NOTICE to the leader, past the core (notices.h).  Does not wait. */
+void loop_send_notice (loop_t *self, const msg_t *notice);
 
 const client_t *loop_lock (loop_t *self);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/client/tables/http_status.h"
 #include "core/client/tables/ticket.h"
@@ -231,7 +232,7 @@ int txc_tx_respond (txc_tx_t *self, const char *method, int status, const txc_er
     if (!self->for_caller && (is_for_caller || verdict != HTTP_SUCCESS))
         self->for_caller = strdup (is_for_caller ? failure->text : self->error.text);
     if (has_text)
-        copy_text (self->error.text, sizeof self->error.text, failure->text);
+        cut_copy (self->error.text, sizeof self->error.text, failure->text);
     if (failure && (failure->native || (failure->sqlstate && *failure->sqlstate))) {
         self->error.code = TXC_ERM;
         self->error.native = failure->native;

@@ -4,9 +4,11 @@
 #include "libtxcoord/shell.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/heap.h"
 #include "base/mem.h"
 
@@ -31,6 +33,7 @@ bool shell_init (shell_t *self, client_t *core, link_t *link)
 {
     self->core = core;
     self->link = link;
+    self->notices = NULL;
     self->unsent = 0;
     update_init (&self->update);
     list_init (&self->done);
@@ -43,6 +46,7 @@ void shell_fini (shell_t *self)
     update_fini (&self->update);
     client_destroy (&self->core);
     link_destroy (&self->link);
+    free (self->notices);
 }
 
 /* Returns why a peer refuses this process's key, or NULL. */
@@ -68,7 +72,7 @@ static void s_explain_silence (const shell_t *self, client_call_t *call)
 
     char text[2 * sizeof error->text + 2];
     snprintf (text, sizeof text, "%s; %s", last_error, error->text);
-    copy_text (error->text, sizeof error->text, text);
+    cut_copy (error->text, sizeof error->text, text);
 
     if (refusal && error->code == TXC_ETIMEDOUT)
         error->code = TXC_EPERM;
@@ -103,6 +107,8 @@ static void s_carry_out (shell_t *self)
         const char *endpoint = message->route == ROUTE_LEADER ? client_leader (self->core)
                                                               : client_endpoint (self->core, message->route);
         ASSERT (endpoint != NULL);
+        if (self->notices && message->route == ROUTE_LEADER)
+            notices_follow (self->notices, self->link, endpoint, shell_now_ms());
         link_send (self->link, endpoint, message);
         self->unsent++;
     }

@@ -10,12 +10,14 @@
 #include "core/client/client.h"
 #include "libtxcoord/call.h"
 #include "libtxcoord/link.h"
+#include "libtxcoord/notices.h"
 
 typedef struct shell {
     client_t *core;
     link_t *link;
     update_t update;
-    list_t done;     /* calls that were completed and are still to be told */
+    list_t done; /* calls that were completed and are still to be told */
+    notices_t *notices;
     unsigned unsent; /* messages queued since the last flush */
 } shell_t;
 

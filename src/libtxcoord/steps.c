@@ -101,7 +101,7 @@ static void s_take_answer (txc_tx_t *self, int rc)
     if (self->at_commit && !gtrid_is_none (&self->at_commit->batch))
         gtrid_format (&self->at_commit->batch, self->gtrid);
     if (rc == TXC_ROLLED_BACK && self->role != TX_CALLEE)
-        tx_report_rollback (self);
+        tx_report_rollback (self, &self->error);
     enlist_release (self);
 }
 

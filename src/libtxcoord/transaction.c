@@ -175,25 +175,6 @@ int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
     return call.code;
 }
 
-void tx_report_rollback (txc_tx_t *self)
-{
-    if (!self->enlisted && !error_is_outage (&self->error))
-        return;
-    errinfo_t reason = self->error;
-    if (!reason.text[0]) /* with TXC_EBRANCH, the console prefers any cause that a daemon knows */
-        error_set (&reason, TXC_EBRANCH, "the application has rolled the transaction back");
-
-    /* The application's driver can give any SQLSTATE, and the leader refuses a frame with an invalid one. */
-    if (reason.sqlstate[strspn (reason.sqlstate, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
-        reason.sqlstate[0] = '\0';
-    if (!name_is_valid (reason.rm))
-        reason.rm[0] = '\0';
-    msg_t notice = {.type = MSG_ROLLBACK_NOTICE, .route = ROUTE_LEADER, .error = &reason};
-    copy_text (notice.rollback_notice.label, sizeof notice.rollback_notice.label, self->label);
-    if (gtrid_parse (self->gtrid, strlen (self->gtrid), &notice.gtrid))
-        loop_tell_leader (&self->engine->loop, &notice);
-}
-
 int tx_set_rollback_only (txc_tx_t *self)
 {
     errinfo_t reason = self->error;

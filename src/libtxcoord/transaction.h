@@ -66,8 +66,8 @@ struct txc_tx {
     bool reads_with_locks;   /* further branches of MariaDB and MySQL take no snapshot */
     tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
-    bool is_in_work;  /* txc_run has called its work, which must not commit */
-    bool has_called;  /* it has made a ticket */
+    bool is_in_work;                            /* txc_run has called its work, which must not commit */
+    bool has_called;                            /* it has made a ticket */
 
     /* The receipt of a called service has no text of its program, except one that is meant for the caller. */
     bool has_programs_reason; /* for its rollback */
@@ -97,6 +97,7 @@ struct txc_tx {
     int outcome;           /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
     errinfo_t error;       /* of the last call */
     errinfo_t reason;      /* the error with which the transaction has ended */
+    errinfo_t explanation; /* of txc_tx_explain, for operators alone */
     int work_result;       /* as in txc_report_t */
     report_t report;       /* for txc_tx_report */
     txc_timings_t timings; /* for txc_tx_timings, with the text of its name */
@@ -176,10 +177,16 @@ int tx_end_call (txc_tx_t *self);
 void tx_arm (txc_tx_t *self, uint64_t until_ms);
 void tx_disarm (txc_tx_t *self);
 
-/* Tells the console that the transaction has been rolled back, with the last error as the reason.  The agents
- * report their own branches, so this is done only for enlisted ones, and for outages, which the leader
- * counts.  Call it before enlist_release. */
-void tx_report_rollback (txc_tx_t *self);
+/* Takes the error of the last statement on an enlisted connection for the reason that operators see, unless
+ * there is one.  Call it after tx_adopt_errors, which reads these errors. */
+void tx_explain_by_connections (txc_tx_t *self);
+
+/* Tells the console that the transaction has been rolled back with this error, which may be empty.  Call it
+ * before enlist_release. */
+void tx_report_rollback (txc_tx_t *self, const errinfo_t *error);
+
+/* Does the same for a handle that is destroyed after an error, without a rollback. */
+void tx_report_abandonment (txc_tx_t *self);
 
 /* Continues a snapshot, and returns its result or TX_WAITS. */
 int tx_advance_snapshot (txc_tx_t *self);

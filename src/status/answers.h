@@ -121,7 +121,7 @@ FIELDS_DECLARE (answer_decision, ANSWER_DECISION);
 /* The answer to "clients". */
 #define ANSWER_CLIENTS(X)                                                                                    \
     X (FLAG, ok, )                                                                                           \
-    X (PAIRS, clients, ) /* a session's number in hexadecimal, and the name of its process */
+    X (PAIRS, clients, ) /* the name of each session (in hexadecimal) and each gtrid in the request */
 FIELDS_DECLARE (answer_clients, ANSWER_CLIENTS);
 
 /* --- the group, and named locks ------------------------------------------------------------------ */
@@ -235,7 +235,8 @@ FIELDS_DECLARE (answer_repaired, ANSWER_REPAIRED);
     X (TEXT, waiter, )    /* a gtrid, or "" for a session outside of txcoord */                              \
     X (TEXT, waiter_is, ) /* the plugin's description of the session */                                      \
     X (TEXT, blocker, )                                                                                      \
-    X (TEXT, blocker_is, )
+    X (TEXT, blocker_is, )                                                                                   \
+    X (TEXT_IF_ANY, guess, ) /* why the blocker is not known for certain */
 FIELDS_DECLARE (answer_lock_wait, ANSWER_LOCK_WAIT);
 
 #define ANSWER_QUEUED(X)                                                                                     \
@@ -293,7 +294,7 @@ FIELDS_DECLARE (answer_examine, ANSWER_EXAMINE);
 FIELDS_DECLARE (answer_step, ANSWER_STEP);
 
 /* How much the reason of a rollback tells.  Of two reports, the one with the greater weight is shown. */
-enum { REASON_ABSENT, REASON_WITHOUT_CAUSE, REASON_WITH_CAUSE };
+enum { REASON_ABSENT, REASON_WITHOUT_CAUSE, REASON_WITH_CAUSE, REASON_OF_PROGRAM };
 
 #define ANSWER_ROLLBACK(X)                                                                                   \
     X (TEXT, gtrid, )                                                                                        \

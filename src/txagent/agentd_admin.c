@@ -574,7 +574,8 @@ static void s_add_waits (answer_lock_wait_list_t *list, const served_t *rm, cons
                                    .waiter = region_gtrid (region, &waits[i].waiter.id.gtrid),
                                    .waiter_is = s_party (&texts[i].waiter_is, shows_values),
                                    .blocker = region_gtrid (region, &waits[i].blocker.id.gtrid),
-                                   .blocker_is = s_party (&texts[i].blocker_is, shows_values)};
+                                   .blocker_is = s_party (&texts[i].blocker_is, shows_values),
+                                   .guess = texts[i].guess};
         answer_lock_wait_list_add (list, wait, region);
     }
 }

@@ -64,6 +64,7 @@ typedef struct party_text {
 
 typedef struct wait_text {
     uint64_t waits_ms;
+    const char *guess; /* as in txc_rm_wait_t */
     party_text_t waiter_is, blocker_is;
 } wait_text_t;
 

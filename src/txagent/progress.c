@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cut.h"
 #include "base/duration.h"
 #include "base/heap.h"
 #include "base/mem.h"
@@ -262,7 +263,7 @@ static progress_verdict_t s_by_error (const char *what, const errinfo_t *error)
 {
     progress_verdict_t verdict = {.progress =
                                       error->code == TXC_EOVERLOAD ? PROGRESS_FULL : PROGRESS_FAILING};
-    snprintf (verdict.text, sizeof verdict.text, "%s: %s", what, error->text);
+    cut_format (verdict.text, sizeof verdict.text, "%s: %s", what, error->text);
     return verdict;
 }
 
@@ -270,8 +271,8 @@ static progress_verdict_t s_by_wait (status_progress_t progress, const char *wha
 {
     char duration[DURATION_SIZE];
     progress_verdict_t verdict = {.progress = progress};
-    snprintf (verdict.text, sizeof verdict.text, "nothing commits, and %s for %s", what,
-              duration_format (ms, duration));
+    cut_format (verdict.text, sizeof verdict.text, "nothing commits, and %s for %s", what,
+                duration_format (ms, duration));
     return verdict;
 }
 
@@ -279,8 +280,8 @@ static progress_verdict_t s_by_slow_write (uint64_t took_ms)
 {
     char duration[DURATION_SIZE];
     progress_verdict_t verdict = {.progress = PROGRESS_FAILING};
-    snprintf (verdict.text, sizeof verdict.text, "the database is slow: a recent write took %s",
-              duration_format (took_ms, duration));
+    cut_format (verdict.text, sizeof verdict.text, "the database is slow: a recent write took %s",
+                duration_format (took_ms, duration));
     return verdict;
 }
 

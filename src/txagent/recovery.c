@@ -69,6 +69,8 @@ static void s_add_session (void *arg, const txc_rm_session_t *session)
         .prepared = session->prepared};
     if (session->key.session == 0 || !gtrid_set_letter (&one.id.gtrid, session->key.mode))
         return;
+    if (session->is_beyond_reach && item->purpose != ITEM_DESCRIBE)
+        return;
 
     buffer_add (&item->sessions, &one, sizeof one);
     marker_t open = marker_of (&one.id.gtrid, one.id.token, MARKER_OPEN);
@@ -554,7 +556,7 @@ static void s_add_wait (void *arg, const txc_rm_wait_t *wait)
     if (!describe)
         return;
 
-    wait_text_t text = {.waits_ms = wait->waits_ms};
+    wait_text_t text = {.waits_ms = wait->waits_ms, .guess = wait->guess};
     s_copy_party (&text.waiter_is, wait->waiter_is);
     s_copy_party (&text.blocker_is, wait->blocker_is);
     buffer_add (&item->texts, &text, sizeof text);

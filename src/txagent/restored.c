@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/cut.h"
 #include "daemon/report.h"
 #include "os/input.h"
 #include "os/system.h"
@@ -32,7 +33,7 @@ static json_t *s_read_point (const char *path, s_point_t *point, errinfo_t *erro
     int fd = strcmp (path, "-") == 0 ? dup (STDIN_FILENO) : open (path, O_RDONLY | O_CLOEXEC);
     const char *unreadable = input_read_open (fd, INPUT_16_MIB, &text);
     if (unreadable) {
-        error_set (error, TXC_EINVAL, "--restored-to cannot read %.100s: %s", path, unreadable);
+        error_set (error, TXC_EINVAL, "--restored-to cannot read %s: %s", CUT (path, 100), unreadable);
         return NULL;
     }
 
@@ -65,7 +66,7 @@ static int s_fail (const target_t *target, const txc_rm_error_t *why, errinfo_t 
                           "%s: an agent is running: stop all agents, also the standbys. If it has served the "
                           "restored database, restore it again",
                           target->name);
-    return error_set (error, TXC_ERM, "%s: %.200s", target->name, why->text);
+    return error_set (error, TXC_ERM, "%s: %s", target->name, CUT (why->text, 200));
 }
 
 static void s_warn (void *rm, const char *text)

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "base/cut.h"
 #include "base/mem.h"
 
 /* XA_HEUR* of the XA specification. */
@@ -118,7 +119,7 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
         code = done->status == WORK_LOST ? TXC_ERMFAIL : TXC_ERM;
     done->error.code = code;
     done->error.native = error->native;
-    copy_text (done->error.text, sizeof done->error.text, error->text[0] ? error->text : txc_strerror (code));
+    cut_copy (done->error.text, sizeof done->error.text, error->text[0] ? error->text : txc_strerror (code));
     copy_text (done->error.constraint, sizeof done->error.constraint, error->constraint);
     copy_text (done->error.sqlstate, sizeof done->error.sqlstate, error->sqlstate);
     copy_text (done->error.rm, sizeof done->error.rm, self->name);
@@ -127,7 +128,7 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
 void target_fail (const target_t *self, item_t *item, txc_rm_status_t status, int code, const char *text)
 {
     txc_rm_error_t error = {.code = code};
-    copy_text (error.text, sizeof error.text, text);
+    cut_copy (error.text, sizeof error.text, text);
     target_answer (self, item, status, &error);
 }
 
@@ -157,6 +158,6 @@ txc_rm_status_t job_await_replicas (job_t *self)
 txc_rm_status_t job_fail (job_t *self, txc_rm_status_t status, int code, const char *text)
 {
     self->error = (txc_rm_error_t){.code = code};
-    copy_text (self->error.text, sizeof self->error.text, text);
+    cut_copy (self->error.text, sizeof self->error.text, text);
     return status;
 }

@@ -76,12 +76,21 @@ typedef struct coord_peer {
     char endpoint[ENDPOINT_MAX + 1];
 } coord_peer_t;
 
+enum { COORD_NAMES_MAX = 512 };
+
+typedef struct coord_name {
+    gtrid_t gtrid;
+    char label[LABEL_MAX + 1];
+} coord_name_t;
+
 typedef struct coord_activity {
     activity_t *recent;
-    epoch_t epoch;           /* the leadership whose histogram was read last */
-    latency_t latency;       /* that histogram, as far as it is counted */
-    gtrid_t conditional;     /* a commit with guards or conditions that is not counted yet */
-    uint64_t conditional_ms; /* the time of its record; 0: there is no such commit */
+    epoch_t epoch;                       /* the leadership whose histogram was read last */
+    latency_t latency;                   /* that histogram, as far as it is counted */
+    gtrid_t conditional;                 /* a commit with guards or conditions that is not counted yet */
+    uint64_t conditional_ms;             /* the time of its record; 0: there is no such commit */
+    coord_name_t names[COORD_NAMES_MAX]; /* a ring of the NAME_NOTICEs */
+    size_t n_named;
 } coord_activity_t;
 
 /* The last report of a txgate; see status_gateway_t. */
@@ -249,8 +258,11 @@ void coord_activity_applied (void *arg, uint64_t slot, const rec_t *record);
 /* Notes the rollback that a message of the core reports, if it reports one. */
 void coord_activity_sent (coord_t *self, const msg_t *message);
 
-/* Takes a ROLLBACK_NOTICE.  The core never sees this message. */
-void coord_activity_notice (coord_t *self, const msg_t *message);
+/* Takes a message that serves only operators, and that the core never sees.  False: it is another one. */
+bool coord_activity_notice (coord_t *self, const msg_t *message);
+
+/* Returns the name of an open or ending transaction, or "".  It is valid until the next message. */
+const char *coord_activity_name (const coord_t *self, const gtrid_t *gtrid);
 
 /* Notes the latencies of a round of the loop. */
 void coord_activity_round (coord_t *self, const replica_status_t *status);

@@ -4,7 +4,8 @@
  *
  * Every replica counts the records of the log, by the time in the record.  So the
  * counts outlive a leader, and a replica that catches up shows no false peak.  Only
- * the leader knows the latency of a commit, and the reason of a rollback.
+ * the leader knows the latency of a commit.  The reason that a program reports for a
+ * rollback is passed on to all replicas.
  */
 #include "config.h"
 
@@ -54,20 +55,91 @@ void coord_activity_sent (coord_t *self, const msg_t *message)
                            replica_label (self->replica, &message->gtrid), message->error);
 }
 
-/* A replica that has just lost the leadership takes the notice, too, because the library does not repeat
- * it. */
-void coord_activity_notice (coord_t *self, const msg_t *message)
+/* --- notices ----------------------------------------------------------------------------- */
+
+/* A notice can arrive after its session has ended, which is no sign of an attack. */
+static bool s_accepts (coord_t *self, const msg_t *notice)
 {
-    const char *label = message->rollback_notice.label;
-    gtx_view_t view;
-    if (!replica_is_of_sender (self->replica, &message->gtrid, message->sender)) {
-        self->refused++;
+    if (replica_is_of_sender (self->replica, &notice->gtrid, notice->sender))
+        return true;
+
+    self->refused++;
+    if (replica_is_of_sender (self->replica, &notice->gtrid, 0))
         self->denied++;
-    } else if (replica_find (self->replica, &message->gtrid, &view)) /* the record in the log counts it */
-        activity_explain (self->activity.recent, &message->gtrid, label, message->error);
-    else
-        activity_rollback (self->activity.recent, clock_wall_ms(), &message->gtrid, label, message->error);
+    return false;
 }
+
+static void s_note_rollback (coord_t *self, const msg_t *notice)
+{
+    const char *label = notice->rollback_notice.label;
+    gtx_view_t view;
+    if (!replica_find (self->replica, &notice->gtrid, &view)) /* otherwise the record in the log counts it */
+        activity_rollback (self->activity.recent, clock_wall_ms(), &notice->gtrid, label, NULL);
+    activity_explain (self->activity.recent, &notice->gtrid, label, notice->error,
+                      notice->type == MSG_ROLLBACK_COPY);
+}
+
+/* Lets the reason outlive this replica. */
+static void s_pass_on (coord_t *self, const msg_t *notice)
+{
+    msg_t copy = {.type = MSG_ROLLBACK_COPY,
+                  .gtrid = notice->gtrid,
+                  .error = notice->error,
+                  .rollback_notice = notice->rollback_notice};
+    for (uint32_t i = 0; i < self->n_members; i++) {
+        copy.route = self->members[i].id;
+        if (copy.route != self->group.id)
+            coord_peers_send (self, &copy);
+    }
+}
+
+static size_t s_find_name (const coord_activity_t *own, const gtrid_t *gtrid)
+{
+    size_t i = 0;
+    while (i < COORD_NAMES_MAX && !gtrid_equal (&own->names[i].gtrid, gtrid))
+        i++;
+    return i;
+}
+
+static void s_note_name (coord_activity_t *own, const msg_t *notice)
+{
+    size_t i = s_find_name (own, &notice->gtrid);
+    if (i == COORD_NAMES_MAX)
+        i = own->n_named++ % COORD_NAMES_MAX;
+    own->names[i].gtrid = notice->gtrid;
+    memcpy (own->names[i].label, notice->name_notice.label, sizeof own->names[i].label);
+}
+
+const char *coord_activity_name (const coord_t *self, const gtrid_t *gtrid)
+{
+    size_t i = s_find_name (&self->activity, gtrid);
+    return i < COORD_NAMES_MAX ? self->activity.names[i].label : replica_label (self->replica, gtrid);
+}
+
+/* A follower takes the notices, too, because their senders would not learn of a refusal. */
+bool coord_activity_notice (coord_t *self, const msg_t *message)
+{
+    switch (message->type) {
+    case MSG_NAME_NOTICE:
+        if (s_accepts (self, message))
+            s_note_name (&self->activity, message);
+        return true;
+    case MSG_ROLLBACK_NOTICE:
+        if (s_accepts (self, message)) {
+            s_note_rollback (self, message);
+            s_pass_on (self, message);
+        }
+        return true;
+    case MSG_ROLLBACK_COPY:
+        if (message->gtrid.cluster == self->cluster)
+            s_note_rollback (self, message);
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* --- latencies --------------------------------------------------------------------------- */
 
 void coord_activity_round (coord_t *self, const replica_status_t *status)
 {

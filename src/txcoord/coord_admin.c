@@ -10,7 +10,7 @@
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
  *   {"command": "outcome", "gtrid": TEXT}                              the leader
- *   {"command": "clients", "sessions": [HEX, ...]}                     the leader
+ *   {"command": "clients", "sessions": [HEX, ...], "gtrids": [...]}    the leader
  *   {"command": "lock-list", "obstructed": BOOL}                       the leader; obstructed may be missing
  *   {"command": "lock-break", "lock": TEXT, "operator": TEXT}          the leader
  *   {"command": "resolve", "gtrid": TEXT, "verdict": "commit" or "rollback", "operator": TEXT}   the leader
@@ -191,8 +191,10 @@ static json_t *s_outcome (const coord_t *self, const json_t *request)
 static json_t *s_clients (const coord_t *self, const json_t *request)
 {
     const json_t *sessions = json_object_get (request, "sessions");
+    const json_t *gtrids = json_object_get (request, "gtrids");
     region_t region = {0};
-    field_pair_t *clients = region_alloc (&region, json_array_size (sessions), sizeof *clients);
+    field_pair_t *clients =
+        region_alloc (&region, json_array_size (sessions) + json_array_size (gtrids), sizeof *clients);
     size_t n = 0;
 
     for (size_t i = 0; i < json_array_size (sessions); i++) {
@@ -200,6 +202,12 @@ static json_t *s_clients (const coord_t *self, const json_t *request)
         if (session)
             clients[n++] =
                 (field_pair_t){session, replica_client (self->replica, strtoull (session, NULL, 16))};
+    }
+    for (size_t i = 0; i < json_array_size (gtrids); i++) {
+        const char *text = json_string_value (json_array_get (gtrids, i));
+        gtrid_t gtrid;
+        if (text && gtrid_parse (text, strlen (text), &gtrid))
+            clients[n++] = (field_pair_t){text, coord_activity_name (self, &gtrid)};
     }
 
     answer_clients_t answer = {.ok = true, .clients = {clients, n}};

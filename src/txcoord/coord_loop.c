@@ -66,10 +66,8 @@ static void s_handle_message (void *arg, const msg_t *message)
         coord_admin (self, message);
         return;
     }
-    if (message->type == MSG_ROLLBACK_NOTICE) {
-        coord_activity_notice (self, message);
+    if (coord_activity_notice (self, message))
         return;
-    }
     if (paxos_is_message (message->type) &&
         (message->relay.step != RELAY_NONE || !coord_peers_heard (self, message))) {
         self->refused++;

@@ -234,9 +234,11 @@ void coord_peers_send (coord_t *self, const msg_t *message)
     if (peer)
         route = peer->route && !answers_roll_call ? peer->route : peer->answers;
 
-    /* Relayed messages share this link with the log, and must not hold it up.  Their senders repeat them. */
-    enum { RELAY_BACKLOG_MAX = 4 << 20 };
+    /* Relayed messages and copies of notices share this link with the log, and must not hold it up. */
+    enum { RELAY_BACKLOG_MAX = 4 << 20, COPY_BACKLOG_MAX = 256 << 10 };
     if (message->relay.step != RELAY_NONE && net_unsent (self->net, route) > RELAY_BACKLOG_MAX)
+        return;
+    if (message->type == MSG_ROLLBACK_COPY && net_unsent (self->net, route) > COPY_BACKLOG_MAX)
         return;
     net_send (self->net, route, &sent);
 }

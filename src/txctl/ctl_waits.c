@@ -10,12 +10,14 @@
 #include "txctl/ctl.h"
 
 /* Prints the waiter or the blocker of a wait.  The gtrid is empty for a session outside of txcoord. */
-static void s_print_party (const char *heading, const char *gtrid, const char *client,
+static void s_print_party (const char *heading, const char *gtrid, const char *client, const char *label,
                            const char *description)
 {
     tool_print (stdout, "    %-14s%s", heading, gtrid);
     if (*client)
         tool_print (stdout, " of %s", client);
+    if (*label)
+        tool_print (stdout, " (%s)", label);
     if (*gtrid)
         fputs ("; ", stdout);
     tool_print (stdout, "%s\n", *description ? description : "a prepared branch");
@@ -27,8 +29,14 @@ static void s_print_wait (const cluster_lock_wait_t *entry)
     char duration[DURATION_SIZE];
     tool_print (stdout, "%s, for %s\n", wait->rm, duration_format (wait->waits_ms, duration));
 
-    s_print_party ("waits:", wait->waiter, entry->client, wait->waiter_is);
-    s_print_party ("has the lock:", wait->blocker, entry->blocker_client, wait->blocker_is);
+    s_print_party ("waits:", wait->waiter, entry->client, entry->label, wait->waiter_is);
+    if (wait->guess && !*wait->blocker_is)
+        tool_print (stdout, "    %-14s%s\n", "has the lock:", "a session that is not known");
+    else
+        s_print_party (wait->guess ? "may have it:" : "has the lock:", wait->blocker, entry->blocker_client,
+                       entry->blocker_label, wait->blocker_is);
+    if (wait->guess)
+        tool_print (stdout, "    %-14s%s\n", *wait->blocker_is ? "a guess:" : "why:", wait->guess);
     if (entry->remedy)
         tool_print (stdout, "    %-14s%s\n", "remedy:", entry->remedy);
 }

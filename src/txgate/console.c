@@ -207,8 +207,9 @@ char *console_state (const char *endpoints, const admin_viewer_t *viewer)
 
     errinfo_t error;
     region_t region = {0};
+    buffer_t silent = {0};
     const cluster_t cluster = {
-        .endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region, .viewer = viewer};
+        .endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region, .viewer = viewer, .silent = &silent};
     survey_t *survey = survey_new (&cluster, &error);
     bool has_failed = !survey || s_add_cluster (&cluster, survey, answer, &error) != TXC_OK;
     if (has_failed)
@@ -217,6 +218,7 @@ char *console_state (const char *endpoints, const admin_viewer_t *viewer)
     const char *key_problem = survey_key_problem (survey, &cluster, has_failed ? &error : NULL);
     if (key_problem)
         json_object_set_new (answer, "key_problem", any_text (key_problem));
+    free (silent.bytes);
     return s_finish (answer, &region);
 }
 

@@ -311,6 +311,17 @@ static void s_tell_caller (transaction_t *self, const txc_sql_reply_t *cause, re
     response_announce (&response, self->tx);
 }
 
+/* Lets the console show the error of a database.  It also becomes the library's reason, so that a later
+ * failure of the rollback is not taken for the cause. */
+static void s_tell_operators (transaction_t *self, const txc_sql_reply_t *cause)
+{
+    txc_tx_explain (self->tx, &(txc_error_info_t){.code = TXC_ERM,
+                                                  .native = cause->native,
+                                                  .sqlstate = cause->sqlstate,
+                                                  .text = cause->text});
+    txc_tx_set_rollback_only (self->tx, cause->text);
+}
+
 /* Returns false if the program must run steps first. */
 static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cause,
                                  const response_t *response)
@@ -318,8 +329,8 @@ static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cau
     if (self->binding.task != BINDING_ROLLBACK) {
         if (cause->text[0] && self->is_part)
             s_tell_caller (self, cause, *response);
-        else if (cause->text[0] && !cause->lost) /* the console shows the errors of databases */
-            txc_tx_set_rollback_only (self->tx, cause->text);
+        else if (cause->text[0] && !cause->lost)
+            s_tell_operators (self, cause);
         txc_tx_rollback_start (self->tx);
         self->binding.task = BINDING_ROLLBACK;
     }

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cut.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "os/system.h"
@@ -72,7 +73,7 @@ answer_t binding_read_reply (json_t *json, txc_sql_reply_t *reply)
                             "values must be a list of at most %d strings, integers, booleans or nulls",
                             TXC_SQL_VALUES);
 
-    copy_text (reply->text, sizeof reply->text, text);
+    cut_copy (reply->text, sizeof reply->text, text);
     copy_text (reply->sqlstate, sizeof reply->sqlstate, sqlstate);
     reply->lost = text && !sqlstate[0] && !reply->native; /* each error of a server has a code */
     return (answer_t){0};

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/cut.h"
 #include "txgate/api.h"
 #include "status/any_text.h"
 
@@ -48,7 +49,7 @@ answer_t api_problem (unsigned status, int code, retry_t retry, const char *form
     char text[400];
     va_list args;
     va_start (args, format);
-    vsnprintf (text, sizeof text, format, args);
+    cut_vformat (text, sizeof text, format, args);
     va_end (args);
     return api_error (status, &(txc_error_info_t){.code = code, .text = text}, retry);
 }

@@ -175,8 +175,30 @@ answer_t transaction_keep_rollback (transaction_t *self, int rc, answer_t proble
     return transaction_keep_answer (self, rc, answer_not_committed (rc, &error));
 }
 
+/* Lets the console show the problem that the program gets.  Operators without the right to see values get
+ * the text only if the code says that txgate has composed it. */
+static void s_explain (transaction_t *self, const json_t *problem)
+{
+    const char *name = json_string_value (json_object_get (problem, "code"));
+    txc_error_info_t error = {.code = TXC_EINVAL,
+                              .text = json_string_value (json_object_get (problem, "detail"))};
+    if (!name || !error.text || strcmp (error.text, BY_PROGRAM) == 0)
+        return;
+
+    if (strcmp (name, txc_code_name (TXC_ETIMEDOUT)) == 0)
+        error.code = TXC_ETIMEDOUT;
+    else if (strcmp (name, txc_code_name (TXC_ECOUNT)) == 0)
+        error.code = TXC_ECOUNT;
+    else if (strcmp (name, txc_code_name (TXC_ELIMIT)) == 0)
+        error.code = TXC_ELIMIT;
+    else if (strcmp (name, txc_code_name (TXC_ECONN)) == 0) /* A program that has left is no outage. */
+        error.code = TXC_ECANCELED;
+    txc_tx_explain (self->tx, &error);
+}
+
 answer_t transaction_abort (transaction_t *self, answer_t problem)
 {
+    s_explain (self, problem.body);
     if (self->is_part) /* The receipt tells the caller the first reason. */
         txc_tx_set_rollback_only (self->tx, json_string_value (json_object_get (problem.body, "detail")));
 

@@ -8,6 +8,7 @@
 
 #include <txcoord/txc_control.h>
 
+#include "base/cut.h"
 #include "base/mem.h"
 #include "txsql/sql_setting_sql.h"
 
@@ -363,8 +364,8 @@ void sql_settings_end (sql_shell_t *shell, int outcome)
  */
 static void s_give_up (sql_shell_t *shell, sql_database_t *database, const char *restore)
 {
-    sql_shell_fail (shell, database->rm, "the new transaction could not get an earlier setting: %.200s",
-                    restore);
+    sql_shell_fail (shell, database->rm, "the new transaction could not get an earlier setting: %s",
+                    CUT (restore, 200));
     SETTINGS_EACH (database, setting) {
         if (setting->restore == restore && !shell->is_snapshot) {
             setting->is_lost = true;

@@ -1103,6 +1103,14 @@ SHAPE (s_fence, fence,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__NameNotice
+#define CORE msg_t
+SHAPE (s_name_notice, name_notice,
+       {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
+       {SHAPE_TEXT (label, name_notice.label, LABEL_MAX, PRINTABLE)})
+#undef WIRE
+#undef CORE
+
 static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_SESSION_OPEN] = &s_session_open,
     [MSG_SESSION_OPENED] = &s_session_opened,
@@ -1181,4 +1189,6 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_OUTCOME_NOTICE] = &s_outcome_notice,
     [MSG_FENCE] = &s_fence,
     [MSG_FENCED] = &s_branch_ended,
+    [MSG_NAME_NOTICE] = &s_name_notice,
+    [MSG_ROLLBACK_COPY] = &s_rollback_notice,
 };

@@ -207,6 +207,7 @@ static void s_answer (fake_peer_t *self, const msg_t *message)
         self->counts.rollbacks++;
         s_outcome (self, message, MSG_OUTCOME);
         break;
+    case MSG_NAME_NOTICE:
     case MSG_ROLLBACK_NOTICE:
         break;
     case MSG_BRANCH_COMMIT:

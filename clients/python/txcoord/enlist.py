@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Optional
 
 from .codes import Code
 from .drivers import POSTGRESQL, Pipeline, Reply, adapter_for, below_proxies, is_driver, refuse_closed
-from .errors import Error
+from .errors import Error, shortened
 from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, plain_error
 from .refusals import Replacement, accepts_attributes, intercept
 from .retryable import is_retryable
@@ -191,7 +191,7 @@ def _fill(reply: SqlReply, said: Reply) -> None:
     if said.has_failed:
         reply.native = said.native
         reply.sqlstate = _cut(said.sqlstate.encode(), 8)
-        reply.text = _cut(said.text.encode(errors="replace"), 256)
+        reply.text = shortened(said.text)
     reply.tag = _cut(said.tag.encode(), 64)
     reply.warned = said.warned
     values = said.values[:SQL_VALUES]

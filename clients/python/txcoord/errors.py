@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the package raises."""
-from typing import Optional
+import contextlib
+from typing import NamedTuple, Optional
 
 from .codes import Code
 
@@ -148,6 +149,14 @@ def is_driver_error(error: BaseException) -> bool:
     return any(kind.__name__ == "Error" for kind in type(error).__mro__)
 
 
+def shortened(text: str) -> bytes:
+    """Encodes the text of an error for the library.  A long one is cut as the library does it: between two characters,
+    and with a mark."""
+    whole = text.replace("\0", "").encode(errors="replace")
+    most = 255
+    return whole if len(whole) <= most else whole[:most - 3].decode(errors="ignore").encode() + b"..."
+
+
 def database_text(error: Optional[BaseException]) -> str:
     """The first line of the driver's error that has caused this error, or "".  Further lines can quote a whole row."""
     # An error of asyncpg is known only by its sqlstate.
@@ -166,3 +175,19 @@ def has_no_server(error: BaseException) -> bool:
             or getattr(error, "pgconn", None) is not None  # psycopg's, of a connection that was never there
             or name == "pymysql.err.InterfaceError" and error.args[:1] == (0,)  # of one that is closed, or was lost
             or isinstance(error, ConnectionError))  # asyncpg's
+
+
+class Failure(NamedTuple):
+    """What operators may learn of a driver's error."""
+    number: int
+    sqlstate: bytes
+    text: bytes
+
+
+def failure_of(error: Optional[BaseException]) -> Optional[Failure]:
+    """Describes the driver's error that has caused this error.  Returns None if there is none."""
+    with contextlib.suppress(Exception):  # An error that cannot be printed must not prevent a rollback.
+        if text := shortened(database_text(error)):
+            number = next(filter(None, map(server_number, with_causes(error))), 0)
+            return Failure(number, next(filter(None, map(sqlstate_of, with_causes(error))), "").encode(), text)
+    return None

@@ -141,6 +141,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_rollback_start": (c_int, (c_void_p,)),
     "txc_tx_set_rollback_only": (c_int, (c_void_p, c_char_p)),
     "txc_tx_set_commit_return": (c_int, (c_void_p, c_int)),
+    "txc_tx_explain": (None, (c_void_p, POINTER(ErrorInfo))),
     "txc_tx_cancel": (c_int, (c_void_p,)),
     "txc_client_outcome": (c_int, (c_void_p, c_char_p, c_uint32)),
     "txc_client_call_outcome": (c_int, (c_void_p, c_char_p)),

@@ -13,7 +13,7 @@ from typing import Any, Optional, TypeVar, Union, cast
 from .callers import run_now
 from .codes import Code, CommitReturn, Isolation
 from .enlist import Enlisted, run_steps
-from .errors import Error, database_text, is_driver_error, server_number, sqlstate_of, with_causes
+from .errors import Error, Failure, database_text, failure_of, is_driver_error, server_number, sqlstate_of, with_causes
 from .hooks import Hook, Hooks
 from .kv import Acquisition, Data, expected_version, number, put_arguments
 from .late_hooks import follow_call
@@ -32,7 +32,6 @@ from .tracing import NO_TRACE, begin_trace
 from .uninterrupted import (PerProcess, RLock, brief, closes, finalize_in_background, interruptible, leaves_and_closes,
                             uninterrupted)
 
-_CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 # These limits of one round trip of executemany are far below the agent's default statement_size.
 _LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10
 _COPY_BYTES = 256 << 10
@@ -226,13 +225,13 @@ class Transaction:
         error: what has led to the rollback.  The library does not see the errors of enlisted connections, but the
         console shows them.
         """
-        cause = ""
-        with contextlib.suppress(Exception):  # an error that cannot be printed must not prevent the rollback
-            cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
+        failure = failure_of(error)
+        cause = failure.text.decode() if failure else ""
         with self._lock:
             if not self._roll_back_if_postponed() and self._handle.value:
                 self._report_abort()
-                if cause and self.enlisted:
+                if failure and self.enlisted:
+                    self._explain_rollback(failure)
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
                 if error is not None:
                     self.trace.note_error(error)
@@ -244,6 +243,12 @@ class Transaction:
                 info = self._reason()
                 self._forbids_retry = info.code == Code.ECALL
                 self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
+
+    def _explain_rollback(self, failure: Failure) -> None:
+        """Lets the console show a driver's error, with its database if that is known.  The caller holds the lock."""
+        rm = next((one.rm for one in self.enlisted if one.driver.watcher.last_failure == failure), "")
+        lib.txc_tx_explain(self._handle,
+                           byref(ErrorInfo(Code.ERM, failure.number, failure.sqlstate, rm.encode(), failure.text)))
 
     def _report_abort(self) -> None:
         """Makes the error with which a server has rolled a branch back the reason.  The caller holds the lock."""
@@ -820,6 +825,9 @@ class Transaction:
         with self._ending("ROLLBACK"):
             if self._roll_back_if_postponed():
                 return
+            for one in self.enlisted:
+                if failure := one.driver.watcher.last_failure:
+                    self._explain_rollback(failure)
             code = self._operate(lib.txc_tx_rollback_start)
             self._note_rollback(code)
             if code != Code.OK:

@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from typing import Any, Optional
 
 from .codes import Code
-from .errors import Error, RolledBack, server_number, sqlstate_of
+from .errors import Error, Failure, RolledBack, failure_of, server_number, sqlstate_of
 from .native import lib, text
 from .savepoints import Savepoints
 
@@ -87,6 +87,7 @@ class Watcher:
         self.has_left_branch = False  # by a statement that the adapter could not see
         self.is_rolled_back = False  # by a reset that it has seen, so nothing has committed
         self.abort: Optional[BaseException] = None  # with which MariaDB or MySQL has rolled the whole branch back
+        self.last_failure: Optional[Failure] = None  # of the program's last statement
         self.has_met_read_only = False
         self.lock_timeout: Optional[BaseException] = None  # the last one, if the server may roll back after it
 
@@ -121,6 +122,8 @@ class Watcher:
 
     def running(self, sql: Any) -> contextlib.AbstractContextManager[None]:
         """Returns the block in which the driver must run this text, because it may concern a savepoint."""
+        if self.refused is not None:
+            self.last_failure = None
         if (gate := self.gate) is not None and not of_library.get():
             return gate(sql)
         if self.refused is None or self.branch is None or not self.branch[1].matter:
@@ -151,6 +154,7 @@ class Watcher:
         self.note_reply(number, state)
         if self.refused is None:
             return
+        self.last_failure = failure_of(error)
         if number == MYSQL_IN_TRANSACTION or (state == "25001" and "ISOLATION LEVEL" in str(error)):
             _name_remedy(error)
 

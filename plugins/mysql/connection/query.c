@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 
 #include "mysql/connection/connection.h"
@@ -63,7 +64,7 @@ txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
     va_list args;
     va_start (args, format);
     *error = (txc_rm_error_t){.code = code};
-    vsnprintf (error->text, sizeof error->text, format, args);
+    cut_vformat (error->text, sizeof error->text, format, args);
     va_end (args);
     return status;
 }
@@ -89,8 +90,8 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
     if (my_sql_lacks_setup (rc)) {
         txc_rm_error_t cause = *error;
         my_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                 "txcoord's tables, procedures or privileges are incomplete: run txctl setup%s (%.164s)",
-                 my_login (conn->rm, conn->account) ? " with --account" : "", cause.text);
+                 "txcoord's tables, procedures or privileges are incomplete: run txctl setup%s (%s)",
+                 my_login (conn->rm, conn->account) ? " with --account" : "", CUT (cause.text, 164));
         error->native = rc;
     }
 
@@ -236,8 +237,8 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
         sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
     s_find_constraint (conn, text, error);
-    snprintf (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
-              *context ? ": " : "", s_explain (number, text, context));
+    cut_format (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
+                *context ? ": " : "", s_explain (number, text, context));
 
     if (!lost)
         return (int) number;

@@ -296,10 +296,10 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = " one                                             \
     " LEFT JOIN information_schema.PROCESSLIST q ON q.ID = " other
 /* The columns that describe the session in this line of the list. */
-#define S_PARTY(line, remark)                                                                                \
-    ", CONCAT('session ', " line ".ID, ', ', " line ".USER, '" remark "'), COALESCE(" line ".INFO, " line    \
+#define S_PARTY(line)                                                                                        \
+    ", CONCAT('session ', " line ".ID, ', ', " line ".USER), COALESCE(" line ".INFO, " line                  \
     ".COMMAND), " line ".DB <=> CAST(DATABASE() AS BINARY)"
-#define S_TEXTS S_PARTY ("p", "") S_PARTY ("q", "")
+#define S_TEXTS S_PARTY ("p") S_PARTY ("q")
 
 enum { S_WHO_COLUMN, S_STATEMENT_COLUMN, S_IS_HERE_COLUMN, S_PARTY_COLUMNS };
 enum {
@@ -322,26 +322,61 @@ static const char *const s_wait_queries[2][2] = {
 
 #define S_AWAITS_METADATA "Waiting for table metadata lock"
 
-/* The waits for the metadata locks of tables, in MySQL and in MariaDB.  A statement queues behind an ALTER
- * TABLE, and so waits for each transaction that has used the table.
- *
- * With its default settings, MariaDB does not tell who has such a lock.  So each transaction that is older
- * than the wait counts.  After a wrong guess, a waiting transaction may be rolled back needlessly. */
+/* MySQL lists the metadata locks of tables.  A request waits for the granted locks that conflict with it, and
+ * for the pending ones that have priority, as a statement queues behind an ALTER TABLE. */
 /* clang-format off */
-static const char *const s_metadata_queries[2] = {
+#define S_STRONGEST "SHARED_NO_READ_WRITE,EXCLUSIVE"
+#define S_WRITES    "SHARED_WRITE,SHARED_WRITE_LOW_PRIO"
+#define S_KEEPS_OUT_WRITES "SHARED_READ_ONLY,SHARED_NO_WRITE," S_STRONGEST
+#define S_GRANTED_CONFLICTS                                                                           \
+    "CASE w.LOCK_TYPE WHEN 'SHARED_READ' THEN '" S_STRONGEST "'"                                      \
+    " WHEN 'SHARED_WRITE' THEN '" S_KEEPS_OUT_WRITES "'"                                              \
+    " WHEN 'SHARED_WRITE_LOW_PRIO' THEN '" S_KEEPS_OUT_WRITES "'"                                     \
+    " WHEN 'SHARED_UPGRADABLE' THEN 'SHARED_UPGRADABLE,SHARED_NO_WRITE," S_STRONGEST "'"              \
+    " WHEN 'SHARED_READ_ONLY' THEN '" S_WRITES "," S_STRONGEST "'"                                    \
+    " WHEN 'SHARED_NO_WRITE' THEN '" S_WRITES ",SHARED_UPGRADABLE,SHARED_NO_WRITE," S_STRONGEST "'"   \
+    " WHEN 'SHARED_NO_READ_WRITE' THEN 'SHARED_READ," S_WRITES ",SHARED_UPGRADABLE," S_KEEPS_OUT_WRITES "'" \
+    " WHEN 'EXCLUSIVE' THEN g.LOCK_TYPE ELSE 'EXCLUSIVE' END"
+#define S_PENDING_CONFLICTS                                                                           \
+    "CASE w.LOCK_TYPE WHEN 'SHARED_READ' THEN '" S_STRONGEST "'"                                      \
+    " WHEN 'SHARED_WRITE' THEN 'SHARED_NO_WRITE," S_STRONGEST "'"                                     \
+    " WHEN 'SHARED_WRITE_LOW_PRIO' THEN '" S_KEEPS_OUT_WRITES "'"                                     \
+    " WHEN 'SHARED_READ_ONLY' THEN 'SHARED_WRITE," S_STRONGEST "'"                                    \
+    " WHEN 'SHARED_HIGH_PRIO' THEN '' WHEN 'EXCLUSIVE' THEN '' ELSE 'EXCLUSIVE' END"
+
+static const char s_mysql_metadata[] =
     "SELECT DISTINCT p.ID, q.ID, 1000 * p.TIME" S_TEXTS " FROM performance_schema.metadata_locks w"
     " JOIN performance_schema.metadata_locks g USING (OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME)"
     " JOIN performance_schema.threads r ON r.THREAD_ID = w.OWNER_THREAD_ID"
     " JOIN performance_schema.threads b ON b.THREAD_ID = g.OWNER_THREAD_ID"
     S_WHO ("r.PROCESSLIST_ID", "b.PROCESSLIST_ID")
-    " WHERE OBJECT_TYPE = 'TABLE' AND w.LOCK_STATUS = 'PENDING' AND g.LOCK_STATUS = 'GRANTED' AND p.ID <> q.ID",
+    " WHERE OBJECT_TYPE = 'TABLE' AND w.LOCK_STATUS = 'PENDING' AND p.ID <> q.ID"
+    " AND FIND_IN_SET(g.LOCK_TYPE, CASE g.LOCK_STATUS WHEN 'GRANTED' THEN " S_GRANTED_CONFLICTS
+    " WHEN 'PENDING' THEN " S_PENDING_CONFLICTS " END)";
 
-    "SELECT p.ID, q.ID, 1000 * p.TIME" S_PARTY ("p", "") S_PARTY ("q", ", which may hold the metadata lock")
-    " FROM information_schema.PROCESSLIST p JOIN information_schema.INNODB_TRX b"
-    " ON b.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL p.TIME SECOND"
-    " JOIN information_schema.PROCESSLIST q ON q.ID = b.trx_mysql_thread_id"
-    " WHERE p.STATE = '" S_AWAITS_METADATA "' AND p.TIME >= 1 AND NOT q.STATE <=> p.STATE"};
+/* True if the statement in this line of the list of processes seems to need a table for itself. */
+#define S_IS_EXCLUSIVE(line)                                                                          \
+    "(COALESCE(" line ".INFO, '') REGEXP '(?i)(^|[^[:alnum:]_])"                                      \
+    "(ALTER|CREATE|DROP|FLUSH|LOCK[[:space:]]+TABLES?|OPTIMIZE|RENAME|REPAIR|TRUNCATE)[[:space:]]')"
+
+/* With its default settings, MariaDB does not tell who has a metadata lock, so this query guesses.  An
+ * exclusive statement can wait for each older transaction.  Any statement can wait for an exclusive one, and
+ * for a transaction that has locked tables.  InnoDB does not list LOCK TABLES in autocommit mode, so there
+ * may be no guess at all.  After a wrong guess, a waiting transaction may be rolled back needlessly. */
+static const char s_mariadb_metadata[] =
+    "SELECT p.ID, COALESCE(q.ID, 0), 1000 * p.TIME" S_TEXTS " FROM information_schema.PROCESSLIST p"
+    " LEFT JOIN (information_schema.PROCESSLIST q"
+    "     LEFT JOIN information_schema.INNODB_TRX b ON b.trx_mysql_thread_id = q.ID)"
+    " ON q.ID <> p.ID AND q.ID <> CONNECTION_ID() AND ("
+    "     (b.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL p.TIME SECOND"
+    "      AND NOT q.STATE <=> p.STATE AND (b.trx_tables_in_use > 0 OR " S_IS_EXCLUSIVE ("p") "))"
+    "     OR (" S_IS_EXCLUSIVE ("q") " AND (q.TIME_MS > p.TIME_MS OR NOT " S_IS_EXCLUSIVE ("p") ")))"
+    " WHERE p.STATE = '" S_AWAITS_METADATA "' AND p.TIME >= 1";
 /* clang-format on */
+
+static const char s_metadata_guess[] =
+    "MariaDB does not tell who holds a table's metadata lock. To find out, run INSTALL SONAME "
+    "'metadata_lock_info', and read information_schema.METADATA_LOCK_INFO";
 
 static void s_metadata_waiter_row (void *arg, char **values, const unsigned long *sizes)
 {
@@ -357,6 +392,7 @@ typedef struct s_listing {
     bool describe;
     txc_rm_wait_fn *found;
     void *arg;
+    const char *guess; /* as in txc_rm_wait_t */
 } s_listing_t;
 
 static txc_rm_party_t s_party (char **values, party_texts_t *texts)
@@ -377,7 +413,8 @@ static void s_row (void *arg, char **values, const unsigned long *sizes)
         return;
 
     txc_rm_wait_t wait = {.waiter = strtoull (values[0], NULL, 10),
-                          .blocker = strtoull (values[1], NULL, 10)};
+                          .blocker = strtoull (values[1], NULL, 10),
+                          .guess = listing->guess};
     if (listing->describe) {
         wait.waits_ms = values[2] ? strtoull (values[2], NULL, 10) : 0;
         wait.waiter_is = s_party (values + S_WAITER_IS, &waiter);
@@ -390,7 +427,7 @@ static void s_row (void *arg, char **values, const unsigned long *sizes)
     if (wait.prepared)
         wait.blocker = 0;
 
-    if (wait.blocker != 0 || wait.prepared || listing->describe)
+    if (wait.blocker != 0 || wait.prepared || wait.guess || listing->describe)
         listing->found (listing->arg, &wait);
 }
 
@@ -403,18 +440,19 @@ txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
                                txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    s_listing_t listing = {conn, describe ? S_DESCRIBED_COLUMNS : 2, describe, found, arg};
+    s_listing_t listing = {conn, describe ? S_DESCRIBED_COLUMNS : 2, describe, found, arg, NULL};
     int rc = my_query (conn, s_wait_queries[describe][conn->mariadb],
                        describe ? S_DESCRIBED_SHAPE "I" : "*III", s_row, &listing, error);
     listing.transaction_column = 0;
+    listing.guess = conn->mariadb ? s_metadata_guess : NULL;
 
     bool awaits_metadata = false;
     if (rc == 0)
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_metadata_waiter_row, &awaits_metadata,
                        error);
     if (rc == 0 && awaits_metadata)
-        rc = my_query (conn, s_metadata_queries[conn->mariadb], describe ? S_DESCRIBED_SHAPE : "*II", s_row,
-                       &listing, error);
+        rc = my_query (conn, conn->mariadb ? s_mariadb_metadata : s_mysql_metadata,
+                       describe ? S_DESCRIBED_SHAPE : "*II", s_row, &listing, error);
 
     /* The next listing has the names. */
     if (rc == 0)

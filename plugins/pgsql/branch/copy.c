@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/cut.h"
+
 /* Gives the server all data of the source.  Returns false if that is incomplete. */
 static bool s_send_data (txc_rm_conn_t *conn, const txc_rm_source_t *source)
 {
@@ -104,7 +106,7 @@ static txc_rm_status_t s_fail_with_line (const PGresult *result, txc_rm_error_t 
     const char *context = PQresultErrorField (result, PG_DIAG_CONTEXT);
     if (error && context) {
         txc_rm_error_t cause = *error;
-        snprintf (error->text, sizeof error->text, "%.160s (%.90s)", cause.text, context);
+        cut_format (error->text, sizeof error->text, "%s (%s)", CUT (cause.text, 160), CUT (context, 90));
     }
     return TXC_RM_ERROR;
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 
 #define S_ENDED_BY_ITSELF                                                                                    \
     "a statement of the branch ended the branch or changed its role; what it has committed stays committed"
@@ -112,8 +113,8 @@ static void s_explain_other (PGresult *result, txc_rm_error_t *error)
     else if (pg_has_state (result, "53200"))
         advice = "too many prepared transactions: raise max_prepared_transactions, and restart PostgreSQL";
     if (advice)
-        snprintf (error->text, sizeof error->text, "%s (%.100s)", advice,
-                  PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+        cut_format (error->text, sizeof error->text, "%s (%s)", advice,
+                    CUT (PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY), 100));
 }
 
 /* Rolls the branch back after this result, and tells why.  The errors that are made with pg_fail below have

@@ -124,11 +124,17 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
 
 /* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
  * second, so it avoids the joins of pg_stat_activity, and makes no rows in an idle database. */
-static const char s_named[] = "SELECT pid, application_name, usesysid::int8 FROM pg_stat_get_activity(NULL)"
-                              " WHERE " PG_SQL_HAS_OTHER_SESSIONS " AND " S_HAS_NAME " AND " S_MAY_ENLIST
-                              " AND datid = " PG_SQL_THIS_DATABASE;
-enum { S_NAMED_PID, S_NAMED_NAME, S_NAMED_LOGIN };
-#define S_NAMED_SHAPE "*inI"
+static const char s_named[] =
+    "SELECT pid, application_name, usesysid::int8, " S_MAY_ENLIST " IS TRUE"
+    " FROM pg_stat_get_activity(NULL)"
+    " WHERE " PG_SQL_HAS_OTHER_SESSIONS " AND " S_HAS_NAME " AND datid = " PG_SQL_THIS_DATABASE;
+enum { S_NAMED_PID, S_NAMED_NAME, S_NAMED_LOGIN, S_NAMED_MAY_ENLIST };
+#define S_NAMED_SHAPE "*inIB"
+
+static bool s_is_beyond_reach (const PGresult *named, int row)
+{
+    return *PQgetvalue (named, row, S_NAMED_MAY_ENLIST) != 't';
+}
 
 /* Reads the name in a row of s_named into *key.  False: the name is not valid for the role of that session.
  */
@@ -152,7 +158,8 @@ txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
     txc_rm_status_t status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &result, error);
 
     for (int row = 0; row < PQntuples (result); row++) {
-        txc_rm_session_t session = {.session = pg_get_int8 (result, row, S_NAMED_PID)};
+        txc_rm_session_t session = {.session = pg_get_int8 (result, row, S_NAMED_PID),
+                                    .is_beyond_reach = s_is_beyond_reach (result, row)};
         if (s_read_name (conn, result, row, rm, &session.key))
             found (arg, &session);
     }
@@ -184,7 +191,7 @@ static txc_rm_status_t s_end_named (txc_rm_conn_t *conn, const txc_rm_key_t *key
     status = pg_query_rows (conn, S_NAMED_SHAPE, s_named, 2, params, &left, error);
     for (int row = 0; row < PQntuples (left); row++) {
         txc_rm_key_t claimed;
-        if (s_read_name (conn, left, row, key->rm, &claimed))
+        if (!s_is_beyond_reach (left, row) && s_read_name (conn, left, row, key->rm, &claimed))
             status =
                 pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
                          PQgetvalue (left, row, S_NAMED_PID));

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 
 enum { S_WAIT_MS = 1000, S_PAUSE_MS = 100 };
@@ -67,8 +68,8 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
     txc_rm_status_t status =
         pg_end_sessions (conn, "pid = $1::int4 AND state_change = $2::timestamptz", 2, params, &ended);
     if (status != TXC_RM_OK)
-        return pg_fail (error, status, ended.code, "cannot end the session of a silent agent: %.200s",
-                        ended.text);
+        return pg_fail (error, status, ended.code, "cannot end the session of a silent agent: %s",
+                        CUT (ended.text, 200));
 
     snprintf (text, sizeof text,
               "took over from another agent, whose session (pid %s) had been silent for %" PRIu64 " s", pid,

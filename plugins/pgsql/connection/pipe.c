@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "shared/waiting.h"
@@ -482,7 +483,7 @@ txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
         *error = (txc_rm_error_t){.code = code};
         va_list args;
         va_start (args, format);
-        vsnprintf (error->text, sizeof error->text, format, args);
+        cut_vformat (error->text, sizeof error->text, format, args);
         va_end (args);
     }
     return status;
@@ -513,8 +514,8 @@ txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, cons
 
     if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
         return pg_fail_result (error, status, TXC_ERM, result);
-    return pg_fail (error, status, TXC_ECONFIG, "%.150s: run txctl setup in this database",
-                    PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+    return pg_fail (error, status, TXC_ECONFIG, "%s: run txctl setup in this database",
+                    CUT (PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY), 150));
 }
 
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 
 /* --- steps --------------------------------------------------------------------------------------- */
@@ -129,9 +130,9 @@ void script_lose (script_t *self, const txc_sql_reply_t *reply)
 {
     char text[TEXT_MAX + 1];
     int size = (int) strcspn (reply->text, "\n");
-    snprintf (text, sizeof text, "the connection was lost%s%s%.*s%s",
-              self->op == SCRIPT_BEGIN ? ": open a new one, and run the transaction again on it" : "",
-              size ? " (" : "", size, reply->text, size ? ")" : "");
+    cut_format (text, sizeof text, "the connection was lost%s%s%.*s%s",
+                self->op == SCRIPT_BEGIN ? ": open a new one, and run the transaction again on it" : "",
+                size ? " (" : "", size, reply->text, size ? ")" : "");
     script_set_reason (self, TXC_ERMFAIL, reply, text);
     script_end (self, WORK_LOST);
 }

@@ -10,6 +10,7 @@
 
 #include <xa.h>
 
+#include "base/cut.h"
 #include "core/branch/script.h"
 #include "dialect/xa_code.h"
 
@@ -68,8 +69,8 @@ static returned_t s_read (script_t *self, const txc_sql_reply_t *reply)
         return returned;
 
     char text[TEXT_MAX + 1];
-    snprintf (text, sizeof text, "%s: %s (%d)%s%.200s", xa_function_name (function),
-              xa_code_name (returned.rc), returned.rc, reply->text[0] ? ": " : "", reply->text);
+    cut_format (text, sizeof text, "%s: %s (%d)%s%s", xa_function_name (function), xa_code_name (returned.rc),
+                returned.rc, reply->text[0] ? ": " : "", reply->text);
     int code = returned.rc == XAER_RMFAIL ? TXC_ERMFAIL : TXC_EBRANCH;
     script_set_reason (self, returned.rc == XAER_OUTSIDE ? TXC_EPROTO : code, NULL, text);
     return returned;

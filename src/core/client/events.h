@@ -319,6 +319,7 @@ typedef struct client_report {
     bool has_refused_work; /* a caller with FLAG_BATCH was given work that only a transaction can take */
     int failed_statement;  /* the index in its list of the statement that has failed, or -1 */
     errinfo_t failure;     /* of a statement that a rollback to a savepoint can undo; the code TXC_OK: none */
+    errinfo_t reason;      /* why the transaction can only be rolled back */
 
     /* The resource managers whose branches may not have ended yet, although the decision to commit is known.
      * There are none while that decision is not known, or a branch may have been rolled back by hand. */

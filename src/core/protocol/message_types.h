@@ -86,7 +86,9 @@
     X (ABANDONED, 81, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (OUTCOME_NOTICE, 82, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (FENCE, 83, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
-    X (FENCED, 84, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM)
+    X (FENCED, 84, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM) \
+    X (NAME_NOTICE, 85, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
+    X (ROLLBACK_COPY, 86, PROCESS_REPLICA, PROCESS_REPLICA, ALWAYS)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -117,7 +119,7 @@
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
     "KV_RENEWED", "SWEEP", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "PRINCIPAL_REPLY", "AGENT_KEYS", \
-    "JOIN_REPLY", "REPLICATION_QUERY", "ABANDONED", "FENCE"
+    "JOIN_REPLY", "REPLICATION_QUERY", "ABANDONED", "FENCE", "ROLLBACK_COPY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
@@ -872,7 +874,7 @@ typedef struct msg_sweep {
     bool is_accepted;
 } msg_sweep_t;
 
-/* ROLLBACK_NOTICE */
+/* ROLLBACK_NOTICE, ROLLBACK_COPY */
 typedef struct msg_rollback_notice {
     char label[LABEL_MAX + 1];
 } msg_rollback_notice_t;
@@ -963,6 +965,11 @@ typedef struct msg_outcome_notice {
     int32_t code;
 } msg_outcome_notice_t;
 
+/* NAME_NOTICE */
+typedef struct msg_name_notice {
+    char label[LABEL_MAX + 1];
+} msg_name_notice_t;
+
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
     msg_session_open_t session_open; \
@@ -1011,6 +1018,7 @@ typedef struct msg_outcome_notice {
     msg_join_reply_t join_reply; \
     msg_replication_query_t replication_query; \
     msg_replication_reply_t replication_reply; \
-    msg_outcome_notice_t outcome_notice;
+    msg_outcome_notice_t outcome_notice; \
+    msg_name_notice_t name_notice;
 
 #endif

@@ -34,6 +34,12 @@ int txc_retry_pause_ms (uint32_t tries, uint32_t left_ms);
  * a forked child. */
 int txc_tx_is_rollback_only (const txc_tx_t *tx);
 
+/* Tells operators why the program is about to roll back, if the library cannot see that error.  The console
+ * shows code, native, sqlstate, rm and text; the strings are copied, and may be NULL.  Name rm only if it is
+ * certain, because the readers of that database see the text.  The call is ignored if the transaction already
+ * has an error.  It never changes the outcome, or the errors that the program gets. */
+void txc_tx_explain (txc_tx_t *tx, const txc_error_info_t *error);
+
 /* Returns 1 if a call has returned the final outcome.  Use it after TXC_UNKNOWN.  0: txc_tx_commit can be
  * called again.  1: another call would not tell more, for example because the connection was lost while the
  * only branch was being committed. */

@@ -592,7 +592,8 @@ typedef struct txc_rm_session {
      * branch, because the agent rolls transactions back for the waits of this number. */
     uint64_t session;
     txc_rm_key_t key;
-    bool prepared; /* the branch is prepared, and the session may still hold it */
+    bool prepared;        /* the branch is prepared, and the session may still hold it */
+    bool is_beyond_reach; /* end_session cannot end it, so the agent only names it to operators */
 } txc_rm_session_t;
 typedef void (txc_rm_session_fn) (void *arg, const txc_rm_session_t *session);
 
@@ -608,6 +609,9 @@ typedef struct txc_rm_wait {
     const txc_rm_found_t *prepared; /* with blocker 0: this branch; NULL: unknown */
     uint64_t waits_ms;
     txc_rm_party_t waiter_is, blocker_is;
+    /* NULL if the server has named the blocker.  Otherwise the blocker is a guess, or 0 for none, and this
+     * static text tells operators why, and how to find out. */
+    const char *guess;
 } txc_rm_wait_t;
 typedef void (txc_rm_wait_fn) (void *arg, const txc_rm_wait_t *wait);
 

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/cut.h"
 #include "base/mem.h"
 #include "libtxcoord/transaction.h"
 
@@ -289,9 +290,9 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
         reason.native = cause->native;
         copy_text (reason.sqlstate, sizeof reason.sqlstate, cause->sqlstate);
         if (cause->text)
-            copy_text (reason.text, sizeof reason.text, cause->text);
+            cut_copy (reason.text, sizeof reason.text, cause->text);
         if (pg_sql_failure (cause->sqlstate, cause->text) == PG_SQL_IS_TOO_LATE)
-            copy_text (reason.text, sizeof reason.text, PG_SQL_TOO_LATE_TEXT);
+            cut_copy (reason.text, sizeof reason.text, PG_SQL_TOO_LATE_TEXT);
     }
     client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     return tx_run (tx, &event, NULL);

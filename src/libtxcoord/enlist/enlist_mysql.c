@@ -16,6 +16,7 @@
 
 #include <txcoord/txc_mysql.h>
 
+#include "base/cut.h"
 #include "dialect/my_info.h"
 #include "dialect/my_library.h"
 #include "os/guest.h"
@@ -36,7 +37,7 @@ static void s_error (MYSQL *conn, txc_sql_reply_t *reply)
 {
     reply->native = (int) mysql_errno (conn);
     snprintf (reply->sqlstate, sizeof reply->sqlstate, "%s", mysql_sqlstate (conn));
-    snprintf (reply->text, sizeof reply->text, "%s", mysql_error (conn));
+    cut_format (reply->text, sizeof reply->text, "%s", mysql_error (conn));
 }
 
 static void s_row (MYSQL_RES *result, txc_sql_reply_t *reply)
@@ -143,8 +144,8 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
         if (mysql_errno (conn) != 0)
             s_error (conn, reply);
         else
-            snprintf (reply->text, sizeof reply->text,
-                      "the application has not read the answer to its last statement");
+            cut_format (reply->text, sizeof reply->text,
+                        "the application has not read the answer to its last statement");
         return 0;
     }
     if (mysql_errno (conn) == 0 && !s_is_readable (conn))

@@ -9,6 +9,7 @@
 
 #include <libpq-events.h>
 
+#include "base/cut.h"
 #include "dialect/pg_sql.h"
 
 /* ROLLBACK TO SAVEPOINT has the same command tag as ROLLBACK, so some states are ambiguous. */
@@ -44,7 +45,7 @@ static bool s_is (const char *text, const char *other)
 static void s_set_error (txc_sql_reply_t *reply, const char *sqlstate, const char *text)
 {
     snprintf (reply->sqlstate, sizeof reply->sqlstate, "%s", sqlstate ? sqlstate : "");
-    snprintf (reply->text, sizeof reply->text, "%s", text ? text : "");
+    cut_format (reply->text, sizeof reply->text, "%s", text ? text : "");
 }
 
 /* The session gets its former settings back when the branch ends or fails.  The server reports some of them,

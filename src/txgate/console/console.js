@@ -15,6 +15,7 @@ import {
 import { keep_steps } from "./plots.js";
 import { failed_checks } from "./problems.js";
 import {
+  blame,
   cluster,
   doctor,
   is_exposed,
@@ -126,7 +127,7 @@ function show_age() {
   element("trouble").hidden = !is_old;
   patch(
     element("trouble"),
-    is_old && [make("span", { role: "alert" }, `txgate does not answer: ${cluster.trouble()}.`), old],
+    is_old && [make("span", { role: "alert" }, `${blame(cluster)}.`), old],
   );
   patch(
     element("updated"),
@@ -170,7 +171,7 @@ let shown_troubles = "";
 
 /* An answer grows old without any event, so a timer looks for that. */
 function tick() {
-  const troubles = [cluster, doctor, lookup].map((source) => source?.trouble()).join();
+  const troubles = [cluster, doctor, lookup].map((source) => source?.trouble() && blame(source)).join();
   if (troubles === shown_troubles) show_age();
   else show();
   shown_troubles = troubles;
@@ -199,7 +200,25 @@ document.addEventListener("click", ({ target }) => {
 function move(step) {
   const rows = [...document.querySelectorAll("main [tabindex]")],
     place = rows.indexOf(document.activeElement.closest("[tabindex]"));
-  rows[Math.max(0, Math.min(rows.length - 1, place + step))]?.focus();
+  const row = rows[Math.max(0, Math.min(rows.length - 1, place + step))];
+  row?.focus({ preventScroll: true });
+  row?.scrollIntoView({ block: "nearest" });
+}
+
+/* The header and the banner stay at the top of the window, so the browser must not scroll anything under them. */
+const covers = [element("top"), element("trouble")];
+const cover_watcher = new ResizeObserver(() => {
+  document.documentElement.style.scrollPaddingTop = `${Math.max(...covers.map((one) => one.offsetHeight)) + 8}px`;
+});
+for (const one of covers) cover_watcher.observe(one);
+
+/* A new page begins at its top.  A page to which the user goes back is where it was. */
+history.scrollRestoration = "manual";
+addEventListener("scrollend", () => history.replaceState({ top: scrollY }, ""));
+
+function show_from_top() {
+  show();
+  scrollTo(0, history.state?.top ?? 0);
 }
 
 document.addEventListener("keydown", (event) => {
@@ -224,7 +243,7 @@ element("search").addEventListener("input", ({ target }) => {
   const hash = target.value.trim() ? `#search/${encodeURIComponent(target.value)}` : "#transactions";
   if (address()[0] === "search") history.replaceState(null, "", hash);
   else history.pushState(null, "", hash);
-  show();
+  show_from_top();
 });
 
 element("login").addEventListener("submit", (event) => {
@@ -243,7 +262,7 @@ element("logout").addEventListener("click", () => {
 addEventListener("hashchange", () => {
   take_secret_from_address();
   element("page").focus({ preventScroll: true });
-  show();
+  show_from_top();
 });
 
 /* A browser slows down or stops the timers of a hidden tab. */

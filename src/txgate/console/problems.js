@@ -2,7 +2,7 @@
 /* Finds in the state what is wrong, and what is not known. */
 import { command, make } from "./dom.js";
 import { clock, duration, for_shell, plural } from "./format.js";
-import { doctor, is_stale, state } from "./session.js";
+import { blame, doctor, is_stale, state } from "./session.js";
 
 const DOUBT_MS = 3000; // what has waited for so long is in doubt, as for txctl in-doubt
 const LONG_MS = 10000; // a lock that was waited for so long is a problem
@@ -23,7 +23,10 @@ export const colour = (rm) =>
 export const database = (rm) => rm && make("span", { class: `rm ${colour(rm)}` }, rm);
 
 export const label_of = (gtrid) =>
-  [...state.open, ...state.transactions, ...state.branches].find((one) => one.gtrid === gtrid && one.label)?.label;
+  [...state.open, ...state.transactions, ...state.branches].find((one) => one.gtrid === gtrid && one.label)?.label ||
+  state.waits.find((wait) => wait.blocker === gtrid)?.blocker_label ||
+  state.waits.find((wait) => wait.waiter === gtrid)?.label;
+export const without_session = (wait) => (wait.guess ? "an unknown session" : "a prepared branch");
 export const show_command = (gtrid) => `txctl show ${for_shell(gtrid)}`;
 export const wait_key = (wait) =>
   [wait.rm, wait.waiter, wait.waiter_session, wait.blocker, wait.blocker_session].join();
@@ -79,7 +82,7 @@ export const show_gaps = (...lists) =>
 
 /* Returns why the checks are not known, or "".  It is also "" while the first ones are running. */
 export const doctor_trouble = () =>
-  doctor.trouble() ? `txgate does not answer: ${doctor.trouble()}` : (doctor.answer?.error ?? "");
+  doctor.trouble() ? blame(doctor) : (doctor.answer?.error ?? "");
 
 /* --- what is wrong ---------------------------------------------------------------------------- */
 
@@ -125,13 +128,15 @@ export function doubt_problem(gtrid, branches) {
 function wait_problem(wait) {
   const blocker = wait.blocker
     ? `${wait.blocker}${wait.blocker_client ? ` of ${wait.blocker_client}` : ""}`
-    : "a session that is not txcoord's";
+    : "a session without a known global transaction";
+  const holder = wait.blocker || wait.blocker_session ? blocker : without_session(wait),
+    verb = wait.guess && wait.blocker_is ? "may wait" : "waits";
   return {
     key: wait_key(wait),
     title: `${wait.rm}: a lock was waited for ${duration(wait.waits_ms)}`,
     gtrid: wait.waiter || wait.blocker,
-    text: `${wait.waiter || wait.waiter_is} waits for ${blocker}: ${wait.blocker_is || "a prepared branch"}`,
-    hint: wait.remedy && `Remedy: ${wait.remedy}`,
+    text: `${wait.waiter || wait.waiter_is} ${verb} for ${holder}${wait.blocker_is && `: ${wait.blocker_is}`}`,
+    hint: wait.guess ? `${wait.guess}.` : wait.remedy && `Remedy: ${wait.remedy}`,
     commands: [wait.blocker ? show_command(wait.blocker) : (wait.command ?? "txctl waits")],
   };
 }

@@ -10,6 +10,8 @@
  */
 
 const LIMIT_MS = 30000; // of each request; txgate itself waits several seconds for daemons that are silent
+const LATE_MS = 4000; // an answer of this age will soon be stale
+const PULSE_MS = 1000;
 
 /* --- time ------------------------------------------------------------------------------------ */
 
@@ -125,6 +127,27 @@ forget();
 
 export const is_stale = () => cluster.trouble() !== "";
 
+/* A report can be late because txgate waits for other daemons.  So while one is late, the page asks txgate for
+ * something that it answers alone. */
+const pulse = { heard: null, asked: null, is_asking: false };
+
+async function feel_pulse() {
+  const is_late = [cluster, doctor, lookup].some((source) => source?.is_asking && source.age_ms() > LATE_MS);
+  if (!is_late || pulse.is_asking || (pulse.asked && since(pulse.asked) < PULSE_MS)) return;
+
+  Object.assign(pulse, { asked: moment(), is_asking: true });
+  const heard = await load_rules().then(moment, () => null);
+  Object.assign(pulse, { heard, is_asking: false });
+}
+
+/* Returns a sentence on why the answer of this source is old or missing. */
+export function blame(source) {
+  const runs = !source.failure && pulse.heard && since(pulse.heard) < 3 * PULSE_MS;
+  return runs
+    ? "txgate runs, but its report is overdue: it may be waiting for an agent or a replica"
+    : `txgate does not answer: ${source.trouble()}`;
+}
+
 /* Follows this transaction from now on, or none. */
 export function look_up(gtrid) {
   const path = gtrid && `api/transactions/${encodeURIComponent(gtrid)}`;
@@ -134,6 +157,7 @@ export function look_up(gtrid) {
 /* Sends the requests that are due, and calls on_answer when one has ended.  None of them waits for another. */
 export function poll(on_answer) {
   if (login.is_needed()) return;
+  feel_pulse();
   for (const source of [cluster, state && doctor, lookup])
     source?.poll().then((has_ended) => {
       state = cluster.answer ?? null;

@@ -12,7 +12,7 @@ import {
   show_problem,
   waits_for,
 } from "./problems.js";
-import { cluster, is_stale, lookup, state } from "./session.js";
+import { blame, cluster, is_stale, lookup, state } from "./session.js";
 import { wait_table } from "./waits.js";
 
 /* --- rollbacks -------------------------------------------------------------------------------- */
@@ -56,8 +56,8 @@ function recorded_verdict({ outcome, state: step, client, mode }) {
 
 /* `seen` is what the state has about the transaction. */
 function verdict(seen) {
-  if (lookup.trouble()) return cannot_tell(`txgate does not answer: ${lookup.trouble()}`);
-  if (is_stale()) return cannot_tell(`txgate does not answer: ${cluster.trouble()}`);
+  if (lookup.trouble()) return cannot_tell(blame(lookup));
+  if (is_stale()) return cannot_tell(blame(cluster));
 
   const { answer } = lookup,
     record = answer?.transactions?.[0] ?? seen.running;
@@ -167,7 +167,8 @@ export function show_transaction(gtrid) {
   const branches = branches_of(gtrid, seen.running),
     label = label_of(gtrid) || record?.label || seen.rollback?.label;
   const blocked = waits_for(gtrid),
-    waiting = state.waits.filter((wait) => wait.waiter === gtrid);
+    waiting = state.waits.filter((wait) => wait.waiter === gtrid),
+    verb = blocked.every((wait) => wait.guess) ? "may wait" : "wait";
   return {
     title: gtrid,
     kind: "id",
@@ -187,7 +188,7 @@ export function show_transaction(gtrid) {
       waiting.length > 0 &&
         make("section", { "data-key": "waiting" }, heading("It waits for a lock"), wait_table(waiting)),
       blocked.length > 0 &&
-        make("section", { "data-key": "blocked" }, heading("Others wait for its locks"), wait_table(blocked)),
+        make("section", { "data-key": "blocked" }, heading(`Others ${verb} for its locks`), wait_table(blocked)),
       command(show_command(gtrid)),
     ],
   };

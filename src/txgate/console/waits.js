@@ -2,7 +2,16 @@
 /* The page of lock waits: who waits for whom, as a graph and as a table. */
 import { badge, command, draw, heading, link, make, page_of, soft, table } from "./dom.js";
 import { cut, duration, plural, short, sum } from "./format.js";
-import { colour, database, is_complete, label_of, show_command, show_gaps, wait_key } from "./problems.js";
+import {
+  colour,
+  database,
+  is_complete,
+  label_of,
+  show_command,
+  show_gaps,
+  wait_key,
+  without_session,
+} from "./problems.js";
 import { state } from "./session.js";
 
 const BOX = { width: 196, height: 68, across: 152, down: 18, top: 18 };
@@ -33,21 +42,22 @@ function place(nodes) {
 /* A node for each transaction, and for each session that is not in one.  The root blockers have depth 0. */
 function graph() {
   const nodes = new Map();
-  const node = (gtrid, client, number, detail, rm) => {
-    const session = number ? `session ${number}` : "a prepared branch",
-      key = gtrid || `${rm} ${session}`;
+  const node = (gtrid, client, number, detail, wait) => {
+    const session = number ? `session ${number}` : without_session(wait),
+      key = gtrid || `${wait.rm} ${session}`;
     const lines = gtrid
       ? [label_of(gtrid) || "transaction", client, short(gtrid)]
-      : [session, "not through txcoord", detail];
-    if (!nodes.has(key)) nodes.set(key, { gtrid, lines, blockers: [], waiters: [], depth: 0 });
+      : [session, number ? "no global transaction known" : "", detail];
+    if (!nodes.has(key)) nodes.set(key, { gtrid, lines, blockers: [], waiters: [], depth: 0, is_known: false });
     return nodes.get(key);
   };
   const edges = state.waits.map((wait) => ({
     wait,
-    from: node(wait.waiter, wait.client, wait.waiter_session, wait.waiter_detail, wait.rm),
-    to: node(wait.blocker, wait.blocker_client, wait.blocker_session, wait.blocker_detail, wait.rm),
+    from: node(wait.waiter, wait.client, wait.waiter_session, wait.waiter_detail, wait),
+    to: node(wait.blocker, wait.blocker_client, wait.blocker_session, wait.blocker_detail, wait),
   }));
-  for (const { from, to } of edges) {
+  for (const { wait, from, to } of edges) {
+    if (!wait.guess) to.is_known = true;
     from.blockers.push(to);
     to.waiters.push(from);
   }
@@ -58,13 +68,13 @@ function graph() {
   return { nodes: [...nodes.values()], edges };
 }
 
-function draw_node({ gtrid, lines, blockers, x, y }) {
+function draw_node({ gtrid, lines, blockers, is_known, x, y }) {
   const box = draw(
     "g",
-    { class: `node ${blockers.length ? "" : "root"}`, transform: `translate(${x} ${y})` },
+    { class: `node ${blockers.length ? "" : is_known ? "root" : "guess"}`, transform: `translate(${x} ${y})` },
     draw("title", {}, [gtrid, ...lines].join("\n").trim()),
     draw("rect", { width: BOX.width, height: BOX.height, rx: 8 }),
-    !blockers.length && draw("text", { x: 2, y: -7, class: "tag" }, "ROOT BLOCKER"),
+    !blockers.length && draw("text", { x: 2, y: -7, class: "tag" }, is_known ? "ROOT BLOCKER" : "MAY BLOCK"),
     draw("text", { x: 12, y: 22, class: "title" }, cut(lines[0], 20)),
     draw("text", { x: 12, y: 40, class: "soft" }, cut(lines[1], 27)),
     draw("text", { x: 12, y: 56, class: "soft id" }, cut(lines[2], 27)),
@@ -89,7 +99,7 @@ function draw_edge(edge, _, edges) {
     tip = to.x - 2;
   return draw(
     "g",
-    { class: `edge ${colour(wait.rm)}` },
+    { class: `edge ${colour(wait.rm)} ${wait.guess ? "guess" : ""}` },
     draw("title", {}, `${wait.rm}: ${wait.waiter_is}`),
     draw("path", { d: `M${x} ${y} H${bend} C${bend + 24} ${y} ${tip - 30} ${end} ${tip - 7} ${end}` }),
     draw("polygon", { points: `${tip},${end} ${tip - 8},${end - 4.5} ${tip - 8},${end + 4.5}` }),
@@ -103,10 +113,7 @@ function draw_edge(edge, _, edges) {
   );
 }
 
-const party = (gtrid, client, is) => [
-  gtrid && [label_of(gtrid), " ", link(gtrid), " ", client],
-  soft(is || "a prepared branch"),
-];
+const party = (gtrid, client, is) => [gtrid && [label_of(gtrid), " ", link(gtrid), " ", client], soft(is)];
 
 const is_root = (wait) =>
   !state.waits.some((one) =>
@@ -125,8 +132,10 @@ export const wait_table = (waits) =>
     [
       "has the lock",
       (wait) => [
-        is_root(wait) && [badge("root blocker", "bad"), " "],
-        party(wait.blocker, wait.blocker_client, wait.blocker_is),
+        wait.guess && wait.blocker_is && [badge("a guess", "warn"), " "],
+        !wait.guess && is_root(wait) && [badge("root blocker", "bad"), " "],
+        party(wait.blocker, wait.blocker_client, wait.blocker_is || without_session(wait)),
+        wait.guess && make("p", {}, `${wait.guess}.`),
         remedy(wait),
       ],
     ],

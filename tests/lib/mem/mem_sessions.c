@@ -29,7 +29,9 @@ static txc_rm_status_t s_list_sessions (txc_rm_conn_t *conn, uint64_t key, txc_r
     for (hash_node_t *node = hash_begin (branches, &cursor); node; node = hash_step (branches, &cursor)) {
         const mem_branch_t *branch = CONTAINER (node, mem_branch_t, node);
         if (branch->enlisted && branch->session != 0 && branch->key.rm == key)
-            found (arg, &(txc_rm_session_t){branch->session, branch->key, branch->state == MEM_PREPARED});
+            found (arg, &(txc_rm_session_t){.session = branch->session,
+                                            .key = branch->key,
+                                            .prepared = branch->state == MEM_PREPARED});
     }
     return mem_leave (conn, TXC_RM_OK);
 }

@@ -3,6 +3,7 @@
  */
 #include "../test.h"
 
+#include "base/cut.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/quote.h"
@@ -74,7 +75,14 @@ static void s_texts_are_cut_between_characters (void **state)
 
     errinfo_t error;
     error_set (&error, TXC_ERM, "%254s%s", "", "я");
-    assert_int_equal (strlen (error.text), 254);
+    assert_string_equal (error.text + 251, " ...");
+    error_set (&error, TXC_ERM, "%253s%s", "", "я");
+    assert_string_equal (error.text + 253, "я");
+
+    assert_string_equal (CUT ("aя€€", 9), "aя€€");
+    assert_string_equal (CUT ("aя€€", 8), "aя...");
+    assert_string_equal (CUT ("aя€€", 5), "a...");
+    assert_string_equal (CUT (NULL, 5), "");
 }
 
 int main (void)

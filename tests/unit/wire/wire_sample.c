@@ -370,6 +370,10 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
     case MSG_ROLLBACK:
         m->rollback.branches = s_branches (self, &m->rollback.n_branches);
         break;
+    case MSG_NAME_NOTICE:
+        wire_sample_printable (m->name_notice.label, LABEL_MAX);
+        break;
+    case MSG_ROLLBACK_COPY:
     case MSG_ROLLBACK_NOTICE:
         wire_sample_printable (m->rollback_notice.label, LABEL_MAX);
         m->error = s_error (self);
@@ -724,6 +728,8 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     switch (type) {
     case MSG_COMMIT:
     case MSG_ROLLBACK:
+    case MSG_NAME_NOTICE:
+    case MSG_ROLLBACK_COPY:
     case MSG_ROLLBACK_NOTICE:
     case MSG_OUTCOME_QUERY:
     case MSG_OUTCOME_NOTICE:

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/activity_limits.h"
 #include "base/check.h"
 
 void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *request)
@@ -22,7 +23,7 @@ void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *req
     case EXECUTING:
     case PREPARING:
         branch_defer (&branch->client_request, request);
-        branch_give_up_because (self, branch, TXC_EBRANCH, "the application has rolled the transaction back");
+        branch_give_up_because (self, branch, TXC_EBRANCH, ACTIVITY_BY_APPLICATION);
         break;
     case COMMITTING:
     case ENDING:

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/protocol/roster.h"
 
@@ -269,8 +270,8 @@ static void s_failed (participants_t *self, uint8_t rm, const errinfo_t *error)
     if (store->error.code == TXC_OK)
         store->error_ms = context->now_ms;
 
-    error_set (&store->error, TXC_EBRANCH, "cannot use the table of three-phase commits: %.200s",
-               error->text);
+    error_set (&store->error, TXC_EBRANCH, "cannot use the table of three-phase commits: %s",
+               CUT (error->text, 200));
 
     LIST_EACH (&store->running, link) {
         const agent_participant_t *participant = CONTAINER (link, agent_participant_t, link);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "core/client/context.h"
 #include "core/client/protocols/commit.h"
 #include "core/client/protocols/enlisted.h"
@@ -198,7 +199,7 @@ static void s_explain_failure (const receipt_t *receipt, errinfo_t *error)
     const errinfo_t *cause = &receipt->error;
     bool is_of_database = cause->code == TXC_ERM || cause->code == TXC_ERMFAIL || cause->code == TXC_EBRANCH;
     int code = is_of_database && receipt->outcome == TXC_ROLLED_BACK ? cause->code : TXC_ECALL;
-    error_set (error, code, "a called service has failed: %.220s", cause->text);
+    error_set (error, code, "a called service has failed: %s", CUT (cause->text, 220));
 
     error->native = cause->native;
     memcpy (error->sqlstate, cause->sqlstate, sizeof error->sqlstate);

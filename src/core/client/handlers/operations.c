@@ -8,6 +8,7 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/lists.h"
+#include "core/client/protocols/naming.h"
 #include "core/client/protocols/offers.h"
 #include "core/client/protocols/report.h"
 #include "core/client/protocols/scripts.h"
@@ -82,7 +83,7 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
     tx->isolation = event->isolation;
     tx->read_only = event->read_only;
     tx->has_independent_calls = event->has_independent_calls;
-    copy_text (tx->label, sizeof tx->label, event->label);
+    naming_begin (self, tx, event->label);
     tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;
     tx->deadline_ms =
         self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);

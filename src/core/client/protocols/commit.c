@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/redaction.h"
 #include "base/duration.h"
 #include "core/client/context.h"
@@ -11,6 +12,7 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/lists.h"
+#include "core/client/protocols/naming.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/report.h"
 #include "core/client/protocols/scripts.h"
@@ -102,8 +104,8 @@ static void s_forbid_retry (client_tx_t *tx)
         return;
 
     char described[TEXT_MAX + 1]; /* The receipt of a called service has this text. */
-    error_set (&tx->error, TXC_ECALL, "a call has brought no receipt, and: %.210s",
-               tx->joined ? error_without_values (&first, described) : first.text);
+    error_set (&tx->error, TXC_ECALL, "a call has brought no receipt, and: %s",
+               CUT (tx->joined ? error_without_values (&first, described) : first.text, 210));
 }
 
 void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
@@ -656,6 +658,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     next = earlier_ms (next, s_send_to_agents (self, tx));
     next = earlier_ms (next, s_send_to_leader (self, tx));
     next = earlier_ms (next, callee_send_due (self, tx));
+    next = earlier_ms (next, naming_send_due (self, tx));
     next = earlier_ms (next, s_one_phase_deadline (tx));
     if (s_watches_deadline (tx) || enlisted_awaits_agent (self, tx))
         next = earlier_ms (next, tx->deadline_ms);

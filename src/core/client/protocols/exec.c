@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/branch/script.h"
 #include "core/client/context.h"
@@ -621,8 +622,8 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
                    branch->ref.rm);
     else if (branch->not_ready)
         error_set (error, TXC_ETIMEDOUT,
-                   "the time-out passed before an agent could take the statement for \"%s\": %.150s",
-                   branch->ref.rm, tx->waits.code ? tx->waits.text : "\"txctl status\" says why");
+                   "the time-out passed before an agent could take the statement for \"%s\": %s",
+                   branch->ref.rm, CUT (tx->waits.code ? tx->waits.text : "\"txctl status\" says why", 150));
     else if (entry && s_lacks_agent_lease (self, tx, entry->endpoint))
         error_set (error, TXC_ETIMEDOUT,
                    "the transaction's time-out passed while no coordinator confirmed the key of the agent of "

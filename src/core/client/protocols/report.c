@@ -116,5 +116,6 @@ client_report_t report_facts (const client_tx_t *tx)
                              .is_rollback_only = tx->rollback_only || rolls_back,
                              .failed_statement = tx->failed_statement,
                              .failure = failure ? *failure : (errinfo_t){0},
+                             .reason = tx->error,
                              .unapplied = client_tx_unapplied (tx)};
 }

@@ -6,6 +6,7 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/client/context.h"
 #include "core/protocol/numbers.h"
@@ -127,8 +128,8 @@ int client_directory_unknown_rm (const char *rm, errinfo_t *error)
 
 int client_directory_down (const rm_entry_t *entry, errinfo_t *error)
 {
-    error_set (error, TXC_EDOWN, "\"%s\" is down (see txctl status): %.190s", entry->rm,
-               entry->last_error[0] ? entry->last_error : "no agent serves it");
+    error_set (error, TXC_EDOWN, "\"%s\" is down (see txctl status): %s", entry->rm,
+               CUT (entry->last_error[0] ? entry->last_error : "no agent serves it", 190));
     memcpy (error->rm, entry->rm, sizeof error->rm);
     return TXC_EDOWN;
 }

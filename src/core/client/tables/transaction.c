@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/protocol/work.h"
 
@@ -296,7 +297,9 @@ static void s_set_reason_of_call (client_tx_t *tx, const client_call_out_t *call
     static const char remedy[] = "; to repeat a call at another URL or with another body, give all its tries "
                                  "the same header Txcoord-Call";
     if (call->has_request && call->state != CALL_RUNNING && call->order < tx->n_calls) {
-        reason.text[sizeof reason.text - sizeof remedy] = '\0';
+        size_t room = sizeof reason.text - strlen (remedy);
+        if (strlen (reason.text) >= room)
+            cut_mark (reason.text, room);
         memcpy (reason.text + strlen (reason.text), remedy, sizeof remedy);
     }
     client_tx_set_reason (tx, reason.code, &reason, NULL);

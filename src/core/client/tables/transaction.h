@@ -206,6 +206,7 @@ typedef struct client_tx {
     uint8_t state, isolation;
     bool read_only;
     char label[LABEL_MAX + 1]; /* for logs and operators */
+    uint64_t name_due_ms;      /* see protocols/naming.h */
     uint64_t deadline_ms;
     gtrid_t parent;     /* the transaction that waits for this one, as long as it is active; or none */
     uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */

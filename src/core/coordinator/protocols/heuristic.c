@@ -2,6 +2,7 @@
 #include "core/coordinator/protocols/heuristic.h"
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/protocols/replies.h"
@@ -25,7 +26,7 @@ void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm
      * yet. */
     record->heuristic.unseen = witness == WITNESS_OPERATOR;
     record->heuristic.marked = witness == WITNESS_MARKER;
-    copy_text (record->heuristic.text, sizeof record->heuristic.text, text);
+    cut_copy (record->heuristic.text, sizeof record->heuristic.text, text);
     context_propose (self->context, record, true);
 }
 

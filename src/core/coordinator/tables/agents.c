@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/cut.h"
 #include "base/mem.h"
 #include "base/version.h"
 
@@ -186,7 +187,7 @@ static void s_note_refusal (agents_t *self, const char *agent, const char *text)
     if (!*text && strcmp (target->agent, agent) != 0)
         return;
     copy_text (target->agent, sizeof target->agent, agent);
-    copy_text (target->text, sizeof target->text, text);
+    cut_copy (target->text, sizeof target->text, text);
     target->heard_ms = *text ? self->context->now_ms : 0;
 }
 

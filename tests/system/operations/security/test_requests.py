@@ -27,8 +27,8 @@ KEYS = {"mallory": ("client", "mem_a"), "nobody": ("client", None), "anna": ("op
 RULES = [
     ("admin", {role for role, _ in KEYS.values()}, ""),  # test_only_operators_give_commands has the rule for its body.
     ("session_open", CLIENTS, ""),
-    ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS,
-     "session"),
+    ("session_keepalive session_close directory rollback rollback_notice name_notice kv_change kv_read kv_renew",
+     CLIENTS, "session"),
     ("commit enlisted_done mixed_report snapshot_open snapshot_close exec branch_rollback branch_commit", CLIENTS,
      "session database"),
     ("outcome_notice", CLIENTS, "session database"),
@@ -43,7 +43,7 @@ RULES = [
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed snapshot_ready
         snapshot_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending
-        ended sweep deadlock agent_keys replication_query abandoned fence""", {"replica"}, ""),
+        ended sweep deadlock agent_keys replication_query abandoned fence rollback_copy""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")

@@ -97,6 +97,8 @@ class World:
             "commit": {"gtrid": gtrid, "low": 1, "timeout_ms": 1000},
             "rollback": {"gtrid": gtrid},
             "rollback_notice": {"gtrid": gtrid},
+            "name_notice": {"gtrid": gtrid},
+            "rollback_copy": {"gtrid": gtrid},
             "paxos_prepare": {"epoch": {"round": 1 << 30, "replica": 3}, "replica": 3, "cluster": self.session.cluster},
             "paxos_transfer": {"replica": 3, "cluster": self.session.cluster},
         }

@@ -76,7 +76,7 @@ def test_a_gateway_that_hangs_and_goes_on(tab: Tab, cluster: Cluster) -> None:
 def test_a_request_that_never_ends_is_given_up(tab: Tab) -> None:
     lost = []
     tab.page.route("**/api/cluster", lambda route: route.continue_() if lost else lost.append(route))
-    tab.says(STALE)
+    tab.says("txgate runs, but its report is overdue.* This page is stale")
     tab.says("All is well")
 
 

@@ -300,6 +300,7 @@ final class ConnectionHandle {
 
             try {
                 if (runs) {
+                    held.tx.lastFailure = null;
                     requireLevels();
                     owner.admitStatement(held, textOf(name, args));
                 }
@@ -310,6 +311,7 @@ final class ConnectionHandle {
             } catch (SQLException e) {
                 SQLException explained = held.explain(e);
                 owner.noteFailure(explained);
+                held.tx.lastFailure = new TxcTransaction.FailedStatement(held.rm, explained);
                 if (call != null && Libtxcoord.isRetryable(explained)) call.noteFailure(explained);
                 // The program would commit the work that it wanted to undo.
                 if (name.equals("rollback")) held.tx.setRollbackOnly(explained);

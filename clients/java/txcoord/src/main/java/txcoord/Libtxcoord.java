@@ -110,6 +110,8 @@ final class Libtxcoord {
         int txc_tx_enlist_start_sized(MemorySegment tx, String rm, byte[] connection, long size);
         int txc_tx_enlist_wrote(MemorySegment tx, String rm);
         int txc_tx_commit_start(MemorySegment tx, int waitMs);
+        void txc_tx_explain(MemorySegment tx, MemorySegment error);
+
         int txc_tx_rollback_start(MemorySegment tx);
         int txc_tx_step(MemorySegment tx, MemorySegment steps);
         int txc_tx_step_wait(MemorySegment tx, MemorySegment steps);
@@ -299,6 +301,14 @@ final class Libtxcoord {
             return end(C.txc_tx_rollback_start(tx));
         }
 
+        /** Lets the console show a database's error as the reason of the rollback that follows. */
+        void explain(String rm, SQLException e) {
+            var error = new NativeError(ERM, e.getErrorCode(), e.getSQLState(), rm, shorten(e.getMessage()));
+            try (Arena arena = Arena.ofConfined()) {
+                C.txc_tx_explain(tx, error.write(arena));
+            }
+        }
+
         private Outcome end(int started) {
             try {
                 int code = operate(started);
@@ -392,7 +402,7 @@ final class Libtxcoord {
             try {
                 write(branch.run(read()));
             } catch (Throwable e) { // The other branches must still end.
-                put(at, TEXT, 256, e.toString());
+                put(at, TEXT, 256, shorten(e.toString()));
             }
         }
 
@@ -412,7 +422,7 @@ final class Libtxcoord {
         private void write(Branch.Reply reply) {
             at.set(JAVA_INT, NUMBER, reply.number());
             put(at, SQLSTATE, 8, reply.sqlstate());
-            put(at, TEXT, 256, reply.text());
+            put(at, TEXT, 256, shorten(reply.text()));
             at.set(JAVA_INT, WARNED, reply.warned() ? 1 : 0);
             int n = Math.min(8, reply.values().size());
             for (int i = 0; i < n; i++) put(at, VALUES + 96 * i, 96, reply.values().get(i));
@@ -508,9 +518,11 @@ final class Libtxcoord {
         MemorySegment.copy(bytes, 0, to, JAVA_BYTE, offset, bytes.length);
     }
 
-    /** The library would cut a longer reason inside of a character. */
-    static String shorten(String reason) {
-        return reason == null ? null : new String(cut(reason, 200), UTF_8);
+    /** Cuts a long text as the library does: between two characters, and with a mark. */
+    static String shorten(String text) {
+        final int most = 255;
+        if (text == null || text.length() <= most && text.getBytes(UTF_8).length <= most) return text;
+        return new String(cut(text, most - 3), UTF_8) + "...";
     }
 
     /** Encodes as many whole characters as fit. */

@@ -36,6 +36,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -90,6 +91,17 @@ sealed class TxcTransaction implements Transaction permits Turn {
     private final boolean hasTimeOut;
     private final AtomicInteger status = new AtomicInteger(STATUS_ACTIVE);
     private final AtomicReference<Throwable> rollbackCause = new AtomicReference<>();
+    /** This is null unless the program's last statement has failed. */
+    volatile FailedStatement lastFailure;
+
+    record FailedStatement(String rm, SQLException error) {
+        /** Frameworks wrap the error once or twice. A program that rolls back by itself gives no cause. */
+        boolean explains(Throwable cause) {
+            return cause == null || Stream.iterate(cause, Objects::nonNull, Throwable::getCause).limit(8)
+                    .anyMatch(one -> one == error);
+        }
+    }
+
     private final Map<String, Branch> branches = new LinkedHashMap<>();
     /** All pooled connections: those of the branches, the main one, and the readers. */
     private final List<HeldConnection> connections = new ArrayList<>(2);
@@ -759,6 +771,8 @@ sealed class TxcTransaction implements Transaction permits Turn {
     Libtxcoord.Outcome endGlobal(boolean commit) {
         Throwable cause = rollbackCause.get();
         if (!commit && joined() != null && cause != null) tx.respond(null, 500, cause);
+        FailedStatement failed = lastFailure;
+        if (!commit && failed != null && failed.explains(cause)) tx.explain(failed.rm(), failed.error());
         Libtxcoord.Outcome result = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
         // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
         // The codes below OK are errors.
