@@ -92,6 +92,7 @@ AC_SEARCH_LIBS([pthread_create], [pthread], [], [AC_MSG_ERROR([POSIX threads are
 AC_SEARCH_LIBS([dlopen], [dl])
 AS_IF([test -z "$PKG_CONFIG"], [TXC_MISSING([required], [pkg-config], [pkg-config])])
 TXC_REQUIRE([ZMQ], [libzmq >= 4.3], [libzmq3-dev])
+TXC_REQUIRE([CZMQ], [libczmq >= 4.2], [libczmq-dev])
 TXC_REQUIRE([SODIUM], [libsodium], [libsodium-dev])
 TXC_REQUIRE([PROTOBUF_C], [libprotobuf-c >= 1.3], [libprotobuf-c-dev])
 TXC_REQUIRE([JANSSON], [jansson >= 2.13], [libjansson-dev])

@@ -3,6 +3,7 @@
 
 #include "config/zpl.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
@@ -15,7 +16,7 @@
 #include "base/mem.h"
 #include "os/input.h"
 
-enum { LINE_SIZE_MAX = 1000, PATH_SIZE_MAX = 255, DEPTH_MAX = 8, FILE_NAME_SHOWN = 80 };
+enum { PATH_SIZE_MAX = 255, DEPTH_MAX = 8, FILE_NAME_SHOWN = 80 };
 
 int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, const char *format, ...)
 {
@@ -61,8 +62,24 @@ static bool s_is_over (const char *text)
     return *text == 0 || *text == '#';
 }
 
+/* True if a value without quotes has what other formats take for a comment.  A
+ * list such as "a=1; b=2" has none. */
+static bool s_has_foreign_comment (const char *value, size_t size)
+{
+    for (const char *at = value; at < value + size; at++) {
+        bool follows_blank = at == value || isblank ((unsigned char) at[-1]);
+        if (*at == ';' && (follows_blank || (isblank ((unsigned char) at[1]) && !s_is_over (at + 1) &&
+                                             !memchr (at, '=', (size_t) (value + size - at)))))
+            return true;
+        if (follows_blank && at > value &&
+            (!strncmp (at, "//", 2) || !strncmp (at, "/*", 2) || !strncmp (at, "-- ", 3)))
+            return true;
+    }
+    return false;
+}
+
 /* Copies the value that follows '=' in a line, without its quotes or a comment. */
-static int s_read_value (const s_reader_t *self, const char *value, char copy[LINE_SIZE_MAX + 1])
+static int s_read_value (const s_reader_t *self, const char *value, char copy[ZPL_LINE_MAX + 1])
 {
     if (s_is_over (value))
         return s_wrong (self, "there is no value after '='");
@@ -72,7 +89,7 @@ static int s_read_value (const s_reader_t *self, const char *value, char copy[LI
             return s_wrong (self, "the closing quote is missing");
         if (!s_is_over (end + 1))
             return s_wrong (self, "there is text after the closing quote");
-        snprintf (copy, LINE_SIZE_MAX + 1, "%.*s", (int) (end - value - 1), value + 1);
+        snprintf (copy, ZPL_LINE_MAX + 1, "%.*s", (int) (end - value - 1), value + 1);
         return TXC_OK;
     }
 
@@ -82,10 +99,12 @@ static int s_read_value (const s_reader_t *self, const char *value, char copy[LI
                         "'#' begins a comment: put the value in quotes, or write a blank before the comment");
     if (strcspn (value, "\"'") < size)
         return s_wrong (self, "the value contains a quote: put the whole value in the other kind of quotes");
+    if (s_has_foreign_comment (value, size))
+        return s_wrong (self, "only '#' begins a comment: write that, or put the whole value in quotes");
 
     while (value[size - 1] == ' ' || value[size - 1] == '\t')
         size--;
-    snprintf (copy, LINE_SIZE_MAX + 1, "%.*s", (int) size, value);
+    snprintf (copy, ZPL_LINE_MAX + 1, "%.*s", (int) size, value);
     return TXC_OK;
 }
 
@@ -108,7 +127,7 @@ static int s_add_item (s_reader_t *self, unsigned depth, const char *name, size_
 
 static int s_read_line (s_reader_t *self, const char *text)
 {
-    if (strlen (text) > LINE_SIZE_MAX)
+    if (strlen (text) > ZPL_LINE_MAX)
         return s_wrong (self, "the line is longer than 1000 bytes");
     for (const char *p = text; *p; p++)
         if ((unsigned char) *p < ' ' && *p != '\t')
@@ -119,12 +138,12 @@ static int s_read_line (s_reader_t *self, const char *text)
     size_t blanks = strspn (text, " ");
     if (text[blanks] == '\t')
         return s_wrong (self, "indent with blanks, not with tabs");
-    if (blanks % 4)
+    if (blanks % ZPL_INDENT)
         return s_wrong (self, "indent by 4 blanks for each level");
     if (text[blanks] == '#')
         return TXC_OK;
 
-    unsigned depth = (unsigned) blanks / 4;
+    unsigned depth = (unsigned) blanks / ZPL_INDENT;
     if (depth > self->depth_max || depth >= DEPTH_MAX)
         return s_wrong (self, "the line is indented too far");
 
@@ -139,7 +158,7 @@ static int s_read_line (s_reader_t *self, const char *text)
         return s_wrong (self,
                         "a line must be 'section' or 'key = value'; a name has letters, digits, '_' and '-'");
 
-    char value[LINE_SIZE_MAX + 1] = "";
+    char value[ZPL_LINE_MAX + 1] = "";
     int rc = *rest == '=' ? s_read_value (self, s_skip_blanks (rest + 1), value) : TXC_OK;
     return rc ? rc : s_add_item (self, depth, name, size, value);
 }
@@ -260,7 +279,7 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
             continue;
         }
 
-        char name[LINE_SIZE_MAX + 1], directory[PATH_MAX];
+        char name[ZPL_LINE_MAX + 1], directory[PATH_MAX];
         size_t size = s_variable_size (at);
         if (size == 0)
             return zpl_error (
@@ -291,7 +310,7 @@ static int s_expand (zpl_item_t *item, const char *file, errinfo_t *error)
     ASSERT (out != NULL);
     int rc = s_write_expanded (out, item, file, error);
     fclose (out);
-    if (rc == TXC_OK && size > LINE_SIZE_MAX)
+    if (rc == TXC_OK && size > ZPL_LINE_MAX)
         return zpl_error (error, TXC_ECONFIG, file, item->line,
                           "%.60s: with its variables, the value is longer than 1000 bytes", item->path);
     return rc;

@@ -16,6 +16,8 @@
 
 #include "base/error.h"
 
+enum { ZPL_LINE_MAX = 1000, ZPL_INDENT = 4 }; /* in bytes */
+
 typedef struct zpl_item {
     char *path;  /* "log/directory" */
     char *value; /* "" for a section */

@@ -17,6 +17,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/quote.h"
+#include "config/writer.h"
 #include "dialect/link.h"
 #include "plugin/module.h"
 #include "plugin/url.h"
@@ -31,13 +32,11 @@ typedef struct login {
 
 typedef struct setup {
     const setup_options_t *options;
-    FILE *section;  /* gets the section for txagent.cfg */
-    FILE *settings; /* collects the plugin's lines of the section */
+    setup_result_t *result;
+    writer_t *section; /* for txagent.cfg */
     login_t logins[ACCOUNTS];
     char password[SECRET_SIZE];
-    uint32_t n_tasks;
     bool lacks_password; /* A prepared database has an account without a file. */
-    bool is_writable;    /* txagent.cfg can hold every value so far */
 } setup_t;
 
 /* --- passwords ---------------------------------------------------------------------------- */
@@ -161,6 +160,9 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
     copy_text (login->user, sizeof login->user, user);
     explicit_bzero (self->password, sizeof self->password);
 
+    self->result->has_new_account |= is_new;
+    if (options->host)
+        return options->host->passwords[account];
     if (options->database.dry_run)
         return self->password;
 
@@ -254,7 +256,7 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
     if (kind != TXC_RM_SAY_SQL && s_is_accepted (self->options, text))
         return;
     if (kind == TXC_RM_SAY_TASK)
-        self->n_tasks++;
+        self->result->n_tasks++;
 
     /* Findings and restarts concern the server.  Other notes have statements for this database. */
     bool concerns_server = strstr (text, "\n  consequence: ") || strstr (text, "restart");
@@ -263,106 +265,66 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 
     if (kind == TXC_RM_SAY_SQL)
         fprintf (self->options->out, "%s\n", text);
-    else
+    else if (kind == TXC_RM_SAY_TASK || !self->options->host)
         s_print_note (self->options->notes, kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
-}
-
-/* A configuration file has an escape only for "${". */
-bool setup_can_write (const char *value)
-{
-    for (const char *at = value; *at; at++)
-        if ((unsigned char) *at < ' ')
-            return false;
-    return !strchr (value, '"') || !strchr (value, '\'');
-}
-
-bool setup_print_line (FILE *out, int depth, const char *key, const char *value)
-{
-    fprintf (out, "%*s%s =", 4 * depth, "", key);
-    if (!setup_can_write (value)) {
-        fputs ("\n", out);
-        return false;
-    }
-
-    const char *quote = "";
-    if (strchr (value, '"'))
-        quote = "'";
-    else if (!*value || strpbrk (value, " #'"))
-        quote = "\"";
-
-    fprintf (out, " %s", quote);
-    for (const char *at = value; *at; at++)
-        fprintf (out, "%s%c", strncmp (at, "${", 2) == 0 ? "$" : "", *at);
-    fprintf (out, "%s\n", quote);
-    return true;
-}
-
-void setup_print_accepted (FILE *out, int depth, const char *list)
-{
-    for (size_t size; list && *list; list += size + (list[size] == ',')) {
-        char name[NAME_SIZE];
-        size = strcspn (list, ",");
-        snprintf (name, sizeof name, "%.*s", (int) size, list);
-        if (*name)
-            setup_print_line (out, depth, "accept", name);
-    }
-}
-
-static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
-{
-    if (!setup_print_line (to, depth, key, value))
-        self->is_writable = false;
 }
 
 static void s_setting (void *arg, const char *key, const char *value)
 {
     setup_t *self = arg;
-    s_print_line (self, self->settings, 2, key, value);
-}
-
-static void s_print_password_file (setup_t *self, int depth, const char *key, const login_t *login)
-{
-    if (self->options->passwords_as)
-        fprintf (self->section, "%*s%s = %s%s\n", 4 * depth, "", key, self->options->passwords_as,
-                 strrchr (login->file, '/'));
-    else if (login->file[0])
-        s_print_line (self, self->section, depth, key, login->file);
+    if (self->options->host)
+        self->options->host->setting (self->options->host->arg, key, value);
     else
-        fprintf (self->section, "%*s# %s = FILE\n", 4 * depth, "", key);
+        writer_value (self->section, key, "%s", value);
 }
 
-static void s_print_section (setup_t *self, const char *plugin, const char *settings)
+static void s_add_password_file (const setup_t *self, writer_t *to, const char *key, const login_t *login)
 {
-    const setup_options_t *options = self->options;
-    const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
-    if (!options->passwords_as)
-        fprintf (options->notes,
-                 "If you configure the agent by hand, put these lines below \"rm\" in txagent.cfg:\n");
+    const char *below = self->options->passwords_as;
+    char comment[NAME_SIZE];
+    snprintf (comment, sizeof comment, "%s = FILE", key);
+    if (below)
+        writer_path (to, key, "%s%s", below, strrchr (login->file, '/') + !*below);
+    else if (login->file[0])
+        writer_value (to, key, "%s", login->file);
+    else
+        writer_comment (to, comment);
+}
 
-    fprintf (self->section, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
-             settings);
+static void s_add_logins (const setup_t *self)
+{
+    const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
     if (self->logins[TXC_RM_WORK].user[0])
-        s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
-    s_print_line (self, self->section, 2, "recovery_user", recovery->user);
-    s_print_password_file (self, 2, "recovery_password_file", recovery);
-    if (!options->passwords_as) /* Otherwise the caller's own settings have these lines. */
-        setup_print_accepted (self->section, 2, options->accepted);
+        s_add_password_file (self, self->section, "password_file", &self->logins[TXC_RM_WORK]);
+    writer_value (self->section, "recovery_user", "%s", recovery->user);
+    s_add_password_file (self, self->section, "recovery_password_file", recovery);
+    if (!self->options->passwords_as) /* Otherwise the caller's own settings have these lines. */
+        writer_each (self->section, "accept", self->options->accepted);
 
     if (!key->user[0])
         return;
-    fprintf (self->section, "        accounts\n            KEY    # the name of the key in the keyring\n");
-    s_print_line (self, self->section, 4, "user", key->user);
-    s_print_password_file (self, 4, "password_file", key);
+    writer_t *accounts = writer_section (self->section, "accounts");
+    writer_comment (accounts, "KEY is the name of the key in the keyring.");
+    writer_t *account = writer_section (accounts, "KEY");
+    writer_value (account, "user", "%s", key->user);
+    s_add_password_file (self, account, "password_file", key);
 }
 
 /* An administrator can correct the section, but a caller that installs the section itself must fail. */
-static int s_refuse_value (setup_t *self, errinfo_t *error)
+static int s_print_section (setup_t *self, const char *section, bool is_whole, errinfo_t *error)
 {
-    static const char text[] = "txagent.cfg cannot hold a value with a control character, or with both kinds "
-                               "of quotes: use another name";
-    if (self->options->passwords_as)
+    static const char text[] = "txagent.cfg cannot hold a value with a control character, with both kinds "
+                               "of quotes, or with about 1000 bytes: use another name";
+    const setup_options_t *options = self->options;
+    if (!options->passwords_as)
+        fputs ("If you configure the agent by hand, put these lines below \"rm\" in txagent.cfg:\n",
+               options->notes);
+    fputs (section, options->database.dry_run ? options->notes : options->out);
+
+    if (!is_whole && options->passwords_as)
         return error_set (error, TXC_EINVAL, "%s", text);
-    s_say (self, TXC_RM_SAY_TASK, text);
+    if (!is_whole)
+        s_say (self, TXC_RM_SAY_TASK, text);
     return TXC_OK;
 }
 
@@ -422,21 +384,22 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, const char *url
         database.script = TXC_RM_SCRIPT_ROLES;
     }
 
-    char *settings = NULL;
-    size_t size;
-    self->settings = open_memstream (&settings, &size);
-    ASSERT (self->settings != NULL);
+    writer_t *file = writer_new (nullptr);
+    self->section = writer_section (file, self->options->rm ? self->options->rm : plugin->name);
+    writer_value (self->section, "plugin", "%s", plugin->name);
     txc_rm_error_t failure = {0};
     txc_rm_status_t status = plugin->setup (&database, &failure);
-    fclose (self->settings);
-
-    /* After the scripts, txctl init and txctl apply write the section. */
-    bool has_section = !database.remove && !self->options->database.script && !self->lacks_password;
     if (status == TXC_RM_OK && database.remove && !database.dry_run)
         s_say (self, TXC_RM_SAY_NOTE, "txcoord is removed from this database.");
-    else if (status == TXC_RM_OK && has_section)
-        s_print_section (self, plugin->name, settings);
-    free (settings);
+
+    /* After the scripts, txctl init and txctl apply write the section. */
+    bool is_whole, has_section = status == TXC_RM_OK && !database.remove && !self->options->database.script &&
+                                 !self->lacks_password && !self->options->host;
+    if (has_section)
+        s_add_logins (self);
+    char *section = writer_end (file, 1, &is_whole);
+    int rc = has_section ? s_print_section (self, section, is_whole, error) : TXC_OK;
+    free (section);
 
     if (status != TXC_RM_OK)
         return error_set (error, failure.code, "%s", failure.text);
@@ -445,14 +408,14 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, const char *url
             error, TXC_ECONFIG,
             "get these passwords from the administrator who has run the scripts of txctl setup, "
             "and write each one into its file");
-    return self->is_writable || database.remove ? TXC_OK : s_refuse_value (self, error);
+    return rc;
 }
 
-int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error)
+int setup_run (const setup_options_t *options, setup_result_t *result, errinfo_t *error)
 {
     module_t module = {0};
-    setup_t self = {.options = options, .is_writable = true};
-    self.section = options->database.dry_run ? options->notes : options->out;
+    setup_t self = {.options = options, .result = result};
+    *result = (setup_result_t){};
     url_t url = {0};
     int rc = s_check_options (options, &url, error);
     if (rc == TXC_OK)
@@ -465,6 +428,5 @@ int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *err
 
     explicit_bzero (self.password, sizeof self.password);
     module_unload (&module);
-    *n_tasks = self.n_tasks;
     return rc;
 }

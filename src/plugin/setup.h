@@ -15,15 +15,24 @@
 #include "base/buffer.h"
 #include "core/protocol/message.h"
 
+/* A caller that runs the agent itself.  It has the passwords, and takes the plugin's settings in place of a
+ * section.  Its notes are only the tasks. */
+typedef struct setup_host {
+    const char *const *passwords; /* by TXC_RM_WORK and TXC_RM_RECOVERY */
+    void (*setting) (void *arg, const char *key, const char *value);
+    void *arg;
+} setup_host_t;
+
 typedef struct setup_options {
     txc_rm_setup_t database; /* without its callbacks */
     const char *plugins;     /* directories, separated by ':'; NULL for the default */
     const char *rm;          /* the name of the section; NULL: the name of the plugin */
     const char *accepted;    /* the checks that the operator accepts (base/accept.h); they make no tasks */
     const char *passwords;   /* the directory of the password files; NULL: new passwords go to `notes` */
-    /* How the section names that directory, if the caller moves the files and installs the section itself.
+    /* That directory relative to txagent.cfg, if the caller moves the files and installs the section itself.
      * Every account must then have a file.  NULL: the administrator does both. */
     const char *passwords_as;
+    const setup_host_t *host; /* can be NULL */
     /* Agents already serve the database.  A server that lacks their recovery account is then refused. */
     bool is_served;
     /* An administrator has run the two scripts.  The setup connects to nothing, and only writes the section.
@@ -36,24 +45,17 @@ typedef struct setup_options {
     buffer_t *said;
 } setup_options_t;
 
-/* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:
- * TXC_EINVAL or TXC_ECONFIG (the options), TXC_EVERSION, TXC_EIO, or a code of txc_rm_setup_fn. */
-int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error);
+typedef struct setup_result {
+    uint32_t n_tasks; /* things that the administrator must still do */
+    bool has_new_account;
+} setup_result_t;
 
-/* --- the parts that txcoord dev needs, which calls the plugin itself --- */
+/* Returns TXC_OK, or sets error: TXC_EINVAL or TXC_ECONFIG (the options), TXC_EVERSION, TXC_EIO, or a code of
+ * txc_rm_setup_fn. */
+int setup_run (const setup_options_t *options, setup_result_t *result, errinfo_t *error);
 
 enum { SETUP_PASSWORD_SIZE = 256 };
 
 void setup_draw_password (char password[SETUP_PASSWORD_SIZE]);
-
-/* False if no configuration file can hold the value: it has a control character, or both kinds of quotes. */
-bool setup_can_write (const char *value);
-
-/* Prints the line "key = value" of a configuration file.  If no file can hold the value, returns false and
- * prints "key =", so that a daemon refuses the file until somebody has corrected it. */
-bool setup_print_line (FILE *out, int depth, const char *key, const char *value);
-
-/* Prints a line "accept = NAME" for each name in a list of base/accept.h. */
-void setup_print_accepted (FILE *out, int depth, const char *list);
 
 #endif

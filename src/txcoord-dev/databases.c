@@ -23,9 +23,9 @@
 
 #include "base/check.h"
 #include "base/id.h"
+#include "config/writer.h"
 #include "os/input.h"
 #include "os/system.h"
-#include "plugin/module.h"
 #include "plugin/setup.h"
 #include "cli/terminal.h"
 #include "plugin/url.h"
@@ -196,7 +196,6 @@ static const char *s_example_url (const database_t *database)
 
 /* One run of the plugin's setup. */
 typedef struct run {
-    database_t *database;
     const char *sql;   /* of a dry run */
     const char *tasks; /* lines for the user */
     bool has_new_account;
@@ -204,31 +203,9 @@ typedef struct run {
     int code;            /* of that failure */
 } run_t;
 
-static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
-                            txc_rm_error_t *error)
+static void s_setting (void *settings, const char *key, const char *value)
 {
-    run_t *run = arg;
-    (void) user, (void) error;
-    ASSERT (account == TXC_RM_WORK || account == TXC_RM_RECOVERY);
-    if (is_new)
-        run->has_new_account = true;
-    return run->database->passwords[account];
-}
-
-static void s_say (void *arg, txc_rm_say_t kind, const char *text)
-{
-    run_t *run = arg;
-    if (kind == TXC_RM_SAY_SQL)
-        run->sql = text_of ("%s%s\n", run->sql, text);
-    else if (kind == TXC_RM_SAY_TASK)
-        run->tasks = text_of ("%s\n%s", run->tasks, text);
-}
-
-static void s_setting (void *arg, const char *key, const char *value)
-{
-    run_t *run = arg;
-    if (!setup_can_write (value) ||
-        json_object_set_new (run->database->settings, key, json_string (value)) != 0)
+    if (!writer_can_hold (value) || json_object_set_new (settings, key, json_string (value)) != 0)
         dev_fail (DEV_FAILED, "a configuration file cannot hold the %s of a URL: it has unusual characters",
                   key);
 }
@@ -254,7 +231,7 @@ static bool s_ask_password (const instance_t *self, database_t *database)
 }
 
 /* Debian and its relatives give postgres and root no password, so that the usual URLs cannot log in. */
-static const char *s_login_advice (const database_t *database, const txc_rm_error_t *error)
+static const char *s_login_advice (const database_t *database, const errinfo_t *error)
 {
     bool is_refused_by_pg =
         strstr (error->text, "authentication failed") || strstr (error->text, "FATAL:  role");
@@ -294,43 +271,44 @@ static const char *s_tutorial_sql (const database_t *database)
            "END $$";
 }
 
-/* The plugin is never unloaded, because drivers register handlers for the end of the process. */
 static run_t s_try_setup (const instance_t *self, database_t *database, job_t job, bool dry_run)
 {
-    module_t module = {0};
-    errinfo_t problem;
-    if (module_load (&module, self->plugins, database->plugin, &problem) != TXC_OK)
-        dev_fail (DEV_FAILED, "%s", problem.text);
+    char *sql, *tasks;
+    size_t sql_size, tasks_size;
+    setup_options_t options = {.database = {.url = database->url,
+                                            .password = database->password,
+                                            .work = database->accounts[TXC_RM_WORK],
+                                            .recovery = database->accounts[TXC_RM_RECOVERY],
+                                            .grants_tables = true,
+                                            .dry_run = dry_run,
+                                            .remove = job == REMOVE,
+                                            .force = job == REMOVE,
+                                            .is_development = true,
+                                            .sets_passwords = true,
+                                            .must_be_new = job == SET_UP && self->is_temporary,
+                                            .extra_sql = self->tutorial ? s_tutorial_sql (database) : NULL},
+                               .plugins = self->plugins,
+                               .accepted = self->accepted,
+                               .host = &(setup_host_t){database->passwords, s_setting, database->settings},
+                               .out = open_memstream (&sql, &sql_size),
+                               .notes = open_memstream (&tasks, &tasks_size)};
+    ASSERT (options.out && options.notes);
 
-    for (;;) {
-        run_t run = {.database = database, .sql = "", .tasks = ""};
-        txc_rm_setup_t request = {.url = database->url,
-                                  .password = database->password,
-                                  .work = database->accounts[TXC_RM_WORK],
-                                  .recovery = database->accounts[TXC_RM_RECOVERY],
-                                  .grants_tables = true,
-                                  .dry_run = dry_run,
-                                  .remove = job == REMOVE,
-                                  .force = job == REMOVE,
-                                  .is_development = true,
-                                  .sets_passwords = true,
-                                  .must_be_new = job == SET_UP && self->is_temporary,
-                                  .extra_sql = self->tutorial ? s_tutorial_sql (database) : NULL,
-                                  .arg = &run,
-                                  .login = s_login,
-                                  .say = s_say,
-                                  .setting = s_setting};
-        txc_rm_error_t error = {0};
-        if (module.plugin->setup (&request, &error) == TXC_RM_OK)
-            return run;
-        if (error.code == TXC_EPERM && s_ask_password (self, database))
-            continue;
+    errinfo_t error;
+    setup_result_t result;
+    run_t run = {.code = setup_run (&options, &result, &error)};
+    fclose (options.out);
+    fclose (options.notes);
+    run.sql = text_keep (sql);
+    run.tasks = *text_keep (tasks) ? text_of ("\n%.*s", (int) tasks_size - 1, tasks) : "";
+    run.has_new_account = result.has_new_account;
 
-        run.code = error.code;
+    if (run.code == TXC_EPERM && s_ask_password (self, database))
+        return s_try_setup (self, database, job, dry_run);
+    if (run.code != TXC_OK)
         run.failure = text_of ("%s: %s%s%s", s_label (self, database), error.text, run.tasks,
                                s_login_advice (database, &error));
-        return run;
-    }
+    return run;
 }
 
 /* --- what the directory remembers ----------------------------------------------------------- */

@@ -22,6 +22,7 @@
 #include "base/accept.h"
 #include "base/check.h"
 #include "base/id.h"
+#include "config/writer.h"
 #include "plugin/setup.h"
 #include "os/secret.h"
 #include "os/file.h"
@@ -99,7 +100,7 @@ static void s_claim (instance_t *self)
 
     if (status.st_uid != geteuid())
         dev_fail (DEV_FAILED, "%s belongs to another user: choose another --directory", absolute);
-    if (!setup_can_write (absolute) || strpbrk (absolute, "\"\\"))
+    if (!writer_can_hold (absolute) || strpbrk (absolute, "\"\\"))
         dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory",
                   text_for_terminal (absolute));
 
@@ -293,88 +294,68 @@ void directory_close (const instance_t *self)
 
 /* --- the configuration ---------------------------------------------------------------------- */
 
-static const char s_heading[] = "# txcoord dev writes this file at each start.\n";
+#define HEADING "txcoord dev writes this file at each start."
 
-static const char *s_line (int depth, const char *key, const char *value)
+static void s_write_configuration (const instance_t *self, const char *name, writer_t *file)
 {
-    char *line;
-    size_t size;
-    FILE *out = open_memstream (&line, &size);
-    ASSERT (out);
-    if (!setup_print_line (out, depth, key, value))
-        dev_fail (DEV_FAILED, "a configuration file cannot hold the setting %s: it has unusual characters",
-                  key);
-    fclose (out);
-    return text_keep (line);
+    bool is_whole;
+    const char *text = text_keep (writer_end (file, 0, &is_whole));
+    directory_write (self, name, text);
+    if (!is_whole)
+        dev_fail (DEV_FAILED, "%s/%s cannot hold a setting that is very long or has unusual characters",
+                  self->shown, name);
 }
 
 static void s_configure_coordinator (const instance_t *self)
 {
-    directory_write (self, "txcoord.cfg",
-                     text_of ("%s"
-                              "coordinator\n"
-                              "%s"
-                              "    socket_mode = 0600\n"
-                              "    drain_timeout = 3s\n"
-                              "group\n"
-                              "    init = 1\n"
-                              "log\n"
-                              "    directory = ${CONFIG_DIR}/log\n"
-                              "    segment_size = 4M\n",
-                              s_heading, s_line (1, "listen", self->endpoint)));
+    writer_t *file = writer_new (HEADING), *coordinator = writer_section (file, "coordinator");
+    writer_value (coordinator, "listen", "%s", self->endpoint);
+    writer_value (coordinator, "socket_mode", "0600");
+    writer_value (coordinator, "drain_timeout", "3s");
+    writer_value (writer_section (file, "group"), "init", "1");
+    writer_path (writer_section (file, "log"), "directory", "log");
+    writer_value (writer_section (file, "log"), "segment_size", "4M");
+    s_write_configuration (self, "txcoord.cfg", file);
 }
 
-/* Returns the lines `accept`.  In MariaDB and MySQL, the three fixed names concern only replicas and
- * restores. */
-static const char *s_accept_lines (const instance_t *self, const database_t *database)
+static void s_configure_database (const instance_t *self, const database_t *database, writer_t *section)
 {
-    char *lines = NULL;
-    size_t size;
-    FILE *out = open_memstream (&lines, &size);
-    ASSERT (out);
-    if (strcmp (database->plugin, "mysql") == 0)
-        setup_print_accepted (out, 2, "binlog_format,primary_keys," ACCEPT_ASYNCHRONOUS);
-    setup_print_accepted (out, 2, self->accepted);
-    fclose (out);
-    return text_keep (lines);
-}
-
-static const char *s_section (const instance_t *self, const database_t *database)
-{
-    const char *key, *text = text_of ("    %s\n        plugin = %s\n", database->name, database->plugin);
+    const char *key;
     json_t *setting;
+    writer_value (section, "plugin", "%s", database->plugin);
     json_object_foreach (database->settings, key, setting)
     {
-        const char *value = json_string_value (setting);
-        text = text_of ("%s%s", text, s_line (2, key, value ? value : ""));
+        writer_value (section, key, "%s", json_is_string (setting) ? json_string_value (setting) : "");
     }
 
-    /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
-    return text_of ("%s"
-                    "        password_file = ${CONFIG_DIR}/databases/%s.password\n"
-                    "        recovery_user = %s\n"
-                    "        recovery_password_file = ${CONFIG_DIR}/databases/%s.recovery-password\n"
-                    "        connections = %d\n"
-                    "        accept = work_account\n%s",
-                    text, database->name, database->accounts[TXC_RM_RECOVERY], database->name, CONNECTIONS,
-                    s_accept_lines (self, database));
+    writer_path (section, "password_file", "databases/%s.password", database->name);
+    writer_value (section, "recovery_user", "%s", database->accounts[TXC_RM_RECOVERY]);
+    writer_path (section, "recovery_password_file", "databases/%s.recovery-password", database->name);
+    writer_value (section, "connections", "%d", CONNECTIONS);
+
+    /* In MariaDB, the work account has the whole database, and so the tables of the markers, too.  The other
+     * three names concern only replicas and restores. */
+    writer_value (section, "accept", "work_account");
+    if (strcmp (database->plugin, "mysql") == 0)
+        writer_each (section, "accept", "binlog_format,primary_keys," ACCEPT_ASYNCHRONOUS);
+    writer_each (section, "accept", self->accepted);
 }
 
 static void s_configure_agent (const instance_t *self)
 {
-    const char *text = text_of ("%s"
-                                "agent\n"
-                                "    name = " AGENT_NAME "\n"
-                                "    socket_mode = 0600\n"
-                                "    drain_timeout = 1s\n"
-                                "%s%s%s"
-                                "rm\n",
-                                s_heading, s_line (1, "listen", self->agent_endpoint),
-                                s_line (1, "coordinator", self->endpoint),
-                                self->plugins ? s_line (1, "plugins", self->plugins) : "");
+    writer_t *file = writer_new (HEADING), *agent = writer_section (file, "agent");
+    writer_value (agent, "name", AGENT_NAME);
+    writer_value (agent, "socket_mode", "0600");
+    writer_value (agent, "drain_timeout", "1s");
+    writer_value (agent, "listen", "%s", self->agent_endpoint);
+    writer_value (agent, "coordinator", "%s", self->endpoint);
+    if (self->plugins)
+        writer_value (agent, "plugins", "%s", self->plugins);
+
+    writer_t *all = writer_section (file, "rm");
     for (size_t i = 0; i < self->n_databases; i++)
-        text = text_of ("%s%s", text, s_section (self, &self->databases[i]));
-    directory_write (self, "txagent.cfg", text);
+        s_configure_database (self, &self->databases[i], writer_section (all, self->databases[i].name));
+    s_write_configuration (self, "txagent.cfg", file);
 }
 
 static void s_write_keyring (const instance_t *self)
@@ -383,7 +364,7 @@ static void s_write_keyring (const instance_t *self)
     for (size_t i = 1; i < self->n_databases; i++)
         names = text_of ("%s,%s", names, self->databases[i].name);
     directory_write (self, "keyring",
-                     text_of ("%s%s client dev rm=%s names=/\n", s_heading, self->key.public_key, names));
+                     text_of ("# " HEADING "\n%s client dev rm=%s names=/\n", self->key.public_key, names));
 }
 
 void directory_configure (const instance_t *self)

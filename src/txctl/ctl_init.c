@@ -62,13 +62,13 @@ static host_t *s_host (draft_t *self, const char *address)
     return host;
 }
 
-/* Prints the line "KEY = HOST, HOST..." for a list from the command line, and notes that these hosts run a
+/* Adds the line "KEY = HOST, HOST..." for a list from the command line, and notes that these hosts run a
  * daemon of this kind. */
-static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char *list, principal_kind_t kind)
+static bool s_add_hosts (draft_t *self, writer_t *out, const char *key, const char *list,
+                         principal_kind_t kind)
 {
-    const char *before = " = ", *address;
-    fputs (key, out);
-    for (const char *word; (word = names_next (&list, &self->region)) != NULL; before = ", ") {
+    const char *names = "", *address;
+    for (const char *word; (word = names_next (&list, &self->region)) != NULL;) {
         const char *port = s_split (word, &address, &self->region);
         host_t *host = s_host (self, address);
         if (!host)
@@ -78,48 +78,51 @@ static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char
         if (*port && *earlier && strcmp (port, earlier) != 0)
             return ctl_refuse ("%s has two ports for one daemon: a machine runs one of each kind", address);
         host->ports[kind] = *port ? port : earlier;
-        fprintf (out, "%s%s", before, host->name);
+        names = region_printf (&self->region, "%s%s%s", names, *names ? ", " : "", host->name);
     }
 
-    fputs ("\n", out);
+    writer_value (out, key, "%s", names);
     return true;
 }
 
-static void s_print_host (FILE *out, const host_t *host)
+static void s_add_host (writer_t *out, const host_t *host)
 {
     static const char *const keys[DAEMONS] = {"replica_port", "agent_port", "gate_port"};
-    fprintf (out, "    %s\n", host->name);
-    setup_print_line (out, 2, "address", host->address);
+    out = writer_section (out, host->name);
+    writer_value (out, "address", "%s", host->address);
     for (unsigned kind = 0; kind < DAEMONS; kind++)
         if (host->ports[kind] && *host->ports[kind])
-            setup_print_line (out, 2, keys[kind], host->ports[kind]);
+            writer_value (out, keys[kind], "%s", host->ports[kind]);
 
     if (host->ports[PRINCIPAL_REPLICA])
-        fputs ("        replica_key = 1\n", out);
-    fputs ("        agent_key = 1\n        monitor_key = 1\n", out);
+        writer_value (out, "replica_key", "1");
+    writer_value (out, "agent_key", "1");
+    writer_value (out, "monitor_key", "1");
 }
 
-static bool s_print_machines (draft_t *self, FILE *out)
+static bool s_add_machines (draft_t *self, writer_t *out)
 {
     const ctl_options_t *options = self->options;
     if (!options->replicas)
         return ctl_refuse ("name the machines of the coordinator with --replicas HOST,HOST,HOST, or give "
                            "--kubernetes NAMESPACE");
-    if (!s_print_hosts (self, out, "replicas", options->replicas, PRINCIPAL_REPLICA))
+    if (!s_add_hosts (self, out, "replicas", options->replicas, PRINCIPAL_REPLICA))
         return false;
-    return !options->gates || s_print_hosts (self, out, "gates", options->gates, PRINCIPAL_HOST);
+    return !options->gates || s_add_hosts (self, out, "gates", options->gates, PRINCIPAL_HOST);
 }
 
-static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
+static void s_add_kubernetes (const ctl_options_t *options, writer_t *out)
 {
     bool is_trial = options->replicas && strcmp (options->replicas, "1") == 0;
     const char *pods = is_trial ? "1" : "2";
-    fputs ("kubernetes\n", out);
-    setup_print_line (out, 1, "namespace", options->kubernetes);
-    setup_print_line (out, 1, "replicas", options->replicas ? options->replicas : "3");
-    setup_print_line (out, 1, "agents", pods);
-    setup_print_line (out, 1, "gates", options->gates ? options->gates : pods);
-    fputs ("    replica_key = 1\n    agent_key = 1\n    monitor_key = 1\n", out);
+    out = writer_section (out, "kubernetes");
+    writer_value (out, "namespace", "%s", options->kubernetes);
+    writer_value (out, "replicas", "%s", options->replicas ? options->replicas : "3");
+    writer_value (out, "agents", "%s", pods);
+    writer_value (out, "gates", "%s", options->gates ? options->gates : pods);
+    writer_value (out, "replica_key", "1");
+    writer_value (out, "agent_key", "1");
+    writer_value (out, "monitor_key", "1");
 }
 
 /* --- databases ----------------------------------------------------------------------------------- */
@@ -201,9 +204,9 @@ static bool s_check_plain_text (draft_t *self)
     return true;
 }
 
-/* Prints the section for one argument NAME[@HOST,...]=URL.  No error shows the URL, because it can contain a
+/* Adds the section for one argument NAME[@HOST,...]=URL.  No error shows the URL, because it can contain a
  * password. */
-static bool s_print_database (draft_t *self, FILE *out, const char *word)
+static bool s_add_database (draft_t *self, writer_t *out, const char *word)
 {
     int name_size = (int) strcspn (word, "@="), head_size = (int) strcspn (word, "=/");
     if (word[head_size] != '=' || !strstr (word + head_size, "://"))
@@ -225,60 +228,66 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     const char *accepted = s_accepted (self, name), *tables = s_granted (self, name);
     if (follows_neighbour && word[name_size] != '@' && !self->options->setup.database.work &&
         !self->options->is_prepared && !*accepted && !*tables) {
-        setup_print_line (out, 1, name, url);
+        writer_value (out, name, "%s", url);
         return true;
     }
 
-    fprintf (out, "    %s\n", name);
-    setup_print_line (out, 2, "url", url);
+    out = writer_section (out, name);
+    writer_value (out, "url", "%s", url);
     if (self->options->setup.database.work)
-        setup_print_line (out, 2, "work", self->options->setup.database.work);
-    if (*tables && !setup_print_line (out, 2, "grant_tables", tables))
+        writer_value (out, "work", "%s", self->options->setup.database.work);
+    if (*tables && !writer_can_hold (tables))
         return ctl_refuse (
             "in --grant, write quotes and control characters as in a URL, such as %%22 for \"");
-    fputs (self->options->is_prepared ? "        prepared = 1\n" : "        password = 1\n", out);
+    if (*tables)
+        writer_value (out, "grant_tables", "%s", tables);
+    writer_value (out, self->options->is_prepared ? "prepared" : "password", "1");
     if (*accepted)
-        fputs ("        settings\n", out);
-    setup_print_accepted (out, 3, accepted);
+        writer_each (writer_section (out, "settings"), "accept", accepted);
 
     if (word[name_size] != '@')
         return true;
     const char *hosts =
         region_printf (&self->region, "%.*s", head_size - name_size - 1, word + name_size + 1);
-    return s_print_hosts (self, out, "        agents", hosts, PRINCIPAL_AGENT);
+    return s_add_hosts (self, out, "agents", hosts, PRINCIPAL_AGENT);
 }
 
 /* --- the whole ----------------------------------------------------------------------------------- */
 
-static bool s_print_description (draft_t *self, FILE *out, int n, char **databases)
+static writer_t *s_paragraph (writer_t *out, const char *section)
 {
-    fputs ("# The description of a cluster. After a change, run txctl apply. txcoord-cluster.cfg(5) explains "
-           "every key.\n"
-           "# The numbers of keys and passwords are versions: raise one to replace that secret.\n\n",
-           out);
-    setup_print_line (out, 0, "gate_transport",
-                      s_has_plain_text (self, "gates") ? GATE_PLAIN_TEXT : GATE_TLS);
+    writer_comment (out, "");
+    return writer_section (out, section);
+}
+
+static bool s_add_description (draft_t *self, writer_t *out, int n, char **databases)
+{
+    writer_comment (out,
+                    "The description of a cluster. After a change, run txctl apply. txcoord-cluster.cfg(5) "
+                    "explains every key.");
+    writer_comment (out, "The numbers of keys and passwords are versions: raise one to replace that secret.");
+    writer_comment (out, "");
+    writer_value (out, "gate_transport", "%s", s_has_plain_text (self, "gates") ? GATE_PLAIN_TEXT : GATE_TLS);
     if (self->options->kubernetes)
-        s_print_kubernetes (self->options, out);
-    else if (!s_print_machines (self, out))
+        s_add_kubernetes (self->options, out);
+    else if (!s_add_machines (self, out))
         return false;
 
-    fputs ("\ndatabases\n", out);
+    writer_t *all = s_paragraph (out, "databases");
     for (int i = 0; i < n; i++)
-        if (!s_print_database (self, out, databases[i]))
+        if (!s_add_database (self, all, databases[i]))
             return false;
     if (!s_check_accepted (self) || !s_check_grants (self) || !s_check_plain_text (self))
         return false;
 
-    if (self->n_hosts > 0)
-        fputs ("\nhosts\n", out);
+    writer_t *hosts = self->n_hosts > 0 ? s_paragraph (out, "hosts") : nullptr;
     for (unsigned i = 0; i < self->n_hosts; i++)
-        s_print_host (out, &self->hosts[i]);
+        s_add_host (hosts, &self->hosts[i]);
 
-    fputs ("\napplications\n    application\n        databases = *\n        names = /\n        key = 1\n"
-           "\noperators\n    operator\n        names = /\n        key = 1\n"
-           "\nmonitors\n    console\n        key = 1\n",
-           out);
+    writer_lines (s_paragraph (out, "applications"),
+                  "application\n    databases = *\n    names = /\n    key = 1\n");
+    writer_lines (s_paragraph (out, "operators"), "operator\n    names = /\n    key = 1\n");
+    writer_lines (s_paragraph (out, "monitors"), "console\n    key = 1\n");
     return true;
 }
 
@@ -312,9 +321,9 @@ ctl_status_t ctl_init (const ctl_options_t *options)
         return ctl_fail (CTL_USAGE, "name the directory before the databases");
 
     draft_t self = {.options = options, .databases = ""};
-    text_t text;
-    bool is_valid = s_print_description (&self, text_open (&text), options->n_words - 1, options->words + 1);
-    const char *description = text_keep (&text, &self.region);
+    writer_t *file = writer_new (nullptr);
+    bool is_valid = s_add_description (&self, file, options->n_words - 1, options->words + 1);
+    const char *description = text_of_file (file, 0, &self.region);
     is_valid = is_valid && s_write (options->words[0], description);
 
     region_clear (&self.region);

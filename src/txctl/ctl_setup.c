@@ -11,19 +11,19 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
 {
     setup->notes = stderr;
     errinfo_t error;
-    uint32_t n_tasks;
-    int rc = setup_run (setup, &n_tasks, &error);
+    setup_result_t result;
+    int rc = setup_run (setup, &result, &error);
 
     /* If the server refuses the administrator, the setup runs once more with a password from the terminal. */
     char *password = rc == TXC_EPERM ? tool_ask_password ("The administrator's password: ") : NULL;
     if (password) {
         setup->database.password = password;
-        rc = setup_run (setup, &n_tasks, &error);
+        rc = setup_run (setup, &result, &error);
         explicit_bzero (password, strlen (password));
     }
 
     if (rc == TXC_OK)
-        return n_tasks > 0 ? CTL_FOUND : CTL_OK;
+        return result.n_tasks > 0 ? CTL_FOUND : CTL_OK;
 
     ctl_refuse ("%s", error.text);
     bool is_in_use = rc == TXC_ENOTREADY || rc == TXC_ELOCKED;

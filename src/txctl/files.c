@@ -38,6 +38,14 @@ const char *text_keep (text_t *self, region_t *region)
     return copy;
 }
 
+const char *text_of_file (writer_t *file, int depth, region_t *region)
+{
+    char *text = writer_end (file, depth, nullptr);
+    const char *copy = region_text (region, text);
+    free (text);
+    return copy;
+}
+
 bool files_begin (const char *directory, const char *command, const char *kept)
 {
     bool exists = mkdir (directory, 0700) == 0 || errno == EEXIST;

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "config/writer.h"
 #include "status/region.h"
 
 #include "os/input.h"
@@ -33,6 +34,9 @@ const char *text_close (text_t *self);
 
 /* Closes and frees the text, and returns a copy that belongs to the region. */
 const char *text_keep (text_t *self, region_t *region);
+
+/* Does the same for a configuration file, as writer_end does. */
+const char *text_of_file (writer_t *file, int depth, region_t *region);
 
 /* Makes the directory that this command of txctl will write, or checks that it has no entry but `kept`.
  * False: stderr has the reason. */

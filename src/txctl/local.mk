@@ -28,6 +28,6 @@ EXTRA_DIST += src/txctl/apply/install.sh
 src/txctl/apply/txctl-bundle.$(OBJEXT): src/txctl/apply/install.sh
 src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(GNUTLS_CFLAGS)
 # With its own copy of the client library: txctl has the parts below that library anyway.
-src_txctl_txctl_LDADD = src/plugin/libplugin.la \
+src_txctl_txctl_LDADD = src/plugin/libplugin.la src/config/libwriter.la \
 	src/admin/libadmin.la src/libtxcoord/libclient.la $(program_libs) src/log/liblog.la \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS) $(GNUTLS_LIBS)

@@ -103,10 +103,8 @@ const char *description_accepted (description_t *self, const char *database)
     return list;
 }
 
-const char *description_settings (description_t *self, const char *path, int depth)
+void description_copy (description_t *self, const char *path, writer_t *section)
 {
-    text_t text;
-    FILE *out = text_open (&text);
     const char *name, *value, *seen = "";
     for (size_t i = 0; (name = config_child (self->config, path, i)) != NULL; i++) {
         if (names_have (seen, name))
@@ -114,13 +112,19 @@ const char *description_settings (description_t *self, const char *path, int dep
         seen = names_add (seen, name, &self->region);
         const char *below = region_printf (&self->region, "%s/%s", path, name);
         if (config_is_section (self->config, below)) {
-            fprintf (out, "%*s%s\n%s", 4 * depth, "", name, description_settings (self, below, depth + 1));
+            description_copy (self, below, writer_section (section, name));
             continue;
         }
         for (size_t k = 0; (value = config_nth (self->config, below, k)) != NULL; k++)
-            setup_print_line (out, depth, name, value);
+            writer_value (section, name, "%s", value);
     }
-    return text_keep (&text, &self->region);
+}
+
+const char *description_settings (description_t *self, const char *path, int depth)
+{
+    writer_t *file = writer_new (nullptr);
+    description_copy (self, path, file);
+    return text_of_file (file, depth, &self->region);
 }
 
 static void s_print_lines (description_t *self, FILE *out, const char *path)

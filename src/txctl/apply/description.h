@@ -5,6 +5,7 @@
 #define TXCTL_APPLY_DESCRIPTION_H
 
 #include "config/settings.h"
+#include "config/writer.h"
 #include "txctl/apply/layout.h"
 
 #define DESCRIPTION_FILE "cluster.cfg"
@@ -22,7 +23,10 @@ void description_fini (description_t *self);
 /* Returns the value of SECTION/NAME/KEY, or "". */
 const char *description_text (description_t *self, const char *section, const char *name, const char *key);
 
-/* Returns all below this path as lines of a configuration file, indented to this depth. */
+/* Adds all below this path to a section. */
+void description_copy (description_t *self, const char *path, writer_t *section);
+
+/* Returns the same as lines of a configuration file, indented to this depth. */
 const char *description_settings (description_t *self, const char *path, int depth);
 
 /* Returns the description without its comments, with a line "SECTION/KEY = VALUE" for each value, and a line

@@ -70,19 +70,15 @@ static outcome_t s_run (const char *const *arguments, region_t *region)
 static const char *s_text_for_check (const preflight_t *self, const layout_principal_t *daemon,
                                      const char *text)
 {
-    static const char section[] = "\nagent\n";
-    const char *at = strstr (text, section);
     bool has_own_plugins = *description_text (self->description, "txagent", "agent", "plugins");
-    if (daemon->kind != PRINCIPAL_AGENT || !at || !self->options->plugins || has_own_plugins)
+    if (daemon->kind != PRINCIPAL_AGENT || !strstr (text, "\nagent\n") || !self->options->plugins ||
+        has_own_plugins)
         return text;
 
-    text_t changed;
-    FILE *out = text_open (&changed);
-    at += strlen (section);
-    fprintf (out, "%.*s", (int) (at - text), text);
-    setup_print_line (out, 1, "plugins", self->options->plugins);
-    fputs (at, out);
-    return text_keep (&changed, self->region);
+    writer_t *file = writer_new (nullptr);
+    writer_lines (file, text);
+    writer_value (writer_section (file, "agent"), "plugins", "%s", self->options->plugins);
+    return text_of_file (file, 0, self->region);
 }
 
 /* Runs the daemon's program with this option, on a temporary copy of its files. */

@@ -12,7 +12,8 @@
 #include "txctl/apply/gateways.h"
 #include "txctl/files.h"
 
-#define HEADING "# txctl apply writes this file anew. Make your changes in " DESCRIPTION_FILE ".\n"
+#define NOTICE  "txctl apply writes this file anew. Make your changes in " DESCRIPTION_FILE "."
+#define HEADING "# " NOTICE "\n"
 
 static uint64_t s_digest (const char *text)
 {
@@ -107,96 +108,94 @@ static void s_put_key (rendering_t *self, const char *directory, const layout_pr
 /* --- configurations ------------------------------------------------------------------------------ */
 
 /* Begins a section with the description's settings for it. */
-static void s_print_section (const rendering_t *self, FILE *out, const char *daemon, const char *section)
+static writer_t *s_section (const rendering_t *self, writer_t *file, const char *daemon, const char *name)
 {
-    const char *path = region_printf (self->region, "%s/%s", daemon, section);
-    fprintf (out, "%s\n%s", section, description_settings (self->description, path, 1));
+    writer_t *section = writer_section (file, name);
+    description_copy (self->description, region_printf (self->region, "%s/%s", daemon, name), section);
+    return section;
 }
 
-static void s_print_other_sections (const rendering_t *self, FILE *out, const char *daemon,
-                                    const char *printed)
+static void s_add_other_sections (const rendering_t *self, writer_t *file, const char *daemon,
+                                  const char *added)
 {
-    const char *section;
-    for (size_t i = 0; (section = config_child (self->description->config, daemon, i)) != NULL; i++)
-        if (!names_have (printed, section))
-            s_print_section (self, out, daemon, section);
+    const char *name;
+    for (size_t i = 0; (name = config_child (self->description->config, daemon, i)) != NULL; i++)
+        if (!names_have (added, name))
+            s_section (self, file, daemon, name);
 }
 
 /* A daemon can listen only on an address, so with a host name it listens on all addresses. */
-static void s_print_access (const rendering_t *self, FILE *out, const char *daemon,
-                            const layout_principal_t *principal)
+static void s_add_access (const rendering_t *self, writer_t *section, const char *daemon,
+                          const layout_principal_t *principal)
 {
     struct in_addr unused;
     bool is_address =
         strchr (principal->address, ':') || inet_pton (AF_INET, principal->address, &unused) == 1;
-    fprintf (out, "    listen = tcp://%s:%" PRIu64 "\n",
-             is_address ? principal_url_host (principal, self->region) : "*", principal->port);
-    if (self->layout->is_kubernetes)
-        fprintf (out, "    listen = ipc:///run/%s/socket\n    watch_keyring = 1\n", daemon);
-    fprintf (out, "    advertise = %s\n", principal_endpoint (principal, self->region));
-    fprintf (out, "    key = ${CONFIG_DIR}/%s.key\n    keyring = ${CONFIG_DIR}/keyring\n", principal->stem);
+    writer_value (section, "listen", "tcp://%s:%" PRIu64,
+                  is_address ? principal_url_host (principal, self->region) : "*", principal->port);
+    if (self->layout->is_kubernetes) {
+        writer_value (section, "listen", "ipc:///run/%s/socket", daemon);
+        writer_value (section, "watch_keyring", "1");
+    }
+    writer_value (section, "advertise", "%s", principal_endpoint (principal, self->region));
+    writer_path (section, "key", "%s.key", principal->stem);
+    writer_path (section, "keyring", "keyring");
 }
 
 /* In a pod, each number has its own directory.  So a new number begins with an empty log, and deletes
  * nothing. */
-static const char *s_log_directory (const rendering_t *self, const layout_principal_t *replica)
+static void s_add_log_directory (const rendering_t *self, writer_t *log, const layout_principal_t *replica)
 {
-    if (self->layout->is_kubernetes)
-        return region_printf (self->region, "/var/lib/txcoord/log-%" PRIu64, replica->number);
     const char *described = description_text (self->description, "hosts", replica->name, "log");
-    return *described ? described : "${CONFIG_DIR}/log";
+    if (self->layout->is_kubernetes)
+        writer_value (log, "directory", "/var/lib/txcoord/log-%" PRIu64, replica->number);
+    else if (*described)
+        writer_value (log, "directory", "%s", described);
+    else
+        writer_path (log, "directory", "log");
 }
 
 static const char *s_replica (const rendering_t *self, const layout_principal_t *replica)
 {
-    text_t text;
-    FILE *out = text_open (&text);
-    fputs (HEADING, out);
-    s_print_section (self, out, "txcoord", "coordinator");
-    fprintf (out, "    replica = %" PRIu64 "\n", replica->number);
-    s_print_access (self, out, "txcoord", replica);
+    writer_t *file = writer_new (NOTICE), *coordinator = s_section (self, file, "txcoord", "coordinator");
+    writer_value (coordinator, "replica", "%" PRIu64, replica->number);
+    s_add_access (self, coordinator, "txcoord", replica);
     DATABASES_EACH (self->layout, database)
         if (database->phase == DATABASE_RETIRING || database->phase == DATABASE_REMOVED)
-            fprintf (out, "    retired = %s\n", database->name);
+            writer_value (coordinator, "retired", "%s", database->name);
 
-    s_print_section (self, out, "txcoord", "group");
+    writer_t *group = s_section (self, file, "txcoord", "group");
     PRINCIPALS_EACH (self->layout, member) {
         bool is_listed = member->phase != PRINCIPAL_LEAVING && (member != replica || !replica->joins);
         if (member->kind == PRINCIPAL_REPLICA && is_listed)
-            fprintf (out, "    member = \"%" PRIu64 " %s\"\n", member->number,
-                     principal_endpoint (member, self->region));
+            writer_value (group, "member", "%" PRIu64 " %s", member->number,
+                          principal_endpoint (member, self->region));
     }
+    writer_value (group, "join", "%d", replica->joins);
+    writer_value (group, "init", "%d", self->layout->is_kubernetes);
 
-    fprintf (out, "    join = %d\n    init = %d\n", replica->joins, self->layout->is_kubernetes);
-
-    s_print_section (self, out, "txcoord", "log");
-    fprintf (out, "    directory = %s\n", s_log_directory (self, replica));
-    s_print_other_sections (self, out, "txcoord", "coordinator,group,log");
-    return text_keep (&text, self->region);
+    s_add_log_directory (self, s_section (self, file, "txcoord", "log"), replica);
+    s_add_other_sections (self, file, "txcoord", "coordinator,group,log");
+    return text_of_file (file, 0, self->region);
 }
 
 static const char *s_agent (const rendering_t *self, const layout_principal_t *agent)
 {
-    text_t text;
+    writer_t *file = writer_new (NOTICE), *section = s_section (self, file, "txagent", "agent");
+    writer_value (section, "name", "%s", agent->name);
+    s_add_access (self, section, "txagent", agent);
+    writer_each (section, "coordinator", self->endpoints);
 
-    FILE *out = text_open (&text);
-    fputs (HEADING, out);
-    s_print_section (self, out, "txagent", "agent");
-    fprintf (out, "    name = %s\n", agent->name);
-    s_print_access (self, out, "txagent", agent);
-    const char *list = self->endpoints, *id = config_string (self->description->config, "cluster");
-    for (const char *endpoint; (endpoint = names_next (&list, self->region)) != NULL;)
-        fprintf (out, "    coordinator = %s\n", endpoint);
-
+    const char *id = config_string (self->description->config, "cluster");
     if (id || self->layout->is_kubernetes)
-        fprintf (out, "    cluster = %s\n", id ? id : "first");
-    s_print_other_sections (self, out, "txagent", "agent");
+        writer_value (section, "cluster", "%s", id ? id : "first");
+    s_add_other_sections (self, file, "txagent", "agent");
 
-    fputs ("rm\n", out);
+    writer_t *all = writer_section (file, "rm");
     DATABASES_EACH (self->layout, database)
         if (names_have (agent->databases, database->name))
-            fprintf (out, "%s%s", database->section, database->settings);
-    return text_keep (&text, self->region);
+            writer_lines (all, region_printf (self->region, "%s%s", database->section, database->settings));
+    return text_of_file (file, 0, self->region);
 }
 
 /* Returns a digest of all that a daemon can take only by a restart.  A replica's number is left out.  It
@@ -241,7 +240,7 @@ static void s_update_start_digests (rendering_t *self)
 /* A Secret has no directories, and the pods of an agent have only one database. */
 const char *render_password_directory (const layout_t *layout, const char *database, region_t *region)
 {
-    return layout->is_kubernetes ? "" : region_printf (region, "/" LAYOUT_PASSWORDS "/%s", database);
+    return layout->is_kubernetes ? "" : region_printf (region, LAYOUT_PASSWORDS "/%s", database);
 }
 
 static void s_put_passwords (rendering_t *self, const char *directory, const char *below,
@@ -258,11 +257,11 @@ static void s_put_passwords (rendering_t *self, const char *directory, const cha
 static void s_put_client (rendering_t *self, const char *directory, const layout_principal_t *principal)
 {
     s_put_key (self, directory, principal);
-    render_put (self, directory, "client.cfg",
-                region_printf (
-                    self->region,
-                    HEADING "coordinator = %s\nkeyring = ${CONFIG_DIR}/keyring\nkey = ${CONFIG_DIR}/%s.key\n",
-                    self->endpoints, principal->stem));
+    writer_t *file = writer_new (NOTICE);
+    writer_value (file, "coordinator", "%s", self->endpoints);
+    writer_path (file, "keyring", "keyring");
+    writer_path (file, "key", "%s.key", principal->stem);
+    render_put (self, directory, "client.cfg", text_of_file (file, 0, self->region));
 }
 
 /* The pods of a StatefulSet share their directory. */

@@ -233,9 +233,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
         .is_prepared = is_prepared,
         .said = &self->said,
         .passwords = files_path (&self->files, ".", below),
-        .passwords_as =
-            region_printf (region, "${CONFIG_DIR}%s",
-                           render_password_directory (&self->description.wanted, database->name, region)),
+        .passwords_as = render_password_directory (&self->description.wanted, database->name, region),
         .out = text_open (&section)};
     if (!is_prepared)
         fprintf (stderr, "%s %s\n",

@@ -362,6 +362,28 @@ static void test_reload_of_a_wrong_file_changes_nothing (void **state)
     config_destroy (&config);
 }
 
+static void test_comments_of_other_formats (void **)
+{
+    static const char *const values[] = {
+        "log ; the fast disk", "log; the fast disk", "log\t;size = 4M", "; none",
+        "log // fast",         "log /* fast */",     "log -- fast"};
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        char text[100];
+        snprintf (text, sizeof text, GOOD "    note = %s\n", values[i]);
+        s_refuse_at (text, ":3:", "only '#' begins a comment");
+    }
+
+    static const char *const meant[] = {"a=1;b=2;", "a=1; b=2; # note", "\"log ; fast\"", "x --y",
+                                        "//host/a"};
+    for (size_t i = 0; i < sizeof meant / sizeof *meant; i++) {
+        char text[100];
+        snprintf (text, sizeof text, GOOD "    note = %s\n", meant[i]);
+        config_t *config = s_load (text);
+        assert_non_null (strstr (meant[i], config_string (config, "server/note")));
+        config_destroy (&config);
+    }
+}
+
 static int s_make_file (void **state)
 {
     (void) state;
@@ -387,6 +409,7 @@ int main (void)
         cmocka_unit_test (test_duplicates),
         cmocka_unit_test (test_missing),
         cmocka_unit_test (test_lines_that_are_not_zpl),
+        cmocka_unit_test (test_comments_of_other_formats),
         cmocka_unit_test (test_files_that_are_none),
         cmocka_unit_test (test_windows_line_ends_and_no_last_line_end),
         cmocka_unit_test (test_reload),
