@@ -282,8 +282,8 @@ static bool s_plan (s_backup_t *self, const char *directory, int n, char **datab
 {
     if (strstr (directory, "://"))
         return ctl_refuse ("name the directory before the databases");
-    if (self->options->accept && strcmp (self->options->accept, DUMP_ROUNDED_FLOATS) != 0)
-        return ctl_refuse ("a dump can only --accept " DUMP_ROUNDED_FLOATS);
+    if (self->options->accept && strcmp (self->options->accept, "rounded_floats") != 0)
+        return ctl_refuse ("a dump has exact values, and needs no --accept");
     if (n > SNAPSHOT_RMS_MAX)
         return ctl_refuse ("a dump has at most %d databases", SNAPSHOT_RMS_MAX);
 
@@ -379,7 +379,7 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
         return ctl_fail (CTL_REFUSED,
                          "%s: the kind of its server was not known when the dump began: dump again", view.rm);
     if (has_lock && strcmp (database, view.database) == 0)
-        return self->options->accept || dump_keeps_floats (dumper) ? CTL_OK : CTL_REFUSED;
+        return CTL_OK;
     return ctl_fail (
         CTL_REFUSED,
         "%s: the URL must lead to the database %s on the server that the agent uses, not to a replica",
@@ -476,7 +476,8 @@ static bool s_prepare (s_backup_t *self, size_t i)
         return false;
     if (!s_is_mariadb (dumper))
         return true;
-    return dump_sees_all (dumper) && (self->tables[i] = dump_list_tables (dumper)) != NULL;
+    return dump_sees_all (dumper) && dumper_plan_rows (dumper) &&
+           (self->tables[i] = dump_list_tables (dumper)) != NULL;
 }
 
 static ctl_status_t s_dump (s_backup_t *self, const char *directory)
@@ -505,7 +506,8 @@ static ctl_status_t s_dump (s_backup_t *self, const char *directory)
         if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
             status = CTL_REFUSED;
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++)
-        if (self->tables[i] && !dump_has_same_tables (self->dumpers[i], self->tables[i]))
+        if (self->tables[i] && !(dump_has_same_tables (self->dumpers[i], self->tables[i]) &&
+                                 dumper_has_exact_rows (self->dumpers[i])))
             status = CTL_REFUSED;
 
     if (status != CTL_OK)

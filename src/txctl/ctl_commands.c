@@ -236,7 +236,7 @@ const ctl_option_t ctl_option_rows[] = {
      "print one of two scripts, without connecting"},
     {"prepared", 0, NULL, CTL_FLAG, AT (is_prepared), "init", "the scripts of setup have run: need no administrator"},
     {"accept", 0, "CHECK,...", CTL_TEXT, AT (accept), "setup", "accept these findings in the section"},
-    {"accept", 0, "LOSS", CTL_TEXT, AT (accept), "dump", "rounded_floats: keep six digits of a FLOAT"},
+    {"accept", 0, "LOSS", CTL_TEXT, AT (accept), "dump", "no effect: a dump has exact values"},
     {"accept", 0, "RM:CHECK,...", CTL_TEXT, AT (accept), "init", "accept these findings of these databases"},
     {"remove", 0, NULL, CTL_FLAG, AT (setup.database.remove), "setup", "remove txcoord from the database"},
     {"force", 0, NULL, CTL_FLAG, AT (force), "setup", "with --remove: also if markers are left, as in a clone"},

@@ -96,49 +96,6 @@ bool dump_sees_all (const dumper_t *dumper)
 
 /* --- tables ------------------------------------------------------------------------------------------- */
 
-#define S_QUOTED(name) "CONCAT('`', REPLACE(" name ", '`', '``'), '`')"
-
-/* Gives a query for each table with a FLOAT, in hexadecimal digits.  That query returns the table's name if a
- * value has more than six digits.  A FLOAT(M,D) has a scale, and is dumped with all its digits. */
-/* clang-format off */
-static const char s_float_queries[] =
-    "SET group_concat_max_len = 1048576;"
-    "SELECT HEX(CONCAT('SELECT X''', HEX(c.table_name), ''' FROM ', " S_QUOTED ("c.table_name") ", ' WHERE ',"
-    " GROUP_CONCAT(" S_QUOTED ("column_name") ", ' <> CAST(CAST(', " S_QUOTED ("column_name") ", ' AS CHAR) AS FLOAT)'"
-    " SEPARATOR ' OR '), ' LIMIT 1'))"
-    " FROM information_schema.columns c WHERE table_schema = DATABASE() AND data_type = 'float'"
-    " AND numeric_scale IS NULL AND COALESCE(generation_expression, '') = '' AND table_name NOT IN"
-    " (SELECT table_name FROM information_schema.views WHERE table_schema = DATABASE())"
-    " GROUP BY HEX(c.table_name), c.table_name";
-/* clang-format on */
-
-static bool s_keeps_floats_of (const dumper_t *dumper, const char *query)
-{
-    text_t sql;
-    fprintf (text_open (&sql),
-             "SET @query = CONVERT(X'%s' USING utf8mb4); PREPARE query FROM @query; EXECUTE query", query);
-    char *table = dumper_ask (dumper, text_close (&sql));
-    bool keeps = table && !*table;
-    if (table && !keeps)
-        ctl_refuse (
-            "%s: the dump would keep only six digits of a FLOAT in the table %.*s: make it a DOUBLE, use a "
-            "restore point, or add --accept " DUMP_ROUNDED_FLOATS,
-            dumper_view (dumper).rm, (int) strcspn (table, "\n"), table);
-    free (table);
-    free (sql.bytes);
-    return keeps;
-}
-
-bool dump_keeps_floats (const dumper_t *dumper)
-{
-    char *queries = dumper_ask (dumper, s_float_queries), *rest = queries;
-    bool keeps = queries != NULL;
-    for (char *query; keeps && (query = strsep (&rest, "\n")) != NULL && *query;)
-        keeps = s_keeps_floats_of (dumper, query);
-    free (queries);
-    return keeps;
-}
-
 /* A table that takes another one's name has another time of creation; in MariaDB, that of the RENAME. */
 #define S_TABLES " FROM information_schema.tables WHERE table_schema = DATABASE() AND table_type <> 'VIEW'"
 #define S_LIST   "SELECT table_name, create_time" S_TABLES " ORDER BY HEX(table_name)"

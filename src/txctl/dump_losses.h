@@ -9,14 +9,8 @@
 
 #include "txctl/dumper.h"
 
-/* The value of --accept that allows a dump with six digits of each FLOAT. */
-#define DUMP_ROUNDED_FLOATS "rounded_floats"
-
 /* Checks that the URL's account sees all tables, triggers and routines of the database. */
 bool dump_sees_all (const dumper_t *dumper);
-
-/* Checks that six digits are enough for each FLOAT.  This reads all tables that have such a column. */
-bool dump_keeps_floats (const dumper_t *dumper);
 
 /* Returns the list of the tables for dump_has_same_tables, which the caller frees.  Call it before the dump.
  */

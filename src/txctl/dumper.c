@@ -24,6 +24,7 @@
 #include "plugin/url.h"
 #include "txctl/ctl.h"
 #include "txctl/dump_link.h"
+#include "txctl/dump_rows.h"
 #include "txctl/files.h"
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
@@ -43,6 +44,7 @@ static const maker_t s_mysql = {"mysqldump", "mysql", "--ssl-mode=VERIFY_IDENTIT
 
 struct dumper {
     const maker_t *maker;
+    bool reads_rows; /* the dump program gives only the definitions, and dump_rows.h the rows */
     bool needs_tls;
     dump_demands_t demands; /* for pg_dump */
     bool is_tls_by_rule;    /* only dialect/link.h demands TLS, so a failure needs an explanation */
@@ -195,9 +197,17 @@ static const char **s_environment (const dumper_t *self)
     return list;
 }
 
+/* Gives a new process its standard streams, and lets it end with its parent. */
+static bool s_become_child (pid_t parent, int in, int out, int err)
+{
+    return prctl (PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
+           (in == STDIN_FILENO || dup2 (in, STDIN_FILENO) >= 0) && dup2 (out, STDOUT_FILENO) >= 0 &&
+           dup2 (err, STDERR_FILENO) >= 0;
+}
+
 /* Starts a program that ends when txctl does, and returns its pid, or 0.  words: its name, the arguments that
  * follow the login, and NULL.  Exit status CTL_NO_COMMAND: it could not be executed. */
-static pid_t s_spawn (const dumper_t *self, const char *const *words, int out, int err)
+static pid_t s_spawn (const dumper_t *self, const char *const *words, int in, int out, int err)
 {
     const char *arguments[2 * ARGUMENTS_MAX] = {*words++}, **next = arguments + 1;
     for (char *const *option = self->login; *option; option++)
@@ -210,8 +220,7 @@ static pid_t s_spawn (const dumper_t *self, const char *const *words, int out, i
     const char **environment = s_environment (self);
     pid_t parent = getpid(), pid = fork();
     if (pid == 0) {
-        if (prctl (PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && dup2 (out, STDOUT_FILENO) >= 0 &&
-            dup2 (err, STDERR_FILENO) >= 0)
+        if (s_become_child (parent, in, out, err))
             execvpe (arguments[0], (char *const *) arguments, (char *const *) environment);
         _exit (CTL_NO_COMMAND);
     }
@@ -279,22 +288,95 @@ void dumper_destroy (dumper_t **self_p, bool keeps)
     *self_p = NULL;
 }
 
-#define MY_OPTIONS                                                                                           \
-    "--verbose", "--single-transaction", "--routines", "--events", "--hex-blob", "--max-allowed-packet=1G"
+/* Starts mariadb-dump or mysqldump.  part: the options that choose what it writes, and NULL. */
+static pid_t s_spawn_my_dump (const dumper_t *self, const char *const *part, int out, int err)
+{
+    const char *words[ARGUMENTS_MAX] = {self->maker->dump, "--single-transaction", "--hex-blob",
+                                        "--max-allowed-packet=1G", "--default-character-set=utf8mb4"};
+    const char **next = words;
+    while (*next)
+        next++;
+
+    /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same
+     * one. */
+    if (self->maker == &s_mysql) {
+        *next++ = "--set-gtid-purged=OFF";
+        *next++ = "--no-tablespaces";
+    } else if (!self->reads_rows)
+        *next++ = "--dump-history";
+
+    while (*part)
+        *next++ = *part++;
+    *next++ = "--";
+    *next = dumper_view (self).database;
+    return s_spawn (self, words, STDIN_FILENO, out, err);
+}
+
+/* --- a dump with exact rows.  A copy of txctl's process takes the place of the dump program. ----------- */
+
+static bool s_write_definitions (const dumper_t *self, const char *const *part)
+{
+    int status;
+    pid_t pid = fflush (stdout) == 0 ? s_spawn_my_dump (self, part, STDOUT_FILENO, STDERR_FILENO) : 0;
+    if (!pid || waitpid (pid, &status, 0) != pid)
+        return false;
+    if (WIFEXITED (status) && WEXITSTATUS (status) == CTL_NO_COMMAND)
+        _exit (CTL_NO_COMMAND);
+    return status == 0;
+}
+
+/* The definitions are read after the snapshot, so that no sequence is behind the rows.  Triggers and events
+ * come last, because they must not run while the rows are loaded.  Only that part has the comment that ends a
+ * dump, by which a reader knows that the file is whole. */
+static bool s_write_exact_dump (const dumper_t *self)
+{
+    static const char *const tables[] = {"--no-data", "--skip-comments", "--skip-triggers", "--routines",
+                                         NULL};
+    static const char *const triggers[] = {"--no-data", "--no-create-info", "--events", NULL};
+    const char *database = dumper_view (self).database;
+    const char *const shell[] = {self->maker->shell, DUMP_SHELL_OPTIONS, "--database", database, NULL};
+
+    int queries[2], answers[2];
+    if (pipe2 (queries, O_CLOEXEC) != 0 || pipe2 (answers, O_CLOEXEC) != 0)
+        return false;
+    pid_t pid = s_spawn (self, shell, queries[0], answers[1], STDERR_FILENO);
+    close (queries[0]);
+    close (answers[1]);
+
+    dump_rows_t rows = {fdopen (queries[1], "w"), fdopen (answers[0], "r"), stdout};
+    if (!pid || !rows.queries || !rows.answers || !dump_rows_begin (&rows))
+        return false;
+
+    fputs (DUMP_TABLE_MESSAGE "definitions\n", stderr);
+    if (!s_write_definitions (self, tables) || !dump_rows_write (&rows))
+        return false;
+    fclose (rows.queries);
+    return waitpid (pid, NULL, 0) == pid && s_write_definitions (self, triggers);
+}
+
+static pid_t s_fork_exact_dump (const dumper_t *self, int err)
+{
+    fflush (stdout);
+    pid_t parent = getpid(), pid = fork();
+    if (pid < 0)
+        ctl_refuse ("cannot start the dump: %s", strerror (errno));
+    if (pid != 0)
+        return pid < 0 ? 0 : pid;
+
+    bool is_ready = s_become_child (parent, STDIN_FILENO, self->file, err) &&
+                    close_range (STDERR_FILENO + 1, ~0u, 0) == 0;
+    _exit (is_ready && s_write_exact_dump (self) ? EXIT_SUCCESS : EXIT_FAILURE);
+}
+
+/* --- starting and asking ------------------------------------------------------------------------------ */
 
 bool dumper_start (dumper_t *self, const char *snapshot)
 {
+    static const char *const whole[] = {"--verbose", "--routines", "--events", NULL};
     const char *database = dumper_view (self).database;
     const char *const pg_dump[] = {"pg_dump",       "--verbose",  "--format=custom",
                                    "--no-password", "--snapshot", snapshot,
                                    "--dbname",      self->url,    NULL};
-    const char *const mariadb_dump[] = {s_mariadb.dump, MY_OPTIONS, "--dump-history", "--", database, NULL};
-
-    /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same
-     * one. */
-    const char *const mysqldump[] = {
-        s_mysql.dump, MY_OPTIONS, "--set-gtid-purged=OFF", "--no-tablespaces", "--", database, NULL};
-    const char *const *my_dump = self->maker == &s_mysql ? mysqldump : mariadb_dump;
 
     ASSERT ((database == NULL) != (snapshot == NULL));
     s_stop (self);
@@ -307,7 +389,12 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     if (self->file < 0 || pipe2 (messages, O_CLOEXEC) != 0)
         return ctl_refuse ("%s: %s", self->path, strerror (errno));
 
-    self->pid = s_spawn (self, database ? my_dump : pg_dump, self->file, messages[1]);
+    if (!database)
+        self->pid = s_spawn (self, pg_dump, STDIN_FILENO, self->file, messages[1]);
+    else if (self->reads_rows)
+        self->pid = s_fork_exact_dump (self, messages[1]);
+    else
+        self->pid = s_spawn_my_dump (self, whole, self->file, messages[1]);
     self->messages = messages[0];
     close (messages[1]);
     if (!self->pid)
@@ -324,7 +411,7 @@ static char *s_capture (const dumper_t *self, const char *const *words)
         return NULL;
     }
 
-    pid_t pid = s_spawn (self, words, answer[1], STDERR_FILENO);
+    pid_t pid = s_spawn (self, words, STDIN_FILENO, answer[1], STDERR_FILENO);
     close (answer[1]);
     text_t output;
     text_open (&output);
@@ -349,8 +436,7 @@ char *dumper_ask (const dumper_t *self, const char *sql)
     char timeout[48];
     snprintf (timeout, sizeof timeout, "--connect-timeout=%u", (self->my.connect_timeout_ms + 999) / 1000);
     const char *const words[] = {self->maker->shell,
-                                 "--batch",
-                                 "--skip-column-names",
+                                 DUMP_SHELL_OPTIONS,
                                  text_close (&database),
                                  "--execute",
                                  sql,
@@ -382,6 +468,29 @@ bool dumper_choose (dumper_t *self, bool is_mysql)
     return is_own;
 }
 
+static bool s_needs_exact_rows (const dumper_t *self, bool *needs)
+{
+    char *answer = dumper_ask (self, DUMP_ROWS_ARE_NEEDED);
+    *needs = answer && *answer;
+    bool has_answer = answer != NULL;
+    free (answer);
+    return has_answer;
+}
+
+bool dumper_plan_rows (dumper_t *self)
+{
+    return s_needs_exact_rows (self, &self->reads_rows);
+}
+
+bool dumper_has_exact_rows (const dumper_t *self)
+{
+    bool needs;
+    if (self->reads_rows)
+        return true;
+    return s_needs_exact_rows (self, &needs) &&
+           (!needs || ctl_refuse ("%s: a column was added or changed during the dump: dump again", self->rm));
+}
+
 /* --- progress ----------------------------------------------------------------------------------------- */
 
 /* True for the lines that only --verbose causes. */
@@ -399,7 +508,7 @@ static void s_take_line (dumper_t *self)
     self->line_size = 0;
 
     /* MariaDB's programs write three dots behind the name of the table. */
-    if (sscanf (self->line, "-- Retrieving table structure for table %127[^\n]", self->table) == 1) {
+    if (sscanf (self->line, DUMP_TABLE_MESSAGE "%127[^\n]", self->table) == 1) {
         char *dots = strstr (self->table + 1, "...");
         if (dots)
             *dots = '\0';

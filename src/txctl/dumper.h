@@ -28,6 +28,13 @@ dumper_t *dumper_new (const char *word, const char *directory);
  * program would succeed, but write a dump that cannot be loaded.  Call this before dumper_start. */
 bool dumper_choose (dumper_t *self, bool is_mysql);
 
+/* For MariaDB and MySQL: finds out whether the dump program would change values, so that the rows must be
+ * read in another way (dump_rows.h).  Call this between dumper_choose and dumper_start. */
+bool dumper_plan_rows (dumper_t *self);
+
+/* Checks after the dump that no new column has made this plan wrong. */
+bool dumper_has_exact_rows (const dumper_t *self);
+
 /* Ends a program that still runs.  Deletes the dump, unless `keeps`. */
 void dumper_destroy (dumper_t **self_p, bool keeps);
 

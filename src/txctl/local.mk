@@ -23,7 +23,7 @@ src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txct
 	src/txctl/apply/store.c src/txctl/apply/store.h
 src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h src/dialect/my_url.c \
 	src/dialect/link.h src/dialect/my_options.c src/txctl/dump_link.c src/txctl/dump_link.h \
-	src/txctl/dump_losses.c src/txctl/dump_losses.h
+	src/txctl/dump_losses.c src/txctl/dump_losses.h src/txctl/dump_rows.c src/txctl/dump_rows.h
 EXTRA_DIST += src/txctl/apply/install.sh
 src/txctl/apply/txctl-bundle.$(OBJEXT): src/txctl/apply/install.sh
 src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(GNUTLS_CFLAGS)

@@ -127,21 +127,6 @@ def test_a_dump_needs_an_account_that_sees_the_whole_database(site, grant, lacks
     site.refuses(command, 2, f"would lack the {lacks}") if lacks else site.follow(command)
 
 
-def test_a_dump_does_not_round_a_float_unless_that_is_accepted(site):
-    mariadb, table = site.cluster.mariadb, "`fl``o'äts`"
-    mariadb.sql(f"CREATE TABLE {table} (i INT PRIMARY KEY, a FLOAT, `b``` FLOAT, c FLOAT(12,4), d DOUBLE);"
-                f"INSERT INTO {table} VALUES (1, 0.1, 3.40282e38, 1234.5677, pi()), (2, NULL, -1e-30, 0, 0)")
-    try:
-        site.do("dump")
-        site.use_new_directory()
-        mariadb.sql(f"UPDATE {table} SET `b``` = 1234567")
-        site.refuses(PROCEDURES["dump"], 2, "six digits of a FLOAT in the table fl`o'äts")
-        assert not os.listdir(site.directory)
-        site.follow(f"{DUMP} {PG} {MY} --accept rounded_floats")
-    finally:
-        mariadb.sql(f"DROP TABLE {table}")
-
-
 def test_a_dump_has_the_history_of_a_table(site):
     mariadb = site.cluster.mariadb
     mariadb.sql("CREATE TABLE dated (i INT PRIMARY KEY) WITH SYSTEM VERSIONING; INSERT INTO dated VALUES (1);"
