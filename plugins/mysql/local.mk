@@ -6,6 +6,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/connection/conn.c plugins/mysql/connection/session.c plugins/mysql/connection/deadline.c \
 	plugins/mysql/connection/query.c plugins/mysql/connection/stmt.c plugins/mysql/connection/sql_filter.c \
 	plugins/mysql/connection/lock.c plugins/mysql/connection/kill.c plugins/mysql/connection/param.c \
+	plugins/mysql/connection/facts.c \
 	plugins/mysql/recovery/recovery.h plugins/mysql/recovery/binlog.c plugins/mysql/recovery/blockers.c \
 	plugins/mysql/recovery/alone.c plugins/mysql/recovery/holders.c \
 	plugins/mysql/recovery/finish.c plugins/mysql/recovery/recover.c plugins/mysql/recovery/replicas.c \

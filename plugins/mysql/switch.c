@@ -95,6 +95,7 @@ static const txc_rm_server_t s_server = {
     .address = s_address,
     .test_lock = my_test_scope,
     .budget = my_budget,
+    .glance = my_glance,
     .list_prepared = my_xa_recover,
 };
 

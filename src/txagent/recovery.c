@@ -436,12 +436,11 @@ static txc_rm_status_t s_scan_server (job_t *job)
     return status;
 }
 
-txc_rm_status_t recovery_scan (job_t *job)
+/* Reads all that a scan reports, in the order that work.h gives. */
+static txc_rm_status_t s_read_database (job_t *job, txc_rm_identity_t *identity)
 {
     item_t *item = job->item;
-    scan_t *scan = &item->done.scan;
-    txc_rm_identity_t identity = {0};
-    txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
+    txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, identity, &job->error);
     if (status == TXC_RM_OK)
         status = s_scan_server (job);
     if (status == TXC_RM_OK)
@@ -452,8 +451,42 @@ txc_rm_status_t recovery_scan (job_t *job)
         status = s_go_on_if_blocked (job, s_list_markers (job));
     if (status == TXC_RM_OK)
         status = s_list_prepared (job);
+    return status == TXC_RM_OK ? s_go_on_if_blocked (job, s_list_sessions (job)) : status;
+}
+
+/* The same for one of many databases in a server, if it is idle.  TXC_RM_UNKNOWN: it may not be. */
+static txc_rm_status_t s_read_idle_database (job_t *job, txc_rm_identity_t *identity)
+{
+    item_t *item = job->item;
+    const txc_rm_server_t *server = job->target->plugin->server;
+    if (!server || !server->glance || item->work.speaks_for_server || item->work.reads_hold ||
+        !s_cluster (item))
+        return TXC_RM_UNKNOWN;
+
+    txc_rm_cursor_t cursor;
+    uint64_t rm = rm_key (s_cluster (item), job->target->name);
+    txc_rm_status_t status = server->glance (job->conn, rm, identity, &cursor, &job->error);
+    if (status == TXC_RM_OK) {
+        item->done.scan.cursor = target_cursor_from_plugin (&cursor);
+        status = s_list_standbys (job);
+    }
     if (status == TXC_RM_OK)
+        status = s_list_prepared (job);
+
+    /* A branch that has begun since the glance can be prepared already. */
+    if (status == TXC_RM_OK && item->suspects.size > 0)
         status = s_go_on_if_blocked (job, s_list_sessions (job));
+    return status;
+}
+
+txc_rm_status_t recovery_scan (job_t *job)
+{
+    item_t *item = job->item;
+    scan_t *scan = &item->done.scan;
+    txc_rm_identity_t identity = {0};
+    txc_rm_status_t status = s_read_idle_database (job, &identity);
+    if (status == TXC_RM_UNKNOWN)
+        status = s_read_database (job, &identity);
     if (status == TXC_RM_OK)
         status = s_find_branches (job);
     if (status == TXC_RM_OK && identity.lists_server && job->target->plugin->markers)

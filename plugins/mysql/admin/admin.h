@@ -86,6 +86,8 @@ txc_rm_status_t my_budget (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *
 txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+txc_rm_status_t my_glance (txc_rm_conn_t *conn, uint64_t rm, txc_rm_identity_t *identity,
+                           txc_rm_cursor_t *cursor, txc_rm_error_t *error);
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);

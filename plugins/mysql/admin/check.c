@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "shared/cursor.h"
 #include "shared/schema.h"
 
 #include "mysql/admin/admin.h"
@@ -22,6 +23,7 @@ typedef struct s_checking {
     txc_rm_conn_t *conn;
     const findings_t *findings; /* only for the functions s_examine_* */
     txc_rm_error_t *error;
+    bool is_repeated; /* by a scan, for which a neighbour's reading of this moment will do */
 } s_checking_t;
 
 static txc_rm_status_t s_refuse (const s_checking_t *checking, const char *text)
@@ -47,7 +49,7 @@ static txc_rm_status_t s_check_version (const s_checking_t *checking)
 
 typedef enum s_family { S_BOTH, S_MARIADB, S_MYSQL } s_family_t;
 
-/* A query that the server answers with 1 if something is wrong. */
+/* The query is an expression that is 1 if something is wrong, or else s_is_replica. */
 typedef struct s_rule {
     s_family_t family;
     /* TXC_ERMFAIL: the server is not the primary, which is normal during a failover, so that transactions can
@@ -56,42 +58,71 @@ typedef struct s_rule {
     const char *query, *text;
 } s_rule_t;
 
+/* Slave_running covers only the unnamed connection, and is OFF while the primary cannot be reached.  So
+ * Slaves_running is read, too.  This query costs as much as the rest of a scan.  For the global status, the
+ * server would also add up the counters of all sessions. */
+static const char s_is_replica[] = "SHOW SESSION STATUS LIKE 'slave%running'";
+
 static const s_rule_t s_rules[] = {
     /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
-    {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
+    {S_BOTH, TXC_ECONFIG, "@@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
      "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
      "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/replication.md"},
     /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
-    {S_MYSQL, TXC_ECONFIG, "SELECT " MY_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
+    {S_MYSQL, TXC_ECONFIG, MY_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
      "Group Replication runs with several primaries: run SELECT "
      "group_replication_switch_to_single_primary_mode()"},
     /* A member that has not joined its group can be writable. */
     {S_MYSQL, TXC_ERMFAIL,
-     "SELECT " MY_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
-     " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
+     MY_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
+                 " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
      "the server belongs to a group of Group Replication, and is not its primary: configure an address that "
      "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
-    {S_BOTH, TXC_ERMFAIL, "SELECT @@read_only",
+    {S_BOTH, TXC_ERMFAIL, "@@read_only",
      "the server is read-only: configure the primary, or run SET GLOBAL read_only=0"},
-    /* SLAVE_RUNNING covers only the unnamed connection, and is OFF while the primary cannot be reached.  So
-       SLAVES_RUNNING is read, too. */
-    {S_MARIADB, TXC_ERMFAIL,
-     "SELECT COUNT(*) > 0 FROM information_schema.GLOBAL_STATUS WHERE"
-     " (VARIABLE_NAME = 'SLAVE_RUNNING' AND VARIABLE_VALUE = 'ON')"
-     " OR (VARIABLE_NAME = 'SLAVES_RUNNING' AND VARIABLE_VALUE > 0)",
+    {S_MARIADB, TXC_ERMFAIL, s_is_replica,
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP ALL "
      "SLAVES if this server is the new primary"},
     {S_MYSQL, TXC_ERMFAIL,
-     "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'"
-     " AND CHANNEL_NAME NOT IN ('group_replication_applier', 'group_replication_recovery')",
+     "EXISTS (SELECT 1 FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'"
+     " AND CHANNEL_NAME NOT IN ('group_replication_applier', 'group_replication_recovery'))",
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
      "if this server is the new primary"},
 };
 
+static void s_replica_row (void *arg, char **values, const unsigned long *)
+{
+    bool *is_replica = arg;
+    *is_replica |= strcmp (values[1], "ON") == 0 || atoi (values[1]) > 0;
+}
+
+static int s_read_is_replica (txc_rm_conn_t *conn, const char *sql, buffer_t *answer, txc_rm_error_t *error)
+{
+    bool is_replica = false;
+    int rc = my_query (conn, sql, "*tt", s_replica_row, &is_replica, error);
+    buffer_add (answer, &is_replica, sizeof is_replica);
+    return rc;
+}
+
+static int s_ask_rule (const s_checking_t *checking, const s_rule_t *rule, bool *is_wrong)
+{
+    if (rule->query == s_is_replica) {
+        uint64_t since_ms = checking->is_repeated ? my_ms_ago (MY_URGENT_FACT_MS) : UINT64_MAX;
+        my_question_t question = {MY_FACT_IS_REPLICA, s_read_is_replica, s_is_replica, since_ms};
+        return my_read_fixed_fact (checking->conn, &question, is_wrong, sizeof *is_wrong, checking->error);
+    }
+
+    char sql[512], value[8];
+    snprintf (sql, sizeof sql, "SELECT %s", rule->query);
+    int rc = my_value (checking->conn, sql, value, sizeof value, checking->error);
+    *is_wrong = rc == 0 && strcmp (value, "1") == 0;
+    return rc;
+}
+
 static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_t *rule)
 {
-    char value[S_VALUE_SIZE];
-    int rc = my_value (checking->conn, rule->query, value, sizeof value, checking->error);
+    bool is_wrong;
+    int rc = s_ask_rule (checking, rule, &is_wrong);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
 
@@ -101,18 +132,19 @@ static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_
     if (rc == 0 || was_interrupted)
         checking->conn->identified.rules |= 1u << (rule - s_rules);
 
-    if (rc != 0 || strcmp (value, "1") != 0)
+    if (!is_wrong)
         return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */
     return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
 }
 
-static txc_rm_status_t s_check_settings (const s_checking_t *checking)
+/* passed: the bits of the rules that have just been checked. */
+static txc_rm_status_t s_check_settings (const s_checking_t *checking, uint32_t passed)
 {
     s_family_t family = checking->conn->mariadb ? S_MARIADB : S_MYSQL;
-    checking->conn->identified.rules = 0;
+    checking->conn->identified.rules = passed;
     for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
         txc_rm_status_t status = TXC_RM_OK;
-        if (s_rules[i].family == S_BOTH || s_rules[i].family == family)
+        if ((s_rules[i].family == S_BOTH || s_rules[i].family == family) && !(passed & 1u << i))
             status = s_check_rule (checking, &s_rules[i]);
         if (status != TXC_RM_OK)
             return status;
@@ -269,7 +301,7 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
     txc_rm_conn_t *conn = checking->conn;
     txc_rm_status_t status = s_check_version (checking);
     if (status == TXC_RM_OK)
-        status = s_check_settings (checking);
+        status = s_check_settings (checking, 0);
     if (status == TXC_RM_OK)
         status = s_check_recover (checking);
     if (status != TXC_RM_OK)
@@ -410,7 +442,7 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
 static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
                                           txc_rm_error_t *error)
 {
-    s_checking_t work = {NULL, findings, error};
+    s_checking_t work = {.findings = findings, .error = error};
     txc_rm_status_t status = my_connect (rm, account, &work.conn, error);
     if (status == TXC_RM_OK)
         status = s_check_work_account (&work);
@@ -435,7 +467,9 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
 static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
 {
     my_kill_method_t ending;
-    int rc = my_find_kill_method (checking->conn, &ending, checking->error);
+    uint64_t since_ms = my_ms_ago (MY_WARNING_FACT_MS);
+    int rc =
+        my_find_kill_method (checking->conn, MY_FACT_MAY_KILL_EXAMINED, &since_ms, &ending, checking->error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 
@@ -482,7 +516,7 @@ txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
 txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     txc_rm_t *rm = conn->rm;
-    s_checking_t recovery = {conn, findings, error};
+    s_checking_t recovery = {.conn = conn, .findings = findings, .error = error};
     txc_rm_status_t status =
         rm->has_work_account ? s_examine_account (rm, TXC_RM_WORK, findings, error) : TXC_RM_OK;
     if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
@@ -514,32 +548,45 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
 
 static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
-    char has_log[8] = "";
-    int rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
-    identity->logs_prepares = strcmp (has_log, "1") == 0;
     identity->lists_server = true;
 
     /* With a binary log, MariaDB answers XA COMMIT ... ONE PHASE when InnoDB has only flushed the branch as
      * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
     identity->needs_prepare = conn->mariadb && identity->logs_prepares;
-    if (rc == 0)
-        conn->rm->needs_prepare = identity->needs_prepare;
+    conn->rm->needs_prepare = identity->needs_prepare;
 
-    if (rc == 0 && identity->logs_prepares)
-        rc = my_needs_barrier (conn, &identity->is_replicated, error);
+    int rc = identity->logs_prepares ? my_needs_barrier (conn, &identity->is_replicated, error) : 0;
     identity->schema_version = conn->schema_version;
     return rc == 0 ? my_can_commit_alone (conn, identity, error) : rc;
 }
 
-static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_identity_t *identity,
-                                        txc_rm_error_t *error)
+/* Reads the account's privileges and the server's kind of commit, and starts the time for which all that is
+ * known stays valid. */
+static int s_renew (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    s_checking_t checking = {.conn = conn, .error = error};
+    enum { KEEP_MS = 10000 };
+    my_identified_t *known = &conn->identified;
+    my_kill_method_t ending;
+    uint64_t since_ms = my_ms_ago (KEEP_MS / 2);
+    int rc = my_find_kill_method (conn, MY_FACT_MAY_KILL, &since_ms, &ending, error);
+    known->identity.ends_sessions = ending.way != MY_ENDS_NEVER;
+    if (rc == 0)
+        rc = s_describe_server (conn, &known->identity, error);
+    if (rc == 0)
+        known->until_ms = since_ms + KEEP_MS;
+    return rc;
+}
+
+static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    s_checking_t checking = {.conn = conn, .error = error, .is_repeated = true};
+    txc_rm_identity_t *identity = &conn->identified.identity;
+    conn->identified.until_ms = 0;
     *identity = (txc_rm_identity_t){.is_mariadb = conn->mariadb};
     memcpy (identity->schema, conn->schema, sizeof identity->schema);
 
     /* A primary that becomes a replica keeps its sessions, and so the agent's locks. */
-    txc_rm_status_t status = s_check_settings (&checking);
+    txc_rm_status_t status = s_check_settings (&checking, 0);
     if (status == TXC_RM_OK)
         status = s_read_identity (&checking, &identity->database);
     if (status == TXC_RM_OK)
@@ -547,56 +594,71 @@ static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_identity_t *
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 
-    my_kill_method_t ending;
-    int rc = my_find_kill_method (conn, &ending, error);
-    identity->ends_sessions = ending.way != MY_ENDS_NEVER;
-    return my_status (conn, rc ? rc : s_describe_server (conn, identity, error), error);
+    char has_log[8] = "";
+    int rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
+    identity->logs_prepares = strcmp (has_log, "1") == 0;
+    return my_status (conn, rc ? rc : s_renew (conn, error), error);
 }
 
-/* Asks with one query whether the database is still the same, and the server still meets all rules.  After an
- * error it returns false, so that s_identify_anew finds the exact reason. */
-static bool s_is_unchanged (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* The query of s_is_unchanged begins with this text.  Further numbers and tables can follow. */
+#define S_SELECT_IDENTITY "SELECT CONCAT_WS(' ', version, id, secret_0, secret_1"
+
+/* Appends the condition for the row of txcoord_database, and for the rules that are cheap to check. */
+static void s_append_rules (const txc_rm_conn_t *conn, buffer_t *sql)
+{
+    my_append (sql, " WHERE one = TRUE");
+    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
+        if (conn->identified.rules & 1u << i && s_rules[i].query != s_is_replica) {
+            my_append_text (sql, " AND (");
+            my_append_text (sql, s_rules[i].query);
+            my_append (sql, ") IS NOT TRUE");
+        }
+    }
+}
+
+/* Takes the numbers of S_SELECT_IDENTITY from the row, and checks the remaining rule. */
+static bool s_confirms (txc_rm_conn_t *conn, char **row, txc_rm_error_t *error)
 {
     const my_identified_t *known = &conn->identified;
     proof_key_t secret = shared_secret_get (&conn->rm->row_secret);
+    const uint64_t expected[] = {known->version, known->identity.database, secret.high, secret.low};
+    for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
+        if (strtoull (*row, row, 10) != expected[i])
+            return false;
+
+    bool is_replica;
+    s_checking_t checking = {.conn = conn, .error = error, .is_repeated = true};
+    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++)
+        if (known->rules & 1u << i && s_rules[i].query == s_is_replica)
+            return s_ask_rule (&checking, &s_rules[i], &is_replica) == 0 && !is_replica;
+    return true;
+}
+
+/* Asks whether the database is still the same, and the server still meets all rules.  After an error it
+ * returns false, so that s_identify_anew finds the exact reason. */
+static bool s_is_unchanged (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
     buffer_t sql = {0};
-    my_append (
-        &sql,
-        "SELECT CONCAT_WS(' ', version, id, secret_0, secret_1) FROM txcoord_database WHERE one = TRUE");
-    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
-        if (known->rules & 1u << i) {
-            my_append_text (&sql, " AND (");
-            my_append_text (&sql, s_rules[i].query);
-            my_append (&sql, ") IS NOT TRUE");
-        }
-    }
+    my_append (&sql, S_SELECT_IDENTITY ") FROM txcoord_database");
+    s_append_rules (conn, &sql);
 
     char row[S_VALUE_SIZE], *next = row;
     int rc = my_value (conn, (const char *) sql.bytes, row, sizeof row, error);
     free (sql.bytes);
-
-    const uint64_t expected[] = {known->version, known->identity.database, secret.high, secret.low};
-    for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
-        if (strtoull (next, &next, 10) != expected[i])
-            return false;
-    return rc == 0;
+    return rc == 0 && s_confirms (conn, &next, error);
 }
 
 /* The agent calls this every second.  The account's privileges, the schema's true version and the share of
  * the connections need not be so recent, so they are read less often. */
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
-    enum { KEEP_MS = 10000 };
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    my_identified_t *known = &conn->identified;
-    if (waiting_now_ms() >= known->until_ms || !s_is_unchanged (conn, error)) {
-        known->until_ms = 0;
-        txc_rm_status_t status = s_identify_anew (conn, &known->identity, error);
+    if (waiting_now_ms() >= conn->identified.until_ms || !s_is_unchanged (conn, error)) {
+        txc_rm_status_t status = s_identify_anew (conn, error);
         if (status != TXC_RM_OK)
             return status;
-        known->until_ms = waiting_now_ms() + KEEP_MS;
     }
-    *identity = known->identity;
+    *identity = conn->identified.identity;
 
     /* The agent can end branches without this secret.  So only the check "rights" reports an error here. */
     if (my_read_secret (conn, error) == MY_LOST || my_binlog_advance (conn, error) == MY_LOST)
@@ -608,6 +670,72 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         return TXC_RM_LOST;
     return my_status (conn, 0, error);
 }
+
+/* --- glance ------------------------------------------------------------------------------- */
+
+/* As s_is_unchanged, but the same query reads the cursor, and finds a row only if rm has no marker. */
+static bool s_is_idle (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, txc_rm_error_t *error)
+{
+    buffer_t sql = {0};
+    my_append (&sql, S_SELECT_IDENTITY ", round, replica, slot, gap) FROM txcoord_database, txcoord_swept");
+    s_append_rules (conn, &sql);
+    my_append (&sql, " AND rm = %" PRId64 " AND NOT EXISTS (SELECT 1 FROM", (int64_t) rm);
+    my_live_append (conn, &sql, rm);
+    my_append (&sql, ")");
+
+    char row[S_VALUE_SIZE], *next = row;
+    int rc = my_value_uncommitted (conn, (const char *) sql.bytes, row, sizeof row, error);
+    free (sql.bytes);
+    if (rc != 0 || !s_confirms (conn, &next, error))
+        return false;
+
+    cursor->round = strtoull (next, &next, 10);
+    cursor->replica = (uint32_t) strtoull (next, &next, 10);
+    cursor->slot = strtoull (next, &next, 10);
+    cursor->gap = strtoull (next, &next, 10) != 0;
+    return cursor->slot != 0 && !cursor_needs_all_markers (&conn->live.cursor, cursor);
+}
+
+/* Reads again what s_is_idle does not cover.  A call of a procedure takes the longer, the more grants the
+ * server has, so the secret of the markers is among these things.  The latest version of the schema need not
+ * be confirmed: a setup that this agent cannot serve changes the row, and a lost schema takes the secret with
+ * it. */
+static bool s_renew_idle (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    s_checking_t checking = {.conn = conn, .error = error, .is_repeated = true};
+    conn->identified.until_ms = 0;
+    return conn->schema_version >= SCHEMA_VERSION &&
+           s_check_settings (&checking, conn->identified.rules) == TXC_RM_OK &&
+           my_read_secret (conn, error) == 0 && my_live_advance (conn, error) == 0 &&
+           s_renew (conn, error) == 0;
+}
+
+txc_rm_status_t my_glance (txc_rm_conn_t *conn, uint64_t rm, txc_rm_identity_t *identity,
+                           txc_rm_cursor_t *cursor, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    const my_identified_t *known = &conn->identified;
+    if (!conn->live.seems_idle || conn->owes_order_lock || known->until_ms == 0)
+        return TXC_RM_UNKNOWN;
+
+    txc_rm_error_t why = {0};
+    bool is_idle = s_is_idle (conn, rm, cursor, &why) &&
+                   (waiting_now_ms() < known->until_ms || s_renew_idle (conn, &why));
+    if (is_idle) {
+        my_live_take_cursor (conn, cursor);
+        my_binlog_advance (conn, &why);
+        *identity = known->identity;
+        shared_secret_tell (&conn->rm->secret, identity);
+    }
+
+    conn->live.seems_idle = is_idle;
+    if (!conn->lost)
+        return is_idle ? TXC_RM_OK : TXC_RM_UNKNOWN;
+    *error = why;
+    return TXC_RM_LOST;
+}
+
+/* --- budget ------------------------------------------------------------------------------- */
 
 txc_rm_status_t my_budget (txc_rm_conn_t *conn, uint32_t n_databases, uint32_t *connections,
                            txc_rm_error_t *error)

@@ -209,7 +209,7 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
         " OR Variable_name IN ('group_replication_consistency', 'log_bin', 'binlog_storage_engine')",
         "*NT", s_read_variable, self, error);
     if (rc == 0 && self->is_enabled)
-        rc = my_query (conn, "SHOW GLOBAL STATUS WHERE " S_SEMI_SYNC, "*NT", s_read_variable, self, error);
+        rc = my_query (conn, "SHOW SESSION STATUS WHERE " S_SEMI_SYNC, "*NT", s_read_variable, self, error);
     if (rc == 0 && self->has_log)
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_read_session, self, error);
     if (rc != 0 || conn->mariadb)
@@ -222,6 +222,14 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
                    members, sizeof members, error);
     self->members = strtoul (members, NULL, 10);
     return rc == MY_TABLE_DENIED ? 0 : rc; /* the check "lock_waits" reports the missing privilege */
+}
+
+static int s_answer_replication (txc_rm_conn_t *conn, const char *, buffer_t *answer, txc_rm_error_t *error)
+{
+    s_replication_t replication = {0};
+    int rc = s_read_replication (conn, &replication, error);
+    buffer_add (answer, &replication, sizeof replication);
+    return rc;
 }
 
 /* Returns why a promoted replica can lack a prepared branch, or NULL.  While no semi-synchronous replica is
@@ -405,6 +413,18 @@ static int s_examine_binlog (txc_rm_conn_t *conn, const findings_t *findings, tx
 
 /* --- examine ---------------------------------------------------------------------------------- */
 
+typedef struct s_agents {
+    uint64_t max_connections, count;
+} s_agents_t;
+
+static int s_read_agents (txc_rm_conn_t *conn, const char *, buffer_t *answer, txc_rm_error_t *error)
+{
+    s_agents_t agents;
+    int rc = my_count_agents (conn, &agents.max_connections, &agents.count, error);
+    buffer_add (answer, &agents, sizeof agents);
+    return rc;
+}
+
 txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
                             txc_rm_error_t *error)
 {
@@ -422,18 +442,20 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     int rc = s_examine_settings (conn, &findings, error);
     if (rc == 0)
         rc = s_examine_binlog (conn, &findings, error);
+    my_question_t question = {MY_FACT_REPLICATION, s_answer_replication, NULL, my_ms_ago (MY_URGENT_FACT_MS)};
     if (rc == 0)
-        rc = s_read_replication (conn, &replication, error);
+        rc = my_read_fixed_fact (conn, &question, &replication, sizeof replication, error);
     if (rc == 0)
         rc = my_examine_gh_ost (conn, replication.has_readers, &findings, error);
 
-    uint64_t max_connections, n_agents;
+    s_agents_t agents;
+    question = (my_question_t){MY_FACT_AGENTS, s_read_agents, NULL, my_ms_ago (MY_WARNING_FACT_MS)};
     if (rc == 0)
-        rc = my_count_agents (conn, &max_connections, &n_agents, error);
+        rc = my_read_fixed_fact (conn, &question, &agents, sizeof agents, error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 
-    findings_connections (&findings, max_connections, n_agents);
+    findings_connections (&findings, agents.max_connections, agents.count);
     findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, my_tls_verifies (conn->my),
                   conn->rm->tls.accepts_plain_text,
                   "give the database's url in cluster.cfg ssl_ca=FILE, and no ssl_verify=0. Without a "

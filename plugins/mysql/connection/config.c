@@ -96,6 +96,7 @@ void my_close (txc_rm_t **rm_p)
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     ASSERT (rm->conns == NULL);
     MAGIC_CLEAR (rm, MY_RM_MAGIC);
+    my_forget_facts (rm);
 
     char **texts[] = {&rm->host,     &rm->socket,       &rm->user,          &rm->password_file,
                       &rm->database, &rm->default_file, &rm->default_group, &rm->ssl_ca,

@@ -353,10 +353,11 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     "SELECT CRC32(CONCAT_WS(' ', @@hostname, @@port, @@datadir)) << 32"                                      \
     " | (UNIX_TIMESTAMP() - VARIABLE_VALUE + 0 * SLEEP(VARIABLE_VALUE = 0)) FROM "
 
+/* The global status has the same value, but the server adds up the counters of all sessions for it. */
 static const char *s_server_run_sql (bool mariadb)
 {
-    return mariadb ? S_SERVER_RUN "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'"
-                   : S_SERVER_RUN "performance_schema.global_status WHERE VARIABLE_NAME = 'Uptime'";
+    return mariadb ? S_SERVER_RUN "information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'UPTIME'"
+                   : S_SERVER_RUN "performance_schema.session_status WHERE VARIABLE_NAME = 'Uptime'";
 }
 
 static int s_server_run (txc_rm_conn_t *conn, txc_rm_error_t *error)

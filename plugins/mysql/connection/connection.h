@@ -11,6 +11,7 @@
  *     sql_filter.c  refuses SQL that would end a branch by mistake
  *     lock.c        the locks that let only one agent serve a database
  *     kill.c        ends the session of another account
+ *     facts.c       shares readings of the whole server among its databases
  *     param.c       parameters of a statement
  *
  * All calls of the client library block, so the agent gives each connection a thread.
@@ -108,6 +109,20 @@ enum {
  * lost. */
 enum { MY_LOST = -1 };
 
+/* The facts about a whole server that its databases share (facts.c). */
+typedef enum my_fact : uint8_t {
+    MY_FACT_IS_REPLICA,
+    MY_FACT_MAY_KILL,          /* for my_identify */
+    MY_FACT_MAY_KILL_EXAMINED, /* the same for a finding */
+    MY_FACT_AGENTS,
+    MY_FACT_REPLICATION,
+    MY_FACT_HAS_SLOW_INSERT,
+    MY_FACT_KEYLESS_TABLES,
+    MY_FACT_SCHEMA_CHANGES,
+    MY_FACT_GHOSTS,
+    MY_FACTS
+} my_fact_t;
+
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
@@ -130,6 +145,8 @@ struct txc_rm {
 
     atomic_bool needs_prepare;   /* as my_identify has last found it */
     atomic_bool has_seen_gh_ost; /* the last examination has found it at work in the server */
+
+    uint64_t fact_ms[MY_FACTS]; /* when the readings began that it has last taken; facts.c has the lock */
 
     shared_secret_t secret;     /* for the proofs of markers */
     shared_secret_t row_secret; /* for the proofs of the participants' rows */
@@ -211,6 +228,7 @@ typedef struct my_live {
     uint32_t rounds;        /* calls of my_live_advance, about a second apart, since next_floor was drawn */
     uint64_t round_ms;      /* the time of the last round */
     txc_rm_cursor_t cursor; /* the sweep's cursor, as it was last read */
+    bool seems_idle;        /* the last list of sessions has found no marker, and nor has a glance since */
 } my_live_t;
 
 /* The last answer of my_identify on this connection (check.c). */
@@ -539,6 +557,34 @@ txc_type_t my_bound_type (const txc_rm_param_t *param);
  * parameter is wrong. */
 bool my_print_param (buffer_t *sql, const txc_rm_param_t *param);
 
+/* --- facts.c -------------------------------------------------------------- */
+
+/* How old a neighbour's reading may be: for a fact that stops transactions, and for a warning. */
+enum { MY_URGENT_FACT_MS = 200, MY_WARNING_FACT_MS = 1000 };
+
+/* Asks the server, and appends the answer.  Returns 0, an error number, or MY_LOST. */
+typedef int (my_read_fn) (txc_rm_conn_t *conn, const char *sql, buffer_t *answer, txc_rm_error_t *error);
+
+typedef struct my_question {
+    my_fact_t fact;
+    my_read_fn *read;
+    const char *sql;   /* for `read` */
+    uint64_t since_ms; /* no earlier reading will do; afterwards: when the reading of the answer began */
+} my_question_t;
+
+/* Fills the empty buffer, which the caller frees, with a neighbour's reading or with a new one.  It can
+ * block for a moment, so it must not run on the agent's loop.  Returns 0, an error number, or MY_LOST. */
+int my_read_fact (txc_rm_conn_t *conn, my_question_t *question, buffer_t *answer, txc_rm_error_t *error);
+/* The same for an answer of at most `size` bytes.  The rest of the value is 0, after an error all of it. */
+int my_read_fixed_fact (txc_rm_conn_t *conn, my_question_t *question, void *value, size_t size,
+                        txc_rm_error_t *error);
+/* The answer has the only value of each row, with a zero byte behind it. */
+my_read_fn my_read_texts;
+/* Returns a value for since_ms. */
+uint64_t my_ms_ago (uint64_t age_ms);
+/* Call this before a resource manager is freed. */
+void my_forget_facts (const txc_rm_t *rm);
+
 /* --- lock.c --------------------------------------------------------------- */
 
 /* The sessions that hold the lock of an agent, in any database of the server. */
@@ -580,8 +626,9 @@ typedef struct my_kill_method {
     uint32_t idle_s; /* the server's idle limit; only for the last two ways */
 } my_kill_method_t;
 
-/* These three return 0, an error number, or MY_LOST. */
-int my_find_kill_method (txc_rm_conn_t *conn, my_kill_method_t *ending, txc_rm_error_t *error);
+/* These three return 0, an error number, or MY_LOST.  fact and *since_ms are those of my_question_t. */
+int my_find_kill_method (txc_rm_conn_t *conn, my_fact_t fact, uint64_t *since_ms, my_kill_method_t *ending,
+                         txc_rm_error_t *error);
 /* Reads after how many seconds the server ends a session that is idle in a branch. */
 int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *error);
 /* An account sees a procedure only if it has a privilege for it.  name must pass my_is_procedure_name. */

@@ -76,13 +76,24 @@ int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *e
     return rc;
 }
 
-int my_find_kill_method (txc_rm_conn_t *conn, my_kill_method_t *ending, txc_rm_error_t *error)
+static int s_read_may_kill (txc_rm_conn_t *conn, const char *sql, buffer_t *answer, txc_rm_error_t *error)
+{
+    bool may_kill = false;
+    int rc = my_query (conn, sql, "*T", my_kill_grant_row, &may_kill, error);
+    buffer_add (answer, &may_kill, sizeof may_kill);
+    return rc;
+}
+
+int my_find_kill_method (txc_rm_conn_t *conn, my_fact_t fact, uint64_t *since_ms, my_kill_method_t *ending,
+                         txc_rm_error_t *error)
 {
     /* The list includes the account's roles.  A server without its tables of grants refuses this query, and
      * allows everything. */
-    bool possible = false;
+    bool possible;
+    my_question_t question = {fact, s_read_may_kill, "SHOW GRANTS", *since_ms};
     *ending = (my_kill_method_t){.way = MY_ENDS_BY_KILL};
-    int rc = my_query (conn, "SHOW GRANTS", "*T", my_kill_grant_row, &possible, error);
+    int rc = my_read_fixed_fact (conn, &question, &possible, sizeof possible, error);
+    *since_ms = question.since_ms;
     if (rc != 0 || possible)
         return rc == MY_LOST ? rc : 0;
 

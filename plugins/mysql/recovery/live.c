@@ -30,15 +30,10 @@ enum {
 };
 
 /* All other statements of the recovery account rely on the session's level, so a session that cannot return
- * to it is given up. */
-int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
-                          txc_rm_error_t *error)
+ * to it is given up.  Returns rc, the result of the query before, or MY_LOST. */
+static int s_restore_level (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
     txc_rm_error_t cause;
-    int rc = my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
-    if (rc == 0)
-        rc = my_query (conn, sql, shape, row, arg, error);
-
     if (rc == MY_LOST ||
         my_run (conn, &cause, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ") == 0)
         return rc;
@@ -46,6 +41,25 @@ int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shap
     *error = cause;
     conn->lost = true;
     return MY_LOST;
+}
+
+int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+                          txc_rm_error_t *error)
+{
+    int rc = my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
+    if (rc == 0)
+        rc = my_query (conn, sql, shape, row, arg, error);
+    return s_restore_level (conn, rc, error);
+}
+
+/* This level lasts for one transaction.  A row shows that the query has been one. */
+int my_value_uncommitted (txc_rm_conn_t *conn, const char *sql, char *value, size_t size,
+                          txc_rm_error_t *error)
+{
+    int rc = my_run (conn, error, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
+    if (rc == 0)
+        rc = my_value (conn, sql, value, size, error);
+    return rc == 0 && *value ? 0 : s_restore_level (conn, rc, error);
 }
 
 static void s_append_all (const my_live_t *live, buffer_t *sql)
@@ -140,6 +154,14 @@ static void s_slow_insert_row (void *arg, char **values, const unsigned long *si
         *has_slow_insert = true;
 }
 
+static int s_read_slow_insert (txc_rm_conn_t *conn, const char *sql, buffer_t *answer, txc_rm_error_t *error)
+{
+    bool has_slow_insert = false;
+    int rc = my_query (conn, sql, MY_SESSIONS_SHAPE, s_slow_insert_row, &has_slow_insert, error);
+    buffer_add (answer, &has_slow_insert, sizeof has_slow_insert);
+    return rc;
+}
+
 int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     my_live_t *live = &conn->live;
@@ -148,8 +170,11 @@ int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
     int rc = 0;
     if (live->rounds >= S_ROUNDS) {
-        bool has_slow_insert = false;
-        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_slow_insert_row, &has_slow_insert, error);
+        /* A neighbour's reading will do if this round was due when it began. */
+        bool has_slow_insert;
+        my_question_t question = {MY_FACT_HAS_SLOW_INSERT, s_read_slow_insert, MY_LIST_SESSIONS,
+                                  live->round_ms + S_ROUND_MS};
+        rc = my_read_fixed_fact (conn, &question, &has_slow_insert, sizeof has_slow_insert, error);
         if (rc == 0 && !has_slow_insert)
             rc = s_raise_floor (conn, error);
     }

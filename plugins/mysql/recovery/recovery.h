@@ -118,6 +118,10 @@ void my_live_take_cursor (txc_rm_conn_t *conn, const txc_rm_cursor_t *cursor);
 int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
                           txc_rm_error_t *error);
 
+/* The same as my_value, for a query that reads a table of InnoDB whenever it finds a row. */
+int my_value_uncommitted (txc_rm_conn_t *conn, const char *sql, char *value, size_t size,
+                          txc_rm_error_t *error);
+
 /* --- participants.c ------------------------------------------------------------- */
 
 txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,

@@ -108,6 +108,7 @@ static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_
 
     int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
     free (sql.bytes);
+    conn->live.seems_idle = rc == 0 && !list->has_markers;
 
     /* Without new markers, no deleted ones pile up, so the floor can wait for the next list of markers.
      * But the first floor must not wait: until then, each of these queries reads all deleted markers. */

@@ -737,9 +737,19 @@ static void s_consider_rest (database_t *self, const scan_t *scan)
 {
     const agent_config_t *config = &self->context->config;
     bool is_ordinary = self->scan_due_ms == self->scan_began_ms + config->sweep_ms;
-    if (is_ordinary && !self->work.speaks_for_server && !s_has_branches (self, scan))
-        self->scan_due_ms =
-            self->scan_began_ms + earlier_ms (2 * (uint64_t) config->sweep_ms, IDLE_SCAN_MOST_MS);
+    if (!is_ordinary || self->work.speaks_for_server || s_has_branches (self, scan))
+        return;
+    self->scan_due_ms = self->scan_began_ms + earlier_ms (2 * (uint64_t) config->sweep_ms, IDLE_SCAN_MOST_MS);
+
+    /* The next scan of the markers follows a request to the leader.  If both come a little early, that scan
+     * takes the place of a short one, and does not follow it at once. */
+    uint64_t lead_ms = config->sweep_ms / 4;
+    bool has_reported =
+        self->work.read_markers && self->request_due_ms == self->context->now_ms + config->sweep_ms;
+    if (has_reported && self->markers_due_ms > self->scan_due_ms) {
+        self->request_due_ms -= lead_ms;
+        self->markers_due_ms -= lead_ms;
+    }
 }
 
 /* Gives the connection up if a neighbour needs it, and this database has nothing to end. */

@@ -455,6 +455,8 @@ typedef struct txc_rm_recovery {
 
 /* --- server ------------------------------------------------------------------------------------ */
 
+struct txc_rm_cursor;
+
 /* Each connection in this group has the recovery account. */
 typedef struct txc_rm_server {
     /* Returns a text that is the same for resource managers whose configurations lead to the same server.  It
@@ -473,6 +475,12 @@ typedef struct txc_rm_server {
     /* Calls found for each prepared branch in any database of the server: OK, RETRY, LOST. */
     txc_rm_status_t (*list_prepared) (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
                                       txc_rm_error_t *error);
+
+    /* May be NULL.  Takes the place of `identify`, `list_markers` and `list_sessions` in the scan of an idle
+     * database, at a part of their cost.  OK: rm has no marker, not even an uncommitted one, and so no
+     * branch; *identity and *cursor are set.  UNKNOWN: the caller must use those functions.  LOST. */
+    txc_rm_status_t (*glance) (txc_rm_conn_t *conn, uint64_t rm, txc_rm_identity_t *identity,
+                               struct txc_rm_cursor *cursor, txc_rm_error_t *error);
 } txc_rm_server_t;
 
 /* --- markers ----------------------------------------------------------------------------------- */

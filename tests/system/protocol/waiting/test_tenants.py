@@ -51,7 +51,7 @@ class Tenants(Cluster):
             keys = ["plugin = pgsql", f'conninfo = "{self.postgres.conninfo("txagent", name)}"']
         else:
             keys = ["plugin = mysql", f'socket = "{self.mariadb.socket}"', "user = txagent", f"database = {name}"]
-        return f"    {name}\n" + "".join(f"        {key}\n" for key in keys)
+        return f"    {name}\n" + "".join(f"        {key}\n" for key in keys) + self.accept_lines(self.kind)
 
     def agent_config(self, kind):
         head, rms = super().agent_config(kind).split("\nrm\n")
@@ -187,8 +187,9 @@ def test_operators_do_not_cause_a_query_in_each_idle_database():
 @pytest.mark.slow
 @pytest.mark.timing
 @pytest.mark.timeout(900)
-def test_250_idle_databases_are_healthy_and_stay_so():
-    with Tenants("pg", 250, 400, agents=("a",)) as cluster:
+@pytest.mark.parametrize("kind", ["pg", "my"])
+def test_250_idle_databases_are_healthy_and_stay_so(kind):
+    with Tenants(kind, 250, 400, agents=("a",)) as cluster:
         cluster.create_databases()
         cluster.start_daemons()
         await_health(cluster, HEALTHY, seconds=10)
@@ -200,7 +201,7 @@ def test_250_idle_databases_are_healthy_and_stay_so():
         assert "not examined" not in cluster.txctl("doctor")[1]
 
         # Old probes do not hide that the server lets no branch connect.
-        cluster.sql("ALTER ROLE txagent NOLOGIN")
+        cluster.sql("ALTER ROLE txagent NOLOGIN" if kind == "pg" else "ALTER USER txagent@localhost ACCOUNT LOCK")
         await_health(cluster, NOT_HEALTHY, seconds=30)
 
 
