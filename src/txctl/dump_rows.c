@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/buffer.h"
 #include "txctl/files.h"
 
 /* An INSERT ends with the row that makes it longer than this. */
@@ -330,16 +329,18 @@ static const char s_closing[] = "/*!40101 SET SQL_MODE=@OLD_SQL_MODE */;\n"
                                 "/*!40101 SET CHARACTER_SET_RESULTS=@OLD_CHARACTER_SET_RESULTS */;\n"
                                 "/*!40101 SET COLLATION_CONNECTION=@OLD_COLLATION_CONNECTION */;\n\n";
 
-bool dump_rows_write (const dump_rows_t *self)
+bool dump_rows_list_tables (const dump_rows_t *self, buffer_t *tables)
 {
-    buffer_t tables = {};
     fputs (s_tables, self->queries);
-    bool is_written = s_read_names (self, &tables);
+    return s_read_names (self, tables);
+}
 
+bool dump_rows_write (const dump_rows_t *self, const buffer_t *tables)
+{
+    bool is_written = true;
     fputs (s_opening, self->dump);
-    EACH_NAME (tables, table)
+    EACH_NAME (*tables, table)
         is_written = is_written && s_write_table (self, table + 1, (history_t) *table);
     fputs (s_closing, self->dump);
-    free (tables.bytes);
     return is_written && ((fflush (self->dump) == 0 && !ferror (self->dump)) || s_cannot_write());
 }

@@ -14,6 +14,8 @@
 
 #include <stdio.h>
 
+#include "base/buffer.h"
+
 /* This query returns a row if the dump programs can change a value of the database, and else none. */
 #define DUMP_ROWS_ARE_NEEDED                                                                                 \
     "SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE() AND (data_type IN ('float', "  \
@@ -39,7 +41,10 @@ typedef struct dump_rows {
 /* Takes the session's snapshot. */
 bool dump_rows_begin (const dump_rows_t *self);
 
-/* Writes the rows that all tables have in this snapshot. */
-bool dump_rows_write (const dump_rows_t *self);
+/* Fills the empty buffer, which the caller frees, with the tables for dump_rows_write. */
+bool dump_rows_list_tables (const dump_rows_t *self, buffer_t *tables);
+
+/* Writes the rows that these tables have in the snapshot.  Fails if one of them is gone. */
+bool dump_rows_write (const dump_rows_t *self, const buffer_t *tables);
 
 #endif

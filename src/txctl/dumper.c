@@ -10,6 +10,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -314,10 +315,10 @@ static pid_t s_spawn_my_dump (const dumper_t *self, const char *const *part, int
 
 /* --- a dump with exact rows.  A copy of txctl's process takes the place of the dump program. ----------- */
 
-static bool s_write_definitions (const dumper_t *self, const char *const *part)
+static bool s_write_definitions (const dumper_t *self, const char *const *part, int file)
 {
     int status;
-    pid_t pid = fflush (stdout) == 0 ? s_spawn_my_dump (self, part, STDOUT_FILENO, STDERR_FILENO) : 0;
+    pid_t pid = s_spawn_my_dump (self, part, file, STDERR_FILENO);
     if (!pid || waitpid (pid, &status, 0) != pid)
         return false;
     if (WIFEXITED (status) && WEXITSTATUS (status) == CTL_NO_COMMAND)
@@ -325,9 +326,24 @@ static bool s_write_definitions (const dumper_t *self, const char *const *part)
     return status == 0;
 }
 
-/* The definitions are read after the snapshot, so that no sequence is behind the rows.  Triggers and events
- * come last, because they must not run while the rows are loaded.  Only that part has the comment that ends a
- * dump, by which a reader knows that the file is whole. */
+static bool s_append_file (FILE *out, int file)
+{
+    char bytes[4096];
+    ssize_t n;
+    for (off_t at = 0; (n = pread (file, bytes, sizeof bytes, at)) > 0; at += n)
+        fwrite (bytes, 1, (size_t) n, out);
+    if (n == 0 && fflush (out) == 0 && !ferror (out))
+        return true;
+    perror ("cannot write the dump");
+    return false;
+}
+
+/* The definitions are read after the snapshot, so that no sequence is behind the rows.  The tables are
+ * defined last of all, so that one that is created meanwhile cannot have rows or triggers in the dump without
+ * its definition.
+ *
+ * In the file, triggers and events come last, because they must not run while the rows are loaded.  Only that
+ * part has the comment that ends a dump, by which a reader knows that the file is whole. */
 static bool s_write_exact_dump (const dumper_t *self)
 {
     static const char *const tables[] = {"--no-data", "--skip-comments", "--skip-triggers", "--routines",
@@ -348,10 +364,15 @@ static bool s_write_exact_dump (const dumper_t *self)
         return false;
 
     fputs (DUMP_TABLE_MESSAGE "definitions\n", stderr);
-    if (!s_write_definitions (self, tables) || !dump_rows_write (&rows))
-        return false;
+    buffer_t list = {};
+    int ending = memfd_create ("triggers", MFD_CLOEXEC);
+    bool is_written = ending >= 0 && dump_rows_list_tables (&rows, &list) &&
+                      s_write_definitions (self, triggers, ending) &&
+                      s_write_definitions (self, tables, STDOUT_FILENO) && dump_rows_write (&rows, &list) &&
+                      s_append_file (stdout, ending);
+    free (list.bytes);
     fclose (rows.queries);
-    return waitpid (pid, NULL, 0) == pid && s_write_definitions (self, triggers);
+    return is_written && waitpid (pid, NULL, 0) == pid;
 }
 
 static pid_t s_fork_exact_dump (const dumper_t *self, int err)

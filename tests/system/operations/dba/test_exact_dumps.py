@@ -2,6 +2,7 @@
 """txctl dump restores each value bit for bit, also those that the dump programs of MariaDB and MySQL would change."""
 import os
 import random
+import re
 import shutil
 import struct
 from collections.abc import Iterator
@@ -52,8 +53,8 @@ def site(shared_site: Owned) -> Iterator[Owned]:
     shared_site.mariadb.sql("CREATE DATABASE copy CHARACTER SET utf8mb4")
     yield shared_site
     added = set(shared_site.mariadb.sql("SHOW TABLES").splitlines()) - tables
-    shared_site.mariadb.sql(f"SET foreign_key_checks = 0; DROP DATABASE copy; DROP TABLE IF EXISTS {ODD_NAME};" + "".join(
-        f"DROP TABLE IF EXISTS `{name}`;" for name in added if name.isidentifier()))
+    names = [ODD_NAME, *(f"`{name}`" for name in added if name.isidentifier())]
+    shared_site.mariadb.sql(f"SET foreign_key_checks = 0; DROP DATABASE copy; DROP TABLE IF EXISTS {', '.join(names)}")
     shared_site.shell(f"rm -rf night ../bin/{MY_DUMP}")
 
 
@@ -99,7 +100,7 @@ def test_all_other_types_stay_exact_beside_a_float(site: Owned) -> None:
         + ", ".join(f"({value})" for value in values) + ";" for n, (kind, values) in enumerate(TYPES.items())))
     copy(site)
     assert_copied(site, " UNION ALL ".join(
-        f"SELECT '{kind[:6].split('(')[0]}', i, SHA2(CAST(v AS BINARY), 256) FROM t{n}" for n, kind in enumerate(TYPES)))
+        f"SELECT {n}, i, SHA2(CAST(v AS BINARY), 256) FROM t{n}" for n in range(len(TYPES))))
 
 
 def test_text_of_an_older_character_set_keeps_its_bytes(site: Owned) -> None:
@@ -113,7 +114,8 @@ def test_text_of_an_older_character_set_keeps_its_bytes(site: Owned) -> None:
 def test_an_option_file_changes_no_value(site: Owned) -> None:
     file = site.write("odd.cnf", "[client]\ndefault-character-set=latin1\n[mysql]\ntable\nraw\nsafe-updates\n")
     site.mariadb.sql("CREATE TABLE word (w TEXT CHARACTER SET utf8mb4); INSERT INTO word VALUES (X'F09F9880')")
-    for change in "DO 0", "ALTER TABLE word ADD f FLOAT; INSERT INTO word SELECT '\t', 1 FROM acct a, acct b LIMIT 1001":
+    floats = "ALTER TABLE word ADD f FLOAT; INSERT INTO word SELECT '\t', 1 FROM acct a, acct b LIMIT 1001"
+    for change in "DO 0", floats:
         site.mariadb.sql(change)
         site.shell(f"rm -rf night; txctl dump night --rm bank_my 'bank_my={site.mariadb.url()}&default_file={file}';"
                    f"{MY_SHELL} copy <night/bank_my.sql")
@@ -122,7 +124,8 @@ def test_an_option_file_changes_no_value(site: Owned) -> None:
 
 def test_the_definitions_work_and_no_trigger_runs_during_the_load(site: Owned) -> None:
     site.mariadb.sql("""SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
-        CREATE TABLE parent (i INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, hidden INT INVISIBLE, twice INT AS (2 * hidden));
+        CREATE TABLE parent (i INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, hidden INT INVISIBLE,
+                             twice INT AS (2 * hidden));
         CREATE TABLE child (i INT, FOREIGN KEY (i) REFERENCES parent (i)); CREATE TABLE Child (j INT) ENGINE = MyISAM;
         CREATE TABLE merged (j INT) ENGINE = MERGE UNION = (Child); CREATE TABLE computed (c INT AS (1));
         CREATE TRIGGER counts AFTER INSERT ON parent FOR EACH ROW INSERT INTO child VALUES (NEW.i);
@@ -164,12 +167,19 @@ def test_all_tables_are_read_at_one_snapshot(site: Owned) -> None:
     assert site.mariadb.rows(query)[0][1] == "1"
 
 
+def test_a_table_that_is_created_after_the_snapshot_is_empty_in_the_dump(site: Owned) -> None:
+    site.mariadb.sql("CREATE TABLE place (f FLOAT)")
+    before_definitions(site, "CREATE TABLE late (i INT); INSERT INTO late VALUES (1);"
+                             "CREATE TRIGGER counts AFTER INSERT ON late FOR EACH ROW DO 0")
+    copy(site)
+    assert site.mariadb.sql("SELECT COUNT(*) FROM copy.late") == "0"
+
+
 def test_a_dump_that_loses_its_snapshot_fails(site: Owned) -> None:
     site.mariadb.sql("CREATE TABLE place (f FLOAT)")
     before_definitions(site, "SELECT MAX(ID) INTO @id FROM information_schema.PROCESSLIST WHERE USER = 'root'"
-                             " AND COMMAND = 'Sleep' AND ID < CONNECTION_ID() AND ID IN"
-                             " (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX); KILL @id")
-    assert "has failed" in dump(site, status=2)
+                             " AND COMMAND = 'Sleep' AND ID < CONNECTION_ID(); KILL @id")
+    assert re.search("ERROR (2006|2013|1927|4031)", dump(site, status=2))
     assert site.shell("ls night") == ""
 
 
