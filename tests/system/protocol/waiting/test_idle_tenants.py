@@ -71,8 +71,8 @@ def test_no_scan_makes_the_server_add_up_the_counters_of_all_sessions(cluster: W
 def test_the_scan_of_an_idle_database_has_three_statements(cluster: Watched) -> None:
     sqls = cluster.statements()[LAST]
     glances = [i for i, sql in enumerate(sqls) if GLANCE in sql]
-    between = [[sql for sql in sqls[one:other] if "slave%running" not in sql] for one, other in zip(glances, glances[1:])]
-    assert min(map(len, between)) == 3
+    scans = [sqls[one:other] for one, other in zip(glances, glances[1:])]
+    assert min(sum("slave%running" not in sql for sql in scan) for scan in scans) == 3
 
 
 def test_each_database_hears_only_of_its_own_tables(cluster: Watched) -> None:
@@ -107,7 +107,7 @@ def test_the_restore_of_an_idle_database_is_noticed(cluster: Watched) -> None:
 
 @pytest.mark.parametrize("change, remedy", [
     ("SET GLOBAL read_only = ON", "SET GLOBAL read_only = OFF"),
-    (("CHANGE REPLICATION SOURCE TO source_host = '127.0.0.1', source_port = {}" if MYSQLD else
+    (("CHANGE REPLICATION SOURCE TO source_host = '127.0.0.1', source_port = {}, source_user = 'nobody'" if MYSQLD else
       "CHANGE MASTER TO master_host = '127.0.0.1', master_port = {}") + "; START REPLICA",
      "STOP REPLICA; RESET REPLICA ALL")], ids=["read_only", "replica"])
 def test_all_idle_databases_leave_a_server_that_is_no_primary(cluster: Watched, change: str, remedy: str) -> None:
