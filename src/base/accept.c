@@ -10,6 +10,7 @@ bool accept_has (const char *list, const char *name)
 
 bool accept_covers (const char *list, const char *check)
 {
-    bool concerns_failover = accept_has (ACCEPT_SYNCHRONOUS "," ACCEPT_THREE_PHASE, check);
+    bool concerns_failover =
+        accept_has (ACCEPT_SYNCHRONOUS "," ACCEPT_THREE_PHASE ",binlog_storage_engine", check);
     return accept_has (list, check) || (concerns_failover && accept_has (list, ACCEPT_ASYNCHRONOUS));
 }

@@ -19,8 +19,8 @@
 /* True if the list has this name. */
 bool accept_has (const char *list, const char *name);
 
-/* True if the list accepts the findings of this check.  ACCEPT_ASYNCHRONOUS also covers the other two names.
- */
+/* True if the list accepts the findings of this check.  ACCEPT_ASYNCHRONOUS also covers the other two names,
+ * and "binlog_storage_engine", which does harm only in a failover. */
 bool accept_covers (const char *list, const char *check);
 
 #endif

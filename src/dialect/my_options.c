@@ -32,6 +32,20 @@ static bool s_is_among (const char *name, const char *list)
     return false;
 }
 
+/* True for the line of an init-command that only asks for UTF-8, as the agent does itself. */
+static bool s_only_sets_utf8 (const char *line)
+{
+    char set[4], names[6], charset[9];
+    const char *value = line + strcspn (line, "=");
+    value += strspn (value, "= \t\"'");
+    int end;
+    if (sscanf (value, "%3s %5s %8[0-9A-Za-z]%n", set, names, charset, &end) != 3)
+        return false;
+    return s_is_among (set, "set") && s_is_among (names, "names") &&
+           s_is_among (charset, "utf8,utf8mb3,utf8mb4") &&
+           value[(size_t) end + strspn (value + end, " \t\r\n\"';")] == '\0';
+}
+
 /* The beginning of the name decides, so that a misspelt option counts, and MySQL's ssl-mode too. */
 static void s_note_option (my_options_t *self, const char *line)
 {
@@ -48,7 +62,7 @@ static void s_note_option (my_options_t *self, const char *line)
         option = strchr (option, '-') + 1;
     if (s_is_among (option, "host") && *value && !link_is_loopback (value, strlen (value)))
         self->names_remote_host = true;
-    if (s_is_among (option, "init-command"))
+    if (s_is_among (option, "init-command") && !s_only_sets_utf8 (line))
         self->has_init_command = true;
     if (!s_begins (option, "ssl") && !s_begins (option, "tls"))
         return;

@@ -107,18 +107,38 @@ char *dump_list_tables (const dumper_t *dumper)
                        "DO SLEEP((SELECT COALESCE(MAX(create_time) >= NOW(), 0)" S_TABLES "));" S_LIST);
 }
 
+static const char *s_next_line (const char *line)
+{
+    return line + strcspn (line, "\n") + 1;
+}
+
+/* Returns the line of a list for the table of another list's line, or NULL.  Both lists have the same order,
+ * so the search begins behind the last match. */
+static const char *s_find_table (const char *list, const char *line)
+{
+    for (; *list; list = s_next_line (list))
+        if (strncmp (list, line, strcspn (line, "\t") + 1) == 0)
+            return list;
+    return NULL;
+}
+
+/* A name that is gone does no harm.  The dump has read that table before, or has failed by itself. */
 bool dump_has_same_tables (const dumper_t *dumper, const char *before)
 {
     char *after = dumper_ask (dumper, S_LIST);
     if (!after)
         return false;
 
-    for (const char *line = after; *line && *before; line += strcspn (line, "\n") + 1)
-        if (strncmp (line, before, strcspn (before, "\n") + 1) == 0)
-            before += strcspn (before, "\n") + 1;
+    for (const char *rest = after; *before; before = s_next_line (before)) {
+        const char *now = s_find_table (rest, before);
+        if (now && strncmp (now, before, strcspn (before, "\n") + 1) != 0)
+            break;
+        if (now)
+            rest = s_next_line (now);
+    }
     free (after);
 
     return !*before ||
-           ctl_refuse ("%s: the table %.*s was renamed, altered or dropped during the dump: dump again",
+           ctl_refuse ("%s: the table %.*s was renamed, altered or replaced during the dump: dump again",
                        dumper_view (dumper).rm, (int) strcspn (before, "\t"), before);
 }

@@ -337,9 +337,17 @@ static my_verdict_t s_classify (s_scan_t scan)
     return s_refuse (&token, s_why_unknown);
 }
 
+/* True for "@name = ..." without any comma.  In each sql_mode, that sets one user variable and nothing else.
+ */
+static bool s_sets_one_user_variable (s_scan_t scan)
+{
+    bool has_comma = memchr (scan.at, ',', (size_t) (scan.end - scan.at)) != NULL;
+    return !has_comma && s_next (&scan).type == '@' && s_next (&scan).type == 'w';
+}
+
 static my_verdict_t s_set (s_scan_t scan)
 {
-    if (s_has_forbidden_variable (scan))
+    if (!s_sets_one_user_variable (scan) && s_has_forbidden_variable (scan))
         return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set};
     s_scan_t rest = scan;
     s_token_t token = s_next (&rest);

@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 
+#include "base/accept.h"
 #include "base/check.h"
 #include "base/blob.h"
 #include "base/buffer.h"
@@ -421,6 +422,13 @@ static void s_buffer_takes_memory_in_proportion_to_its_bytes (void **state)
     free (buffer.bytes);
 }
 
+static void s_asynchronous_failover_covers_only_the_risks_of_a_failover (void **)
+{
+    assert_true (accept_covers (ACCEPT_ASYNCHRONOUS, "binlog_storage_engine"));
+    assert_false (accept_covers (ACCEPT_ASYNCHRONOUS, "sync_binlog"));
+    assert_false (accept_covers (ACCEPT_SYNCHRONOUS, "binlog_storage_engine"));
+}
+
 int main (void)
 {
     static const struct CMUnitTest tests[] = {
@@ -441,6 +449,7 @@ int main (void)
         cmocka_unit_test (s_buffer_takes_memory_in_proportion_to_its_bytes),
         cmocka_unit_test (s_codes_have_name_and_text),
         cmocka_unit_test (s_text_is_cut_to_its_room),
+        cmocka_unit_test (s_asynchronous_failover_covers_only_the_risks_of_a_failover),
         cmocka_unit_test (s_assertions_stay_on),
     };
     return cmocka_run_group_tests_name ("base", tests, NULL, NULL);

@@ -164,6 +164,13 @@ def test_the_binary_log_shows_what_a_transaction_has_changed(site):
     assert f"='{wanted}'" in said and other not in said
 
 
+def test_a_table_that_is_dropped_after_it_was_read_does_not_fail_the_dump(site):
+    site.cluster.mariadb.sql("CREATE TABLE scratch (i INT PRIMARY KEY); INSERT INTO scratch VALUES (4711)")
+    site.program("mariadb-dump", f'{shutil.which("mariadb-dump")} "$@" && '
+                 'mariadb bank -e "DROP TABLE IF EXISTS scratch"')
+    site.follow(f'{DUMP} --rm bank_my {MY}; grep -q "(4711)" "$DUMP/bank_my.sql"')
+
+
 def test_a_point_warns_of_a_table_whose_changes_may_not_replay(site):
     assert "primary key" not in site.follow("txctl restore-point with-keys")
     site.cluster.mariadb.sql("CREATE TABLE keyless (i INT)")

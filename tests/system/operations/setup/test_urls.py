@@ -295,6 +295,13 @@ def test_the_server_of_an_option_file_or_the_environment_reaches_the_agent(serve
     assert section_of(txctl("setup", "mysql://admin@127.0.0.1/billing", MYSQL_TCP_PORT=port))["port"] == port
 
 
+def test_an_init_command_that_only_asks_for_utf8_is_harmless(servers, tmp_path):
+    for command, status in ("'SET NAMES utf8mb4'", 0), ("set names utf8;", 0), ("SET NAMES utf8, sql_mode = ''", 1):
+        (tmp_path / "my.cnf").write_text(f"[client]\ninit-command = {command}\n")
+        done = txctl("setup", f"{servers.my_url}?default_file={tmp_path}/my.cnf")
+        assert done.returncode == status, done.stderr
+
+
 def test_the_other_parameters_of_mariadb_are_refused_by_name(servers, tmp_path):
     (tmp_path / "my.cnf").write_text("[client]\ninit_command=SET time_zone='+09:00'\n")
     before = servers.inventory()
