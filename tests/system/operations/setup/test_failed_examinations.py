@@ -19,7 +19,7 @@ from test_unsafe_settings import (WITH_BINARY_LOG, await_commits, await_refusal,
                                   tables_of_gh_ost, transfer)
 
 EXCUSED = 10  # seconds
-GH_OST, GH_OST_HERE = b"gh-ost has tables in", b"gh-ost is at work"
+GH_OST = b"_gho(#|$)"
 SETTINGS = b"@@innodb_doublewrite"
 
 
@@ -109,7 +109,7 @@ def test_an_agent_refuses_until_its_first_one_is_complete(cluster, kind):
     await_commits(cluster)
 
 
-@pytest.mark.parametrize("victim", [SETTINGS, GH_OST, GH_OST_HERE], ids=["settings", "server", "database"])
+@pytest.mark.parametrize("victim", [SETTINGS, GH_OST], ids=["settings", "gh_ost"])
 def test_a_cancelled_statement_lifts_no_refusal(cluster, victim):
     with tables_of_gh_ost(cluster), reading_the_binary_log(cluster.mariadb):
         await_refusal(cluster, "bank_my", "accept = gh_ost")
