@@ -41,11 +41,9 @@ func intercept(session *gorm.DB) error {
 	config := session.Config
 	kept := *config
 	config.Dialector, config.Plugins, config.PrepareStmt, config.DisableAutomaticPing = nil, nil, false, true
-	opened, err := gorm.Open(nil, config) // Without these settings, Open only replaces the callbacks.
-	if err != nil {
+	if _, err := gorm.Open(nil, config); err != nil { // Without these settings, Open only replaces the callbacks.
 		return err
 	}
-	*config = *opened.Config // Older versions change a copy.
 	config.Dialector, config.Plugins = kept.Dialector, kept.Plugins
 
 	for i, own := range processors(session) {

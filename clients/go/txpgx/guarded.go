@@ -78,8 +78,8 @@ func (g guarded) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResul
 	if g.branch.guard.Load() == nil {
 		return refusedBatch{pgx.ErrTxClosed}
 	}
-	for _, query := range queriesOf(batch) {
-		if err := g.before(query.text); err != nil {
+	for _, query := range batch.QueuedQueries {
+		if err := g.before(query.SQL); err != nil {
 			return refusedBatch{err}
 		}
 	}

@@ -60,15 +60,15 @@ func (t local) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
 }
 
 func (t local) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
-	for _, query := range queriesOf(batch) {
-		if err := cmp.Or(t.route.Takes(ctx), t.route.Before(query.text)); err != nil {
+	for _, query := range batch.QueuedQueries {
+		if err := cmp.Or(t.route.Takes(ctx), t.route.Before(query.SQL)); err != nil {
 			return refusedBatch{err}
 		}
 	}
 	if t.route.NoWrites == nil {
 		return t.Tx.SendBatch(ctx, batch)
 	}
-	return storeBatch(queriesOf(batch), t.Tx.SendBatch(ctx, batch), t.route.After)
+	return storeBatch(batch.QueuedQueries, t.Tx.SendBatch(ctx, batch), t.route.After)
 }
 
 func (t local) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string,

@@ -180,10 +180,10 @@ func (s *shared) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResul
 	if s.hasEnded() {
 		return refusedBatch{pgx.ErrTxClosed}
 	}
-	queries := queriesOf(batch)
+	queries := batch.QueuedQueries
 	statements := make([]txcoord.Statement, len(queries))
 	for i, q := range queries {
-		statements[i] = s.statementOf(q.text, q.args)
+		statements[i] = s.statementOf(q.SQL, q.Arguments)
 	}
 	asked := slices.Clone(statements)
 	statements = append(statements, txcoord.Statement{Text: "SELECT"}) // A batch is sent, and never imitated.
@@ -207,8 +207,8 @@ func rewritten(batch *pgx.Batch, asked, given []txcoord.Statement) *pgx.Batch {
 		return batch
 	}
 	changed := new(pgx.Batch)
-	for i, q := range queriesOf(batch) {
-		changed.Queue(given[i].Text, q.args...)
+	for i, q := range batch.QueuedQueries {
+		changed.Queue(given[i].Text, q.Arguments...)
 	}
 	return changed
 }

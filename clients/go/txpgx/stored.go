@@ -39,7 +39,10 @@ func (r *storedRows) read(rows pgx.Rows) error {
 	}
 	rows.Close()
 	r.tag = rows.CommandTag()
-	r.types = copyTypes(rows) // A map is for one goroutine at a time.
+	if own := rows.TypeMap(); own != nil { // The result of a failed query has none.
+		r.types = own.Copy() // A map is for one goroutine at a time.
+		r.types.TryWrapScanPlanFuncs = own.TryWrapScanPlanFuncs
+	}
 	return rows.Err()
 }
 
@@ -117,14 +120,14 @@ func (r row) Scan(targets ...any) error {
 
 // A storedBatch has the results of a batch in memory.
 type storedBatch struct {
-	queries []query
+	queries []*pgx.QueuedQuery
 	results []*storedRows
 	next    int
 	failure error // of the batch as a whole
 }
 
 // storeBatch reads all results of a batch. explain can be nil, or replaces each error.
-func storeBatch(queries []query, results pgx.BatchResults, explain func(error) error) *storedBatch {
+func storeBatch(queries []*pgx.QueuedQuery, results pgx.BatchResults, explain func(error) error) *storedBatch {
 	if explain == nil {
 		explain = func(err error) error { return err }
 	}
@@ -161,8 +164,8 @@ func (b *storedBatch) Tx() pgx.Tx        { return nil }
 // Close calls the functions of the queries whose results were not read.
 func (b *storedBatch) Close() (err error) {
 	for at := b.next; at < len(b.queries) && err == nil; at++ {
-		if b.next = at; b.queries[at].read != nil {
-			err = b.queries[at].read(b)
+		if b.next = at; b.queries[at].Fn != nil {
+			err = b.queries[at].Fn(b)
 		} else {
 			err = b.results[at].late
 		}

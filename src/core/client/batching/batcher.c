@@ -10,7 +10,7 @@
 #include "base/id.h"
 #include "core/client/batching/function_queue.h"
 
-/* An empty queue keeps what it has measured for so long. */
+/* An empty queue is freed after this time, and its measured latencies with it. */
 enum { IDLE_MS = 10'000 };
 
 typedef struct kind {

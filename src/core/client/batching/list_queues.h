@@ -54,14 +54,14 @@ typedef struct list_queues {
 void list_queues_init (list_queues_t *self);
 void list_queues_fini (list_queues_t *self);
 
-/* Lets a commit wait.  Its set must be grouped.  False: there is no memory. */
+/* Queues a commit, whose statements must already be grouped by database.  False: there is no memory. */
 bool list_queues_add (list_queues_t *self, batch_call_t *call, uint64_t now_ms);
 
 /* Removes a commit from its queue, if it waits in one. */
 void list_queues_remove (batch_call_t *call);
 
-/* Returns the first commit of a batch that is due, or NULL.  It waits until list_queues_gather or
- * list_queues_remove. */
+/* Returns the first commit of a batch that is due, or NULL.  That commit stays in its queue until
+ * list_queues_gather or list_queues_remove takes it out. */
 batch_call_t *list_queues_due (list_queues_t *self, uint64_t now_ms);
 
 /* Forms the batch of that commit, and gives it the lane.  Returns its size. */

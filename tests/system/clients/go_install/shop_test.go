@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The tests of a user's program. test_go_installation.py builds them with the oldest libraries that txcoord accepts.
+// The tests of a user's program, which test_go_installation.py builds.
 package shop
 
 import (

@@ -18,8 +18,8 @@ from processes import Failure
 pytestmark = pytest.mark.slow
 
 HERE = Path(__file__).parent
-OLD_LIBRARIES = ("github.com/jackc/pgx/v5@v5.3.0", "gorm.io/gorm@v1.25.0", "gorm.io/driver/postgres@v1.5.0",
-                 "go.opentelemetry.io/otel@v1.11.0", "github.com/go-sql-driver/mysql@v1.7.0")
+LIBRARIES = ("github.com/jackc/pgx/v5@v5.14.1", "gorm.io/gorm@v1.31.2", "gorm.io/driver/postgres@v1.6.3",
+             "go.opentelemetry.io/otel@v1.48.0", "github.com/go-sql-driver/mysql@v1.11.0")
 BEFORE = """package shop
 import (_ "github.com/jackc/pgx/v5/pgxpool"; _ "gorm.io/driver/postgres"; _ "go.opentelemetry.io/otel"
         _ "github.com/go-sql-driver/mysql")
@@ -32,7 +32,7 @@ def commands(heading: str) -> str:
 
 
 class User:
-    """A program with old libraries, a checkout of txcoord, and a git server whose repositories are directories."""
+    """A program with its libraries, a checkout of txcoord, and a git server whose repositories are directories."""
 
     def __init__(self, home: Path) -> None:
         self.shop, self.checkout, self.server = home / "shop", home / "txcoord", home / "server"
@@ -42,7 +42,7 @@ class User:
                                         "[user]\nname = Shop\nemail = shop@example.com\n")
         self.shop.mkdir()
         (self.shop / "shop.go").write_text(BEFORE)
-        for arguments in ("mod", "init", "shop"), ("get", *OLD_LIBRARIES), ("mod", "tidy"):
+        for arguments in ("mod", "init", "shop"), ("get", *LIBRARIES), ("mod", "tidy"):
             golang.go(self.shop, *arguments)
 
         # A cache of its own keeps the versions of this run from others.  The libraries come from the usual cache.
