@@ -14,7 +14,7 @@
 /* clang-format off */
 /* Lists the privileges with which a role can use the relations that a condition chooses: the words before the object,
  * its schema, its name, and whether the administrator may grant it.  A column's default needs its sequence. */
-#define S_GRANTS(condition)                                                                                  \
+#define S_GRANTS(on_sequence, condition)                                                                     \
     "WITH chosen AS (SELECT c.oid, relnamespace FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace" \
     "     WHERE " condition "),"                                                                             \
     " used AS (SELECT c.* FROM pg_class c WHERE oid IN (SELECT oid FROM chosen) OR relkind = 'S' AND oid IN" \
@@ -23,7 +23,8 @@
     " SELECT 'USAGE ON SCHEMA', '', nspname, pg_has_role(nspowner, 'USAGE') FROM pg_namespace"               \
     " WHERE oid IN (SELECT relnamespace FROM chosen) AND NOT has_schema_privilege('public', oid, 'USAGE')"   \
     " UNION ALL SELECT CASE WHEN relkind <> 'S' THEN 'SELECT, INSERT, UPDATE, DELETE ON'"                    \
-    "     WHEN used.oid IN (SELECT oid FROM chosen) THEN 'USAGE, SELECT ON SEQUENCE' ELSE 'USAGE ON SEQUENCE' END," \
+    "     WHEN used.oid IN (SELECT oid FROM chosen) THEN '" on_sequence " ON SEQUENCE'"                       \
+    "     ELSE 'USAGE ON SEQUENCE' END,"                                                                     \
     "     nspname, relname, pg_has_role(relowner, 'USAGE')"                                                  \
     " FROM used JOIN pg_namespace n ON n.oid = relnamespace ORDER BY 2, 3"
 
@@ -32,13 +33,16 @@
     "nspname = ANY ($1::name[]) AND c.oid NOT IN (SELECT inhrelid FROM pg_inherits)"                         \
     " AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')"
 
-static const char s_one_relation[] = S_GRANTS (
+static const char s_one_relation[] = S_GRANTS ("USAGE, SELECT",
     "nspname::text = $1 AND relname::text = $2 AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')"
     " AND nspname NOT IN ('txcoord', 'information_schema') AND NOT starts_with(nspname, 'pg_')");
 
 /* A view reads with the privileges of its owner, and so can pass the row security. */
-static const char s_all_tables[] = S_GRANTS (S_IN_SCHEMAS " AND relkind IN ('r', 'p')");
-static const char s_all_relations[] = S_GRANTS (S_IN_SCHEMAS " AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')");
+static const char s_all_tables[] = S_GRANTS ("USAGE, SELECT", S_IN_SCHEMAS " AND relkind IN ('r', 'p')");
+
+/* A developer also loads dumps, which set their sequences. */
+static const char s_all_relations[] =
+    S_GRANTS ("USAGE, SELECT, UPDATE", S_IN_SCHEMAS " AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')");
 
 /* The server skips a schema of the path that a role may not use, and would take a table of the next one.  Nothing follows
  * the last schema, so a last `public` is left as the administrator has set it. */
@@ -97,7 +101,7 @@ static void s_grant (administrator_t *self, const account_t *role, const char *q
 static void s_grant_later_tables (administrator_t *self, const account_t *work, const char *schema)
 {
     static const char *const later[] = {"SELECT, INSERT, UPDATE, DELETE ON TABLES",
-                                        "USAGE, SELECT ON SEQUENCES"};
+                                        "USAGE, SELECT, UPDATE ON SEQUENCES"};
     PGresult *creators = administrator_query (self, "*n", s_creators, 1, &schema);
     for (int row = 0; row < PQntuples (creators); row++) {
         const char *creator = QUOTE (PG_NAME, PQgetvalue (creators, row, 0));

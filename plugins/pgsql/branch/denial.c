@@ -98,6 +98,8 @@ static bool s_write_grant (const txc_rm_conn_t *conn, const s_kind_t *kind, cons
 
     const char *params[] = {name, use.schema,
                             kind->privileges ? kind->privileges : denial_spell (use.privileges, privileges)};
+    if (kind->query == s_sequences && strcasestr (sql, "setval"))
+        params[2] = "UPDATE";
     PGresult *objects = pg_ask_aside (conn, "*nnttb", kind->query, 3, params);
     int row = s_choose (objects);
     if (row >= 0) {

@@ -115,6 +115,17 @@ def test_nothing_is_changed_without_consent(servers, start):
     assert accounts() == before
 
 
+def test_a_dump_sets_its_sequences(start):
+    with two_servers() as servers:
+        servers.pg("CREATE TABLE early (id serial)")
+        dev = start("--yes", servers.pg_url).ready()
+        servers.pg("CREATE TABLE late (id int GENERATED ALWAYS AS IDENTITY)")
+        dump = "".join(f"SELECT pg_catalog.setval('public.{name}_id_seq', 7, true);" for name in ("early", "late"))
+        done = tool(dev, "txsql", "--load", "shop=-", text=dump)
+        assert done.returncode == 0, done.stderr
+        assert servers.pg("SELECT nextval('early_id_seq') + nextval('late_id_seq')") == "16"
+
+
 def test_first_and_second_start(servers, start, tmp_path):
     dev = start(servers.pg_url, servers.my_url, typed="y\n").ready()
     assert "txctl doctor has found no problem" in dev.said()
