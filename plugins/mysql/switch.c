@@ -60,6 +60,7 @@ static const txc_rm_branch_t s_branch = {
     .prepare = my_prepare,
     .end = my_end,
     .snapshot = my_snapshot,
+    .reserve = my_reserve,
 };
 
 static const txc_rm_recovery_t s_recovery = {

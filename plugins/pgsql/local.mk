@@ -12,7 +12,8 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/recovery/markers.c plugins/pgsql/recovery/participants.c plugins/pgsql/recovery/waits.c \
 	plugins/pgsql/recovery/standbys.c \
 	plugins/pgsql/branch/branch.h plugins/pgsql/branch/branch.c plugins/pgsql/branch/prepare.c \
-	plugins/pgsql/branch/snapshot.c plugins/pgsql/branch/result.c plugins/pgsql/branch/copy.c plugins/pgsql/admin/admin.h \
+	plugins/pgsql/branch/snapshot.c \
+	plugins/pgsql/branch/reserved.c plugins/pgsql/branch/result.c plugins/pgsql/branch/copy.c plugins/pgsql/admin/admin.h \
 	plugins/pgsql/admin/check.c plugins/pgsql/admin/examine.c plugins/pgsql/admin/jobs.c \
 	plugins/pgsql/admin/failover.c \
 	plugins/pgsql/admin/setup.c plugins/pgsql/admin/remove.c plugins/pgsql/admin/administrator.c \

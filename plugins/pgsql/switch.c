@@ -285,6 +285,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .prepare = pg_prepare,
         .end = pg_end,
         .snapshot = pg_snapshot,
+        .reserve = pg_reserve,
     };
     static const txc_rm_recovery_t recovery = {
         .list_prepared = pg_list_prepared,

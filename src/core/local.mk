@@ -108,7 +108,7 @@ agent_sources = \
 	src/core/agent/open/replies.c src/core/agent/open/ending.c src/core/agent/open/checks.c \
 	src/core/agent/open/exec.c src/core/agent/open/results.c src/core/agent/open/application.c \
 	src/core/agent/open/leader.c src/core/agent/open/aborts.c src/core/agent/open/timers.c \
-	src/core/agent/open/queries.c \
+	src/core/agent/open/queries.c src/core/agent/open/reserved.c \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \
 	src/core/agent/three_phase/peers.c src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
 	src/core/agent/three_phase/terminate.h src/core/agent/three_phase/three_phase.c \
@@ -135,6 +135,7 @@ client_sources = \
 	src/core/client/handlers/calls.c src/core/client/handlers/calls.h \
 	src/core/client/tables/http_status.c src/core/client/tables/http_status.h \
 	src/core/client/tables/savepoints.c src/core/client/tables/savepoints.h \
+	src/core/client/tables/reservations.c src/core/client/tables/reservations.h \
 	src/core/client/protocols/callee.c src/core/client/protocols/callee.h \
 	src/core/client/tables/stopwatch.c src/core/client/tables/stopwatch.h \
 	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \

@@ -18,7 +18,8 @@ static bool s_is_value (sql_token_t token)
 /* True if a mode of the session decides where this token ends. */
 static bool s_is_ambiguous (sql_token_t token)
 {
-    if (token.type == '$') /* MySQL has dollar quotes in routines. */
+    if (token.type == '$' ||
+        (token.is_mysql && token.text[0] == '$')) /* MySQL has dollar quotes in routines. */
         return true;
 
     for (size_t i = 0; s_is_value (token) && i + 1 < token.size; i++)

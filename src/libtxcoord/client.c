@@ -8,6 +8,8 @@
 
 #include <txcoord/txc_steps.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sized.h"
@@ -320,6 +322,18 @@ int txc_client_settle (txc_client_t *self, const char *gtrid, const char *branch
                        uint32_t wait_ms)
 {
     return s_outcome (self, gtrid, branch, wait_ms, FLAG_GIVES_UP | (is_two_phase ? FLAG_TWO_PHASE : 0));
+}
+
+uint64_t txc_client_statement_size (txc_client_t *self)
+{
+    engine_t *engine = self ? client_engine (self) : NULL;
+    if (!engine)
+        return 0;
+
+    uint64_t size = client_statement_size (loop_lock (&engine->loop), NULL);
+    loop_unlock (&engine->loop);
+    engine_unref (&engine);
+    return size;
 }
 
 txc_batch_counts_t txc_client_batch_counts (txc_client_t *self)

@@ -28,6 +28,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/kv.c src/libtxcoord/param.c \
 	src/libtxcoord/shell.c src/libtxcoord/shell.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c src/libtxcoord/retryable.h \
+	src/libtxcoord/reserve.c \
 	src/dialect/sql_tokens.c src/libtxcoord/savepoints.c src/libtxcoord/savepoints.h src/libtxcoord/sql_ends.c \
 	src/libtxcoord/enlist/offers.c \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \

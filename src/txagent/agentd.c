@@ -221,6 +221,7 @@ static agent_rm_t s_describe (const served_t *served)
                      .early_prepare = served->early_prepare,
                      .service = plugin->is_service,
                      .snapshots = plugin->branch->snapshot != NULL,
+                     .reserves = plugin->branch->reserve != NULL,
                      .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
                      .connections = served->target.connections,
                      .server = (uint8_t) (served->first_neighbour + 1),
@@ -347,8 +348,25 @@ static void s_set_level (agentd_t *self)
 
 typedef struct s_revoked {
     const net_t *net;
-    buffer_t ids; /* branch_id_t */
+    buffer_t ids;          /* branch_id_t */
+    buffer_t reservations; /* uint64_t */
 } s_revoked_t;
+
+/* Closes the reserved connections with these numbers, and frees the list. */
+static void s_unreserve (agentd_t *self, buffer_t numbers)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT (uint64_t, numbers); i++)
+        agentd_step (
+            self, &(agent_event_t){.type = AGENT_UNRESERVE, .reservation = ARRAY_OF (uint64_t, numbers)[i]});
+    free (numbers.bytes);
+}
+
+static void s_note_revoked_reservation (void *arg, const reservation_view_t *view)
+{
+    s_revoked_t *revoked = arg;
+    if (view->key && !net_grants (revoked->net, view->key, view->rm))
+        buffer_add (&revoked->reservations, &view->number, sizeof view->number);
+}
 
 static bool s_note_revoked (void *arg, const branch_view_t *view)
 {
@@ -362,6 +380,9 @@ static bool s_note_revoked (void *arg, const branch_view_t *view)
 static void s_revoke (agentd_t *self)
 {
     s_revoked_t revoked = {.net = self->net};
+    agent_each_reservation (self->agent, s_note_revoked_reservation, &revoked);
+    s_unreserve (self, revoked.reservations);
+
     agent_each (self->agent, s_note_revoked, &revoked);
     const branch_id_t *ids = (const branch_id_t *) (void *) revoked.ids.bytes;
     size_t count = revoked.ids.size / sizeof *ids;
@@ -589,7 +610,20 @@ typedef struct s_clients {
     const net_t *net;
     buffer_t routes;       /* uint64_t: those of open branches that are not known to be closed */
     buffer_t disconnected; /* branch_id_t: the other open branches */
+    buffer_t reservations; /* uint64_t: those whose routes are closed */
 } s_clients_t;
+
+static void s_note_client_of_reservation (void *arg, const reservation_view_t *view)
+{
+    s_clients_t *clients = arg;
+    if (view->key && net_has_cut (clients->net, view->route))
+        return; /* The client comes back on another route, or the idle limit ends the reservation. */
+
+    if (net_has_route (clients->net, view->route))
+        buffer_add (&clients->routes, &view->route, sizeof view->route);
+    else
+        buffer_add (&clients->reservations, &view->number, sizeof view->number);
+}
 
 static bool s_note_client (void *arg, const branch_view_t *view)
 {
@@ -613,6 +647,9 @@ static void s_check_clients (agentd_t *self)
         return;
 
     s_clients_t clients = {.net = self->net};
+    agent_each_reservation (self->agent, s_note_client_of_reservation, &clients);
+    s_unreserve (self, clients.reservations);
+
     agent_each (self->agent, s_note_client, &clients);
     const branch_id_t *ids = ARRAY_OF (branch_id_t, clients.disconnected);
     for (uint32_t i = 0; i < ARRAY_COUNT (branch_id_t, clients.disconnected); i++)

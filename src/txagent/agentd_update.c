@@ -68,7 +68,7 @@ static void s_note_activity (agentd_t *self, const agent_event_t *event)
 
     for (uint32_t i = 0; i < self->update.n_messages; i++) {
         const msg_t *message = &self->update.messages[i];
-        if (s_reports_rollback (message) && !agent_is_snapshot (self->agent, &message->gtrid))
+        if (s_reports_rollback (message) && !agent_is_uncounted (self->agent, &message->gtrid))
             activity_rollback (self->activity, clock_wall_ms(), &message->gtrid,
                                agent_label (self->agent, &message->gtrid), message->error);
     }

@@ -73,8 +73,22 @@ static txc_rm_status_t s_snapshot (job_t *job)
     return status;
 }
 
+static txc_rm_status_t s_reserve (job_t *job)
+{
+    static const txc_rm_sequel_t sequels[] = {
+        [SEQUEL_FIRST] = TXC_RM_FIRST, [SEQUEL_NEXT] = TXC_RM_NEXT, [SEQUEL_UNDOES] = TXC_RM_UNDOES};
+    txc_rm_branch_options_t options = job_branch_options (job);
+    txc_rm_status_t status = job->target->plugin->branch->reserve (job->conn, sequels[job->item->work.sequel],
+                                                                   &options, &job->error);
+    job->item->done.is_reserved = status == TXC_RM_OK;
+    return status;
+}
+
 static txc_rm_status_t s_exec (job_t *job)
 {
+    txc_rm_status_t status = job->item->work.reservation ? s_reserve (job) : TXC_RM_OK;
+    if (status != TXC_RM_OK)
+        return status;
     return job->item->work.snapshot == SNAPSHOT_NONE ? execute_statements (job) : s_snapshot (job);
 }
 
@@ -196,7 +210,7 @@ static void s_examine (const job_t *job)
 
 typedef txc_rm_status_t (operation_fn) (job_t *job);
 
-/* The pool carries out UNPIN and CANCEL, and the worker carries out RELEASE. */
+/* The pool carries out UNPIN, UNRESERVE and CANCEL, and the worker carries out RELEASE. */
 static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_PREPARE] = s_prepare,
                                                      [WORK_COMMIT] = s_finish,

@@ -135,6 +135,7 @@ static void s_post (pool_t *self, worker_t *worker, item_t *item)
         ASSERT (item->work.branch != 0 && !s_pinned (self, item->work.branch));
         worker->branch = item->work.branch;
         worker->id = item->work.id;
+        worker->reservation = item->work.reservation;
         hash_add (&self->pinned, &worker->pin, worker->branch);
     }
     s_look_later (self, item, clock_ms());
@@ -189,6 +190,7 @@ static void s_let_disconnect (worker_t *worker)
 {
     pool_t *pool = CONTAINER (worker->group, pool_t, group);
     list_remove (&worker->node);
+    worker->reservation = 0;
     s_post (pool, worker, s_item_new (pool, ITEM_CLOSE, &(work_t){0}));
 }
 
@@ -373,15 +375,27 @@ static bool s_is_bloated (const pool_t *self, const worker_t *worker)
 
 /* A connection that still has a prepared branch is closed, so that other connections can finish this
  * branch. */
-static void s_unpin (pool_t *self, worker_t *worker)
+static void s_unpin (pool_t *self, worker_t *worker, bool is_lost)
 {
     ASSERT (!worker->item);
     hash_remove (&self->pinned, &worker->pin);
     worker->branch = 0;
-    if (worker->holds_prepared || s_is_bloated (self, worker))
+    bool must_close = worker->reservation ? is_lost : s_is_bloated (self, worker);
+    if (worker->holds_prepared || must_close)
         s_let_disconnect (worker);
+    else if (worker->reservation) /* Its buffers stay, and must not hold back the large rows of others. */
+        reader_end (worker->reader, 0, false);
     else
         s_release (self, worker);
+}
+
+static worker_t *s_reserved (const pool_t *self, uint64_t reservation)
+{
+    LIST_EACH (&self->group.workers, node) {
+        if (CONTAINER (node, worker_t, owned)->reservation == reservation)
+            return CONTAINER (node, worker_t, owned);
+    }
+    return NULL;
 }
 
 /* Cancels an item.  A statement that still waits for a connection is answered here. */
@@ -439,13 +453,33 @@ static void s_run_pinned (pool_t *self, worker_t *worker, item_t *item)
         s_run_on (self, WORKER_BRANCH, &self->waiting[WORKER_BRANCH], item);
 }
 
+/* Runs the first item of a branch. */
+static void s_run_first (pool_t *self, item_t *item)
+{
+    bool follows = item->work.reservation && item->work.sequel != SEQUEL_FIRST;
+    worker_t *worker = follows ? s_reserved (self, item->work.reservation) : NULL;
+    if (worker || !follows) {
+        s_run_pinned (self, worker, item);
+        return;
+    }
+
+    target_fail (self->group.target, item, TXC_RM_LOST, TXC_ELOST, RESERVATION_BROKEN);
+    list_append (&self->group.finished, &item->back);
+}
+
 void pool_submit (pool_t *self, work_t *work)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
     worker_t *worker = s_pinned (self, work->branch);
     if (work->op == WORK_UNPIN) {
         if (worker)
-            s_unpin (self, worker);
+            s_unpin (self, worker, false);
+        return;
+    }
+    if (work->op == WORK_UNRESERVE) {
+        worker = s_reserved (self, work->reservation);
+        if (worker)
+            s_let_disconnect (worker);
         return;
     }
     if (work->op == WORK_CANCEL) {
@@ -460,7 +494,7 @@ void pool_submit (pool_t *self, work_t *work)
     if (item_is_for_recovery_worker (item))
         s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
     else if (work->op == WORK_EXEC && work->first)
-        s_run_pinned (self, NULL, item);
+        s_run_first (self, item);
     else if (worker && (s_needs_open_branch (work) || s_is_finish (work)))
         s_run_pinned (self, worker, item);
     else if (!lost)
@@ -793,7 +827,7 @@ static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
     if (worker->branch) {
         worker->holds_prepared = !item->done.connection_lost && s_leaves_prepared (self->group.target, item);
         if (item->done.connection_lost)
-            s_unpin (self, worker);
+            s_unpin (self, worker, true);
         return;
     }
 

@@ -26,6 +26,9 @@
  * closes a connection that it has not used for a minute.  server.h explains how
  * the pools of one server share its connections.
  *
+ * The worker of a reservation leaves the pool with its first branch.  It runs only the branches of that
+ * reservation, and comes back without its connection.
+ *
  * The workers run only when the caller runs their loop (fiber.h).
  */
 #ifndef TXAGENT_POOL_H

@@ -391,7 +391,13 @@ static void s_run (worker_t *self, item_t *item)
         s_lose (self, item, "the agent does not hold its lock in this database");
         return;
     }
-    if (!is_branch_open && !s_have_connection (self, work, &error)) {
+
+    bool follows = work->first && work->reservation && work->sequel != SEQUEL_FIRST;
+    if (follows && !s_is_usable (self, work->lock)) {
+        target_fail (target, item, TXC_RM_LOST, TXC_ELOST, RESERVATION_BROKEN);
+        return;
+    }
+    if (!is_branch_open && !follows && !s_have_connection (self, work, &error)) {
         target_answer (target, item, TXC_RM_LOST, &error);
         item->unconnected = true;
         item->done.is_server_full = error.code == TXC_EOVERLOAD;

@@ -32,6 +32,8 @@ enum {
     WORKER_OBEY_MS = 5000   /* a connection is cut off if the item ignores a cancel for this long */
 };
 
+#define RESERVATION_BROKEN "the session is lost, because its connection to the database has broken"
+
 typedef enum worker_kind {
     /* The recovery worker has the recovery account.  Its connection holds the agent's lock, and runs RECOVER,
      * SCAN and SWEEP.  On a full server it also runs the items of service workers.  A standby keeps this
@@ -103,6 +105,10 @@ typedef struct worker {
     hash_node_t pin;
     branch_id_t id;
     bool holds_prepared; /* the branch is prepared, and still belongs to conn */
+
+    /* The worker serves only this reservation, and is on no list of idle workers.  0: it serves any branch.
+     */
+    uint64_t reservation;
 
     item_t *item;        /* the running item */
     list_t order;        /* in the canceler's list */

@@ -11,16 +11,16 @@ src_txsql_libtxsql_la_SOURCES = \
 	src/txsql/sql_input.c src/txsql/sql_input.h \
 	src/txsql/sql_interrupt.c src/txsql/sql_interrupt.h \
 	src/txsql/sql_load.c src/txsql/sql_load.h \
+	src/txsql/sql_local.c src/txsql/sql_local.h \
 	src/txsql/sql_mysql.c \
 	src/txsql/sql_native.c src/txsql/sql_native.h \
 	src/txsql/sql_postgresql.c \
+	src/txsql/sql_renew.c src/txsql/sql_renew.h \
 	src/txsql/sql_result.c src/txsql/sql_result.h \
 	src/txsql/sql_run.c src/txsql/sql_run.h \
 	src/txsql/sql_scan.c src/txsql/sql_scan.h \
 	src/txsql/sql_scan_mariadb.c \
 	src/txsql/sql_scan_psql.c \
-	src/txsql/sql_setting_sql.c src/txsql/sql_setting_sql.h \
-	src/txsql/sql_settings.c src/txsql/sql_settings.h \
 	src/txsql/sql_shell.c src/txsql/sql_shell.h \
 	src/txsql/sql_split.c src/txsql/sql_split.h \
 	src/txsql/sql_statement.c src/txsql/sql_statement.h \

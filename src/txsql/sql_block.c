@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "txsql/sql_local.h"
 #include "txsql/sql_words.h"
 
 /* Checks what is deferred, as a commit would, and gives each constraint its initial mode again. */
@@ -34,7 +35,7 @@ static sql_status_t s_commit (sql_shell_t *shell, sql_database_t *database)
     block->has_set_constraints = false;
     if (has_set_constraints && s_end_constraints (shell, database) != SQL_OK)
         return SQL_FAILED;
-    return sql_settings_end_local (shell, database);
+    return sql_local_commit (shell, database);
 }
 
 /* In MariaDB and MySQL, each of these statements commits, except for an UNLOCK without locks. */
@@ -82,11 +83,6 @@ static bool s_needs_real_commit (const char *sql, sql_token_t token)
     return sql_is (token, "delete");
 }
 
-static bool s_may_hide_settings (const sql_database_t *database, sql_token_t first)
-{
-    return database->syntax.dialect == SQL_POSTGRESQL && sql_is_call (first) && !sql_is_call_of_dump (first);
-}
-
 sql_status_t sql_block_before (sql_shell_t *shell, sql_database_t *database, const char *sql)
 {
     sql_block_t *block = &shell->block;
@@ -100,14 +96,11 @@ sql_status_t sql_block_before (sql_shell_t *shell, sql_database_t *database, con
         return sql_shell_fail (shell, database->rm,
                                "this ON COMMIT would have no effect, because the load is one transaction: "
                                "empty or drop the table with a statement");
-    return s_may_hide_settings (database, first) ? sql_settings_read_each (shell, database) : SQL_OK;
+    return SQL_OK;
 }
 
-sql_status_t sql_block_after (sql_shell_t *shell, sql_database_t *database, const char *sql)
+sql_status_t sql_block_after (sql_shell_t *shell, sql_database_t *database)
 {
-    if (s_may_hide_settings (database, sql_database_tokens (database, sql)) &&
-        sql_settings_search (shell, database) != SQL_OK)
-        return SQL_FAILED;
     return shell->block.begin_line || shell->block.is_manual ? SQL_OK : s_commit (shell, database);
 }
 

@@ -19,7 +19,7 @@ void sql_block_set_autocommit (sql_shell_t *shell, bool is_on);
 
 /* Put these two around each other statement.  An INSERT that changes no setting needs only the first. */
 sql_status_t sql_block_before (sql_shell_t *shell, sql_database_t *database, const char *sql);
-sql_status_t sql_block_after (sql_shell_t *shell, sql_database_t *database, const char *sql);
+sql_status_t sql_block_after (sql_shell_t *shell, sql_database_t *database);
 
 /* Call this where the file's client would end its session.  Fails if that would roll work back. */
 sql_status_t sql_block_end_session (sql_shell_t *shell, const sql_database_t *database);

@@ -18,8 +18,9 @@
 #include "config/value.h"
 #include "admin/admin.h"
 #include "cli/terminal.h"
+#include "txsql/sql_database.h"
 #include "txsql/sql_interrupt.h"
-#include "txsql/sql_settings.h"
+#include "txsql/sql_statement.h"
 
 enum { WORDS_MAX = 2 + SNAPSHOT_RMS_MAX, ADMIN_TIMEOUT_MS = 5000 };
 
@@ -62,10 +63,21 @@ static sql_status_t s_outcome_status (int outcome)
     return outcome == TXC_ROLLED_BACK ? SQL_ROLLED_BACK : SQL_UNKNOWN;
 }
 
+/* The next session has the server's own sql_mode again. */
+static void s_forget_session (sql_database_t *database)
+{
+    database->session = SQL_UNUSED;
+    database->knowledge = SQL_UNASKED;
+}
+
 void sql_command_drop (sql_shell_t *shell)
 {
-    int outcome = txc_tx_report (shell->tx)->outcome;
-    sql_settings_end (shell, outcome == TXC_PENDING ? TXC_ROLLED_BACK : outcome);
+    for (sql_database_t *database = shell->databases; database; database = database->next) {
+        if (database->session == SQL_KEPT && !txc_client_has_reserved (shell->client, database->rm))
+            s_forget_session (database); /* Its loss has been told, and only a terminal goes on. */
+        database->has_lost_counts = database->has_lost_counts || database->has_branch;
+        database->has_branch = database->has_failed = false;
+    }
     txc_tx_destroy (&shell->tx);
     shell->doomed = shell->is_snapshot = shell->is_alone = false;
 }
@@ -84,7 +96,6 @@ void sql_command_end (sql_shell_t *shell)
 
 sql_status_t sql_command_commit (sql_shell_t *shell)
 {
-    sql_settings_read_all (shell, true);
     tool_progress_start ("committing, which cannot be canceled");
     int rc = txc_tx_commit (shell->tx);
     tool_progress_stop();
@@ -126,7 +137,6 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
 
-    sql_settings_read_all (shell, false);
     tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
     tool_progress_stop();
@@ -162,11 +172,8 @@ static sql_status_t s_open (sql_shell_t *shell, const txc_tx_options_t *options)
 {
     if (shell->tx)
         return s_wrong (shell, "a transaction is already open; end it with \\commit or \\rollback");
-    shell->tx = txc_tx_begin (shell->client, options);
-    if (shell->tx)
-        return SQL_OK;
-
-    return sql_shell_tell (shell, txc_last_error());
+    shell->tx = sql_shell_begin (shell, options, TXC_RESERVE);
+    return shell->tx ? SQL_OK : SQL_FAILED;
 }
 
 static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
@@ -269,15 +276,11 @@ static sql_status_t s_savepoint_do (sql_shell_t *shell, const s_words_t *words, 
 
     const char *rm = words->words[1];
     sql_database_t *database = sql_database_find (shell, *rm == '@' ? rm + 1 : rm);
-    if (sql_settings_restore (shell, database) != SQL_OK) /* A rollback to the savepoint must keep them. */
+    if (sql_statement_enter (shell, database) != SQL_OK)
         return SQL_FAILED;
 
     database->has_failed = function (shell->tx, *rm == '@' ? rm + 1 : rm, words->words[2]) != TXC_OK;
-    if (database->has_failed)
-        return sql_shell_tell (shell, txc_tx_error (shell->tx));
-    if (function == txc_tx_rollback_to_savepoint)
-        sql_settings_rewind (database);
-    return SQL_OK;
+    return database->has_failed ? sql_shell_tell (shell, txc_tx_error (shell->tx)) : SQL_OK;
 }
 
 static sql_status_t s_savepoint (sql_shell_t *shell, const s_words_t *words)
@@ -386,6 +389,20 @@ static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
     return result;
 }
 
+static sql_status_t s_disconnect (sql_shell_t *shell, const s_words_t *words)
+{
+    if (shell->tx || words->n > 2)
+        return s_wrong (shell, "usage: \\disconnect [RM], while no transaction is open");
+
+    const char *rm = words->n == 2 ? words->words[1] + (*words->words[1] == '@') : NULL;
+    for (sql_database_t *database = shell->databases; database; database = database->next) {
+        if (!rm || strcmp (rm, database->rm) == 0)
+            s_forget_session (database);
+    }
+    return txc_client_unreserve (shell->client, rm) == TXC_OK ? SQL_OK
+                                                              : sql_shell_tell (shell, txc_last_error());
+}
+
 static sql_status_t s_quit (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
@@ -410,6 +427,7 @@ static const struct {
     {"\\savepoint", "RM NAME", "set a savepoint at one resource manager", s_savepoint, true},
     {"\\rollback_to", "RM NAME", "undo everything after a savepoint", s_rollback_to, true},
     {"\\release", "RM NAME", "remove a savepoint", s_release, true},
+    {"\\disconnect", "[RM]", "end the session in one database, or in all", s_disconnect, false},
     {"\\outcome", "GTRID", "print the outcome of a transaction", s_outcome, false},
     {"\\rms", "", "list the resource managers", s_rms, false},
     {"\\status", "", "show this session and its coordinator", s_status, false},

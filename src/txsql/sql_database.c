@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/terminal.h"
@@ -26,6 +28,14 @@ sql_database_t *sql_database_find (sql_shell_t *shell, const char *rm)
     return *link;
 }
 
+void sql_database_destroy_all (sql_shell_t *shell)
+{
+    for (sql_database_t *self; (self = shell->databases) != NULL; free (self)) {
+        shell->databases = self->next;
+        free (self->resets.bytes);
+    }
+}
+
 const char *sql_value (const txc_result_t *result, int column)
 {
     const char *value = txc_result_value (result, 0, column, NULL);
@@ -34,10 +44,20 @@ const char *sql_value (const txc_result_t *result, int column)
 
 /* --- the syntax ------------------------------------------------------------------------ */
 
-void sql_database_set_mode (sql_database_t *self, const char *mode)
+static void s_set_mode (sql_database_t *self, const char *mode)
 {
     self->syntax.single_escapes = !words_have (mode, ",", "NO_BACKSLASH_ESCAPES");
     self->syntax.double_escapes = self->syntax.single_escapes && !words_have (mode, ",", "ANSI_QUOTES");
+}
+
+sql_status_t sql_database_read_mode (sql_shell_t *shell, sql_database_t *self)
+{
+    txc_result_t *result;
+    if (sql_database_ask (shell, self, &result, "SELECT @@sql_mode LIMIT 1") != SQL_OK)
+        return SQL_FAILED;
+    s_set_mode (self, sql_value (result, 0));
+    txc_result_destroy (&result);
+    return SQL_OK;
 }
 
 sql_token_t sql_database_tokens (const sql_database_t *self, const char *sql)
@@ -51,8 +71,8 @@ sql_token_t sql_database_tokens (const sql_database_t *self, const char *sql)
 static sql_syntax_t s_syntax_of (const char *version)
 {
     unsigned major, minor, patch;
-    if (strncmp (version, "PostgreSQL", strlen ("PostgreSQL")) == 0)
-        return (sql_syntax_t){.dialect = SQL_POSTGRESQL};
+    if (sscanf (version, "PostgreSQL %3u", &major) == 1)
+        return (sql_syntax_t){.dialect = SQL_POSTGRESQL, .version = major * 10000};
     if (sscanf (version, "%3u.%2u.%2u", &major, &minor, &patch) != 3)
         return (sql_syntax_t){.dialect = SQL_OTHER};
     return (sql_syntax_t){.dialect = SQL_MYSQL,
@@ -86,7 +106,7 @@ static int s_question (sql_database_t *self, txc_tx_t *tx)
 
     copy_text (self->name, sizeof self->name, sql_value (result, 0));
     if (is_mysql)
-        sql_database_set_mode (self, sql_value (result, 1));
+        s_set_mode (self, sql_value (result, 1));
     else
         self->syntax.single_escapes = strcmp (sql_value (result, 1), "off") == 0;
     txc_result_destroy (&result);
@@ -94,15 +114,16 @@ static int s_question (sql_database_t *self, txc_tx_t *tx)
 }
 
 /* In the script's own transaction, the question would take the snapshot, and change ROW_COUNT().  So it has a
- * transaction of its own, unless the script may hold the last connection. */
+ * transaction of its own, unless the script may hold the last connection.  It uses the script's session if
+ * that is free. */
 static sql_status_t s_learn (sql_shell_t *shell, sql_database_t *self)
 {
     bool holds_connection = self->has_branch || shell->is_snapshot;
     txc_tx_options_t options = {.name = "txsql dialect",
                                 .timeout_ms = holds_connection ? SECOND_CONNECTION_MS : 0};
-    txc_tx_t *tx = txc_tx_begin (shell->client, &options);
+    txc_tx_t *tx = sql_shell_begin (shell, &options, TXC_QUESTION | (holds_connection ? 0 : TXC_REUSE));
     if (!tx)
-        return sql_shell_tell (shell, txc_last_error());
+        return SQL_FAILED;
 
     tool_progress_start ("asking the database for its version");
     sql_interrupt_watch (tx);
@@ -113,8 +134,7 @@ static sql_status_t s_learn (sql_shell_t *shell, sql_database_t *self)
     bool is_crowded = holds_connection && (rc == TXC_EOVERLOAD || rc == TXC_ETIMEDOUT);
     if (rc != TXC_OK && !is_crowded)
         sql_shell_tell (shell, txc_tx_error (tx));
-    if (rc != TXC_OK || txc_tx_commit (tx) != TXC_OK) /* A commit does not count among the failures. */
-        txc_tx_rollback (tx);
+    txc_tx_rollback (tx);
     txc_tx_destroy (&tx);
     if (!is_crowded)
         return rc == TXC_OK ? SQL_OK : SQL_FAILED;
@@ -142,6 +162,20 @@ sql_syntax_t sql_database_syntax (void *arg, const char *rm, uint64_t line)
 
 /* --- statements -------------------------------------------------------------------------- */
 
+/* A resource manager without SQL has no session, and is not asked for its dialect. */
+static void s_note_session (const sql_shell_t *shell, sql_database_t *self, const char *sql)
+{
+    if (self->session == SQL_KEPT)
+        return;
+    if (txc_client_has_reserved (shell->client, self->rm))
+        self->session = SQL_KEPT;
+    else if (self->syntax.dialect != SQL_OTHER ||
+             sql_is (sql_first (sql, false),
+                     "select insert update delete replace merge with values table create "
+                     "alter explain prepare declare call do"))
+        self->session = SQL_FORGETFUL;
+}
+
 sql_status_t sql_database_run (sql_shell_t *shell, sql_database_t *self, const char *sql,
                                txc_result_t **result)
 {
@@ -149,26 +183,12 @@ sql_status_t sql_database_run (sql_shell_t *shell, sql_database_t *self, const c
     sql_status_t status = sql_shell_check (shell, txc_tx_exec (shell->tx, self->rm, sql, 0, NULL, result));
     self->has_failed = status != SQL_OK;
     self->has_lost_counts = false;
+    self->has_branch = true;
     if (self->has_failed)
         txc_result_destroy (result);
+    else
+        s_note_session (shell, self, sql);
     return status;
-}
-
-__attribute__ ((format (printf, 1, 0))) static char *s_vformat (const char *format, va_list args)
-{
-    char *text;
-    int size = vasprintf (&text, format, args);
-    ASSERT (size >= 0);
-    return text;
-}
-
-char *sql_format (const char *format, ...)
-{
-    va_list args;
-    va_start (args, format);
-    char *text = s_vformat (format, args);
-    va_end (args);
-    return text;
 }
 
 sql_status_t sql_database_ask (sql_shell_t *shell, sql_database_t *self, txc_result_t **result,
@@ -176,8 +196,10 @@ sql_status_t sql_database_ask (sql_shell_t *shell, sql_database_t *self, txc_res
 {
     va_list args;
     va_start (args, format);
-    char *sql = s_vformat (format, args);
+    char *sql;
+    int size = vasprintf (&sql, format, args);
     va_end (args);
+    ASSERT (size >= 0);
 
     sql_status_t status = sql_database_run (shell, self, sql, result);
     self->has_lost_counts = true;

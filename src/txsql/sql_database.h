@@ -24,21 +24,29 @@ struct sql_database {
     } knowledge;
     sql_syntax_t syntax;
     char name[SCHEMA_MAX + 1]; /* of the database in its server */
-    buffer_t settings;         /* see sql_settings.h */
-    bool has_got_sql;          /* the script takes it for a database of SQL */
-    bool has_lost_counts;      /* ROW_COUNT() would not be that of the script's last statement here */
-    bool has_hidden_variables; /* a procedure may have set variables that txsql could not find */
+    enum {
+        SQL_UNUSED,    /* no statement of SQL has run there since the start, or since \disconnect */
+        SQL_FORGETFUL, /* one has run, but the agent has not reserved a connection */
+        SQL_KEPT       /* the agent reserves connections, and the library tells of their loss */
+    } session;
+    bool has_lost_counts; /* ROW_COUNT() would not be that of the script's last statement here */
+    bool has_collation;   /* the input may have changed collation_connection */
 
     /* These are about the open transaction. */
     bool has_branch;
     bool has_failed; /* the last statement has */
-    /* A routine may have changed settings that no statement names. */
-    enum { SQL_NO_CALL, SQL_FUNCTION_CALL, SQL_PROCEDURE_CALL } call;
-    bool has_held_sequences; /* a load has yet to run some calls of setval */
+
+    /* These are about a load. */
+    bool has_held_sequences; /* it has yet to run some calls of setval */
+    bool may_have_tables;    /* see sql_renew.c */
+    buffer_t resets;         /* the same */
+    buffer_t settings;       /* see sql_local.c */
 };
 
 /* Returns the shell's record of this resource manager, which is made if necessary. */
 sql_database_t *sql_database_find (sql_shell_t *shell, const char *rm);
+
+void sql_database_destroy_all (sql_shell_t *shell);
 
 /* Asks the database for its syntax and its name, unless that is done.  Tells an error. */
 sql_status_t sql_database_learn (sql_shell_t *shell, sql_database_t *self);
@@ -46,8 +54,8 @@ sql_status_t sql_database_learn (sql_shell_t *shell, sql_database_t *self);
 /* Does the same as a sql_syntax_fn, whose arg is the shell. */
 sql_syntax_t sql_database_syntax (void *arg, const char *rm, uint64_t line);
 
-/* Changes the syntax to that of this sql_mode of MariaDB or MySQL. */
-void sql_database_set_mode (sql_database_t *self, const char *mode);
+/* Reads the sql_mode of MariaDB or MySQL in the open transaction, and changes the syntax to it. */
+sql_status_t sql_database_read_mode (sql_shell_t *shell, sql_database_t *self);
 
 /* Returns the first token of a statement for this database. */
 sql_token_t sql_database_tokens (const sql_database_t *self, const char *sql);
@@ -63,8 +71,5 @@ sql_status_t sql_database_ask (sql_shell_t *shell, sql_database_t *self, txc_res
 
 /* Returns a value of the first row, or "" for NULL.  It belongs to the result. */
 const char *sql_value (const txc_result_t *result, int column);
-
-/* Returns a text that is made as by printf.  The caller frees it. */
-char *sql_format (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
 #endif

@@ -29,11 +29,9 @@ sql_status_t sql_dialect_encode (sql_shell_t *shell, const sql_database_t *datab
 
 sql_status_t sql_dialect_refuse_default (sql_shell_t *shell, const sql_database_t *database, const char *name)
 {
-    return sql_shell_fail (
-        shell, database->rm,
-        "%s would have no effect, because txcoord begins each transaction: use the options of "
-        "\\begin, or \\snapshot",
-        name);
+    return sql_shell_fail (shell, database->rm,
+                           "%s would have no effect, because a load is one transaction: remove this line",
+                           name);
 }
 
 sql_status_t sql_dialect_need_transaction (sql_shell_t *shell, const sql_database_t *database,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql_dialects.h - runs a statement with regard to the settings that it changes in its dialect.
+ * sql_dialects.h - runs the statements of each dialect that an agent would refuse as they are.
  *
  * An agent refuses to change some settings, such as the character set.  A statement that only confirms the
  * agent's value succeeds without being sent, because each dump begins with such statements.
@@ -9,6 +9,9 @@
 #define TXSQL_SQL_DIALECTS_H
 
 #include "txsql/sql_database.h"
+
+/* The DEFAULT of collation_connection is the server's, which can be one of another character set. */
+#define SQL_DEFAULT_COLLATION "COLLATION(_utf8mb4'')"
 
 /* Each runs the statement in the open transaction, and tells its error.  *result, which the caller destroys,
  * receives its result.  It stays NULL if nothing had to be sent. */
@@ -23,7 +26,7 @@ sql_status_t sql_dialect_use (sql_shell_t *shell, const sql_database_t *database
 /* Fails unless this character set is UTF-8. */
 sql_status_t sql_dialect_encode (sql_shell_t *shell, const sql_database_t *database, const char *name);
 
-/* Tells that this default for new transactions cannot take effect, and returns SQL_FAILED. */
+/* Tells that this default for new transactions cannot take effect in a load, and returns SQL_FAILED. */
 sql_status_t sql_dialect_refuse_default (sql_shell_t *shell, const sql_database_t *database,
                                          const char *name);
 

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -13,7 +14,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 
-enum { CHUNK_SIZE = 64 << 10, PATIENCE_MS = 100 };
+enum { CHUNK_SIZE = 64 << 10, PART_SIZE = 256 << 10, PATIENCE_MS = 100 };
 
 struct sql_input {
     int fd; /* -1: nothing more can be read from a file */
@@ -24,7 +25,10 @@ struct sql_input {
     size_t start;
     const char *line_ends; /* the bytes that end a line */
     uint64_t lines, offset;
+    size_t limit;
+    bool is_in_line; /* the last part that was read has not ended its line */
     const char *failure;
+    char too_long[96];
 };
 
 static void s_add (sql_input_t *self, const char *bytes, size_t size)
@@ -42,7 +46,7 @@ static void s_add (sql_input_t *self, const char *bytes, size_t size)
 static sql_input_t *s_new (int fd, const char *text)
 {
     sql_input_t *self = mem_alloc (sizeof *self);
-    *self = (sql_input_t){.fd = fd, .line_ends = "\r\n"};
+    *self = (sql_input_t){.fd = fd, .line_ends = "\r\n", .limit = SQL_INPUT_LIMIT};
     s_add (self, text, strlen (text));
     return self;
 }
@@ -72,6 +76,17 @@ void sql_input_destroy (sql_input_t **self_p)
     free ((*self_p)->unread.bytes);
     free (*self_p);
     *self_p = NULL;
+}
+
+void sql_input_raise_limit (sql_input_t *self, size_t limit)
+{
+    if (limit > self->limit)
+        self->limit = limit;
+}
+
+size_t sql_input_limit (const sql_input_t *self)
+{
+    return self->limit;
 }
 
 static bool s_is_readable (const sql_input_t *self, int timeout_ms)
@@ -109,7 +124,8 @@ static bool s_fill (sql_input_t *self, sql_purpose_t purpose)
     return size > 0;
 }
 
-/* Reads until the next line is whole, and returns the offset of the first byte that can end it. */
+/* Reads until the next line or part of data is whole, and returns the offset of the first byte that can end
+ * it. */
 static size_t s_find_end (sql_input_t *self, sql_purpose_t purpose)
 {
     for (size_t size = 0;;) {
@@ -118,11 +134,15 @@ static size_t s_find_end (sql_input_t *self, sql_purpose_t purpose)
         size += strcspn (text + size, self->line_ends);
         if (size < unread && text[size] == '\0')
             self->failure = "it has a NUL byte; it must be text in UTF-8, and not compressed";
-        if (size > SQL_INPUT_MAX)
-            self->failure = "a line has more than 1 GiB";
+        if (size > self->limit && purpose != SQL_FOR_DATA) {
+            snprintf (self->too_long, sizeof self->too_long,
+                      "the line has more than %zu bytes: divide it, or raise statement_size", self->limit);
+            self->failure = self->too_long;
+        }
 
         bool is_whole = size < unread && (text[size] == '\n' || size + 1 < unread); /* LF may follow a CR */
-        if (self->failure || is_whole || !s_fill (self, purpose))
+        bool is_part = purpose == SQL_FOR_DATA && size == unread && size >= PART_SIZE;
+        if (self->failure || is_whole || is_part || !s_fill (self, purpose))
             return size;
     }
 }
@@ -135,16 +155,19 @@ bool sql_input_read (sql_input_t *self, sql_purpose_t purpose, sql_line_t *line)
     if (self->failure || !*text)
         return false;
 
+    bool is_sequel = self->is_in_line;
     if (size > 0 && text[size] == '\n' && text[size - 1] == '\r')
         size--;
     size_t end_size = text[size] == '\r' && text[size + 1] == '\n' ? 2 : text[size] != '\0';
-    if (self->lines == 0 && end_size > 0 && text[size + end_size - 1] == '\n')
+    if (self->lines == (uint64_t) is_sequel && end_size > 0 && text[size + end_size - 1] == '\n')
         self->line_ends = "\n";
     self->start += size + end_size;
     self->offset += size + end_size;
 
     size_t skipped = self->lines == 0 && strncmp (text, mark, strlen (mark)) == 0 ? strlen (mark) : 0;
-    *line = (sql_line_t){text + skipped, size - skipped, end_size, ++self->lines};
+    self->lines += !is_sequel;
+    self->is_in_line = end_size == 0;
+    *line = (sql_line_t){text + skipped, size - skipped, end_size, self->lines, is_sequel};
     return true;
 }
 
@@ -176,5 +199,5 @@ void sql_input_watch (sql_input_t *self, sql_progress_fn *progress, void *arg)
 
 bool sql_line_ends_data (const sql_line_t *line)
 {
-    return line->size == 2 && memcmp (line->text, "\\.", 2) == 0;
+    return !line->is_sequel && line->size == 2 && memcmp (line->text, "\\.", 2) == 0;
 }

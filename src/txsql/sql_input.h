@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SQL_INPUT_MAX = 1 << 30 }; /* bytes of a line, and of a statement */
+enum { SQL_INPUT_LIMIT = 16 << 20 }; /* bytes of a line, and of a statement, unless an agent takes more */
 
 typedef struct sql_input sql_input_t;
 
@@ -21,8 +21,9 @@ typedef enum sql_purpose { SQL_FOR_START, SQL_FOR_REST, SQL_FOR_DATA } sql_purpo
 typedef struct sql_line {
     const char *text; /* valid until the next line is read */
     size_t size;      /* without the line's end */
-    size_t end_size;  /* of the bytes after these: 1 or 2, or 0 in a last line without an end */
-    uint64_t number;  /* from 1 */
+    size_t end_size; /* of the bytes after these: 1 or 2, or 0 in a part, and in a last line without an end */
+    uint64_t number; /* from 1 */
+    bool is_sequel;  /* it continues the part before: a long line of data comes in parts */
 } sql_line_t;
 
 /* Returns a typed line without its end, which stays valid until the next call, or NULL if there is none. */
@@ -34,6 +35,10 @@ sql_input_t *sql_input_of_file (int fd);
 sql_input_t *sql_input_of_text (const char *text);
 sql_input_t *sql_input_of_terminal (sql_ask_fn *ask, void *arg);
 void sql_input_destroy (sql_input_t **self_p);
+
+/* Lets a line and a statement have so many bytes, if that is more than they may have so far. */
+void sql_input_raise_limit (sql_input_t *self, size_t limit);
+size_t sql_input_limit (const sql_input_t *self);
 
 /* Reads the next line.  False: the input has ended or failed.  A terminal can have more lines afterwards. */
 bool sql_input_read (sql_input_t *self, sql_purpose_t purpose, sql_line_t *line);

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/mem.h"
 #include "cli/output.h"
 #include "cli/terminal.h"
@@ -18,6 +20,8 @@
 #include "txsql/sql_command.h"
 #include "txsql/sql_interrupt.h"
 #include "txsql/sql_native.h"
+#include "txsql/sql_local.h"
+#include "txsql/sql_renew.h"
 #include "txsql/sql_statement.h"
 #include "txsql/sql_words.h"
 
@@ -228,7 +232,7 @@ static sql_status_t s_run_statement (s_load_t *load, sql_database_t *database, c
     sql_status_t status = sql_statement_run (shell, item, split, NULL);
     if (status != SQL_OK)
         sql_native_advise (shell, database, item->text);
-    return status == SQL_OK ? sql_block_after (shell, database, item->text) : status;
+    return status == SQL_OK ? sql_block_after (shell, database) : status;
 }
 
 static sql_status_t s_run_item (s_load_t *load, sql_database_t *database, const sql_item_t *item,
@@ -269,12 +273,14 @@ static sql_status_t s_run_file (s_load_t *load, s_source_t *source)
     sql_database_t *database = source->database;
     sql_input_t *input = sql_input_of_file (source->fd);
     sql_split_t *split = sql_split_new (input, database->rm, sql_database_syntax, shell);
+    sql_input_raise_limit (input, txc_client_statement_size (shell->client));
     sql_input_watch (input, s_show_progress, source);
     shell->file = source->name;
     shell->line = 1;
 
     /* As with the database's own client, a file does not get the settings of an earlier one. */
-    sql_status_t status = sql_settings_renew (shell, database);
+    sql_status_t status = sql_renew (shell, database);
+    database->has_branch = true;
     for (sql_item_t item = {.kind = SQL_COMMAND}; status == SQL_OK && item.kind != SQL_END;) {
         item = sql_split_next (split);
         status = s_run_item (load, database, &item, split);
@@ -334,6 +340,8 @@ static sql_status_t s_run_all (sql_shell_t *shell, s_source_t *sources, int n, u
     if (status != SQL_OK)
         s_tell_sequences (&load);
     free (load.changed.bytes);
+    for (int i = 0; i < n; i++)
+        sql_local_forget (sources[i].database);
     sql_interrupt_close();
     sql_command_drop (shell);
     return status;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql_mysql.c - the statements that change settings and variables in MariaDB and MySQL. */
+/* sql_mysql.c - the settings of MariaDB and MySQL that an agent or a load cannot simply run. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "base/quote.h"
 #include "txsql/sql_block.h"
 #include "txsql/sql_dialects.h"
-#include "txsql/sql_scan.h"
+#include "txsql/sql_renew.h"
 #include "txsql/sql_words.h"
 
 /* --- variables ----------------------------------------------------------------------- */
@@ -43,45 +43,32 @@ static bool s_take_scope (sql_token_t *token)
     return true;
 }
 
-/* Goes through the variables of a statement.  Before it runs, those that it reads must not be lost.
- * Afterwards, those that it may have assigned are noted. */
-static sql_status_t s_walk (sql_shell_t *shell, sql_database_t *database, sql_token_t token, bool has_run)
+/* The agent's own statements stand between two transactions. */
+static sql_status_t s_check_counts (sql_shell_t *shell, const sql_database_t *database, sql_token_t token)
 {
-    bool is_set = sql_is (token, "set"), is_call = sql_is (token, "call");
-    bool is_after_into = false, may_be_target = false;
-    sql_status_t status = SQL_OK;
-    for (long depth = 0; token.type != TOKEN_END && status == SQL_OK;) {
+    bool reads_counts = sql_is (token, "show") && sql_is (sql_next (token), "warnings errors");
+    for (; database->has_lost_counts && !reads_counts && token.type != TOKEN_END; token = sql_next (token))
+        reads_counts = sql_is (token, "row_count found_rows") && sql_next (token).type == '(';
+    if (!database->has_lost_counts || !reads_counts)
+        return SQL_OK;
+    return sql_shell_fail (
+        shell, database->rm,
+        "ROW_COUNT(), FOUND_ROWS() and SHOW WARNINGS must directly follow their statement, "
+        "after the same \\begin");
+}
+
+/* Notes what the next file of a load must not find. */
+static void s_note_for_renewal (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
+{
+    if (sql_is (token, "create call"))
+        database->may_have_tables = true;
+    while (token.type != TOKEN_END) {
         char name[SQL_NAME_SIZE];
-        if (s_take_variable (&token, name)) {
-            bool is_target =
-                is_after_into || token.type == ':' || (is_set && may_be_target && token.type == '=');
-            bool is_new_argument = is_call && !sql_settings_has (database, SQL_VARIABLE, name);
-            if (has_run && (is_target || is_call) && *name)
-                status = sql_settings_note (shell, database, SQL_VARIABLE, name);
-            else if (!has_run && !is_target && !is_new_argument)
-                status = sql_settings_require (shell, database, SQL_VARIABLE, name);
-            continue;
-        }
-
-        if (sql_is (token, "last_insert_id identity")) {
-            bool has_argument = sql_next (token).type == '(' && sql_next (sql_next (token)).type != ')';
-            if (has_run && (has_argument || is_set))
-                status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
-            else if (!has_run && !has_argument && sql_is (token, "last_insert_id"))
-                status = sql_settings_require (shell, database, SQL_INSERT_ID, "");
-        } else if (!has_run && database->has_lost_counts && sql_is (token, "row_count found_rows") &&
-                   sql_next (token).type == '(') {
-            status = sql_shell_fail (shell, database->rm,
-                                     "ROW_COUNT() and FOUND_ROWS() must directly follow their statement, "
-                                     "after the same \\begin");
-        }
-
-        depth += (token.type == '(') - (token.type == ')');
-        is_after_into = sql_is (token, "into") || (is_after_into && token.type == ',');
-        may_be_target = depth == 0 && (token.type == ',' || sql_is (token, "set"));
-        token = token.type == '@' ? sql_next (sql_next (token)) : sql_next (token);
+        if (!s_take_variable (&token, name))
+            token = token.type == '@' ? sql_next (sql_next (token)) : sql_next (token);
+        else if (*name)
+            sql_renew_note (shell, database, name, true);
     }
-    return status;
 }
 
 /* --- SET ------------------------------------------------------------------------------- */
@@ -209,14 +196,14 @@ static sql_status_t s_set_character_set (sql_shell_t *shell, sql_database_t *dat
         return sql_shell_fail (shell, database->rm, "the character set must be a name or a variable");
     if (!s_is_named (self, "names"))
         return SQL_OK;
-    if (!has_collation)
-        return sql_settings_reset_one (shell, database, "collation_connection");
+    if (!has_collation && !database->has_collation)
+        return SQL_OK;
 
     sql_copy_name (rest, name);
-    if (sql_database_ask (shell, database, NULL, "SET collation_connection = %s", QUOTE (MY_STRING, name)) !=
-        SQL_OK)
-        return SQL_FAILED;
-    return sql_settings_note (shell, database, SQL_PARAMETER, "collation_connection");
+    database->has_collation = has_collation;
+    sql_renew_note (shell, database, "collation_connection", false);
+    return sql_database_ask (shell, database, NULL, "SET collation_connection = %s",
+                             has_collation ? QUOTE (MY_STRING, name) : SQL_DEFAULT_COLLATION);
 }
 
 /* Runs the assignment by itself if it must not be a part of the statement, and sets *is_done. */
@@ -238,20 +225,16 @@ static sql_status_t s_run_apart (sql_shell_t *shell, sql_database_t *database, c
 
     *is_done = false;
     bool is_off = sql_is (self->value, "off false default") || *self->value.text == '0';
-    if (s_is_named (self, "tx_read_only transaction_read_only") && !is_off)
+    if (shell->is_loading && s_is_named (self, "tx_read_only transaction_read_only") && !is_off)
         return sql_dialect_refuse_default (shell, database, self->name);
-    if (s_is_named (self, "insert_id rand_seed1 rand_seed2"))
+    if (s_is_named (self, "insert_id")) /* The agent's marker could use it up. */
         return sql_dialect_need_transaction (shell, database, self->name);
-    return SQL_OK;
-}
 
-static sql_status_t s_note_parameter (sql_shell_t *shell, sql_database_t *database,
-                                      const s_assignment_t *self)
-{
-    if (self->is_variable || s_is_character_set (self) ||
-        s_is_named (self, "autocommit insert_id rand_seed1 rand_seed2 last_insert_id identity"))
-        return SQL_OK;
-    return sql_settings_note (shell, database, SQL_PARAMETER, self->name);
+    if (s_is_named (self, "collation_connection"))
+        database->has_collation = true;
+    if (!self->is_variable && !s_is_named (self, "rand_seed1 rand_seed2 last_insert_id identity"))
+        sql_renew_note (shell, database, self->name, false);
+    return SQL_OK;
 }
 
 /* The other assignments stay one statement, because the server computes all values before it assigns any. */
@@ -261,10 +244,12 @@ static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, sql
     buffer_t rest = {0};
     sql_status_t status = SQL_OK;
     s_assignment_t one = {.end = first};
+    bool sets_mode = false;
     while (status == SQL_OK && one.end.type != TOKEN_END) {
         bool is_done;
         one = s_read_assignment (sql_next (one.end));
         status = s_run_apart (shell, database, &one, &is_done);
+        sets_mode = sets_mode || s_is_named (&one, "sql_mode");
         if (!is_done) {
             buffer_add (&rest, rest.size ? " ,  " : "SET ", 4);
             buffer_add (&rest, one.text, (size_t) one.size);
@@ -275,12 +260,7 @@ static sql_status_t s_run_set (sql_shell_t *shell, sql_database_t *database, sql
     if (status == SQL_OK && rest.size > 1)
         status = sql_database_run (shell, database, (const char *) rest.bytes, result);
     free (rest.bytes);
-
-    for (one.end = first; status == SQL_OK && one.end.type != TOKEN_END;) {
-        one = s_read_assignment (sql_next (one.end));
-        status = s_note_parameter (shell, database, &one);
-    }
-    return status;
+    return status == SQL_OK && sets_mode ? sql_database_read_mode (shell, database) : status;
 }
 
 sql_status_t sql_mysql_run (sql_shell_t *shell, sql_database_t *database, const char *sql,
@@ -293,19 +273,11 @@ sql_status_t sql_mysql_run (sql_shell_t *shell, sql_database_t *database, const 
         return sql_dialect_use (shell, database, name);
     }
 
-    bool is_set = sql_is (first, "set") && !sql_is (sql_next (first), "statement");
-    sql_status_t status = s_walk (shell, database, first, false);
-    if (status == SQL_OK)
-        status = is_set ? s_run_set (shell, database, first, result)
-                        : sql_database_run (shell, database, sql, result);
-    if (status == SQL_OK)
-        status = s_walk (shell, database, first, true);
-
-    /* The result of these does not tell whether they have generated an id. */
-    bool has_rows = *result && txc_result_columns (*result) > 0;
-    if (status == SQL_OK && (sql_is (first, "call") || (has_rows && sql_is (first, "insert replace"))))
-        status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
-
-    /* A setting outlasts a rollback, and a failed transaction could not be asked for it. */
-    return status == SQL_OK && is_set ? sql_settings_read (shell, database) : status;
+    if (s_check_counts (shell, database, first) != SQL_OK)
+        return SQL_FAILED;
+    if (shell->is_loading)
+        s_note_for_renewal (shell, database, first);
+    if (sql_is (first, "set") && !sql_is (sql_next (first), "statement"))
+        return s_run_set (shell, database, first, result);
+    return sql_database_run (shell, database, sql, result);
 }

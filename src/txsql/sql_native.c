@@ -11,6 +11,7 @@
 #include "cli/output.h"
 #include "txsql/sql_block.h"
 #include "txsql/sql_dialects.h"
+#include "txsql/sql_renew.h"
 #include "txsql/sql_words.h"
 
 enum { TABLE_NAME_WITHIN = 40 }; /* the first bytes of a statement of a dump */
@@ -108,6 +109,9 @@ void sql_native_advise (sql_shell_t *shell, const sql_database_t *database, cons
         advice =
             "only a superuser can turn all triggers off: make the dump without --disable-triggers, and see "
             "doc/guide/txsql.md";
+    else if (!is_mysql &&
+             memmem (sql, strnlen (sql, 2 * TABLE_NAME_WITHIN), "pg_restore_", strlen ("pg_restore_")))
+        advice = "make the dump with --no-statistics, and run ANALYZE after the load";
     else if (memmem (sql, strnlen (sql, TABLE_NAME_WITHIN), "txcoord", strlen ("txcoord")))
         advice = is_mysql ? "leave txcoord's own tables out of the dump, with --ignore-table"
                           : "leave txcoord's own tables out of the dump, with --exclude-schema=txcoord";
@@ -134,8 +138,7 @@ static sql_status_t s_connect (sql_shell_t *shell, sql_database_t *database, con
         return SQL_FAILED;
     if (database->syntax.dialect != SQL_POSTGRESQL)
         return SQL_OK;
-    return sql_block_end_session (shell, database) == SQL_OK ? sql_settings_renew (shell, database)
-                                                             : SQL_FAILED;
+    return sql_block_end_session (shell, database) == SQL_OK ? sql_renew (shell, database) : SQL_FAILED;
 }
 
 static sql_status_t s_run_command (sql_shell_t *shell, sql_database_t *database, const char *name,

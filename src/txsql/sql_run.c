@@ -3,6 +3,8 @@
 
 #include "txsql/sql_run.h"
 
+#include <txcoord/txc_control.h>
+
 #include "txsql/sql_command.h"
 #include "txsql/sql_copy.h"
 #include "txsql/sql_interrupt.h"
@@ -12,10 +14,12 @@
 static sql_status_t s_run_alone (sql_shell_t *shell, const sql_item_t *item, sql_split_t *split,
                                  sql_input_t *data)
 {
-    shell->tx = txc_tx_begin (shell->client, NULL);
+    /* A session would only cost the agent a connection if it ended with its first statement. */
+    bool needs_session = !shell->is_last || sql_statement_is_setting (item->text);
+    shell->tx = sql_shell_begin (shell, NULL, needs_session ? TXC_RESERVE : TXC_REUSE);
     if (!shell->tx) {
         shell->is_astray = true;
-        return sql_shell_tell (shell, txc_last_error());
+        return SQL_FAILED;
     }
 
     shell->is_alone = true;

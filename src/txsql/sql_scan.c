@@ -33,32 +33,25 @@ const char *sql_scan_line_break (const sql_scan_t *self)
     return cr ? cr : self->end;
 }
 
-void sql_scan_nested_comments (sql_scan_t *self)
+int sql_scan_lex (sql_scan_t *self)
 {
-    while (self->at < self->end && self->now.comments > 0) {
-        bool opens = sql_scan_begins (self, "/*"), closes = sql_scan_begins (self, "*/");
-        self->now.comments = self->now.comments + opens - closes;
-        self->at += opens || closes ? 2 : 1;
+    sql_statement_scan_t *now = &self->now;
+    sql_lexer_t *lexer = &now->lexer;
+    if (lexer->quote == '$')
+        lexer->tag = (const char *) self->text.bytes + now->tag;
+    else if (!lexer->quote && lexer->comments == 0) {
+        now->open_line = self->line.number;
+        now->tag = self->text.size;
     }
+    return sql_lex (lexer, &self->at, self->end);
 }
 
-/* A doubled quote needs care only in E'...', because its second half would open a quote without escapes. */
-void sql_scan_quoted (sql_scan_t *self)
+void sql_scan_add (sql_scan_t *self, const void *bytes, size_t size)
 {
-    const char *at = self->at, *end = self->end;
-    char quote = self->now.quote, escape = self->now.escapes ? '\\' : quote;
-    while (at < end) {
-        char c = *at++;
-        if (c != quote && c != escape)
-            continue;
-        if (c == quote && (at == end || *at != quote)) {
-            self->now.quote = '\0';
-            break;
-        }
-        if (at < end)
-            at++;
-    }
-    self->at = at;
+    if (size > self->limit - self->text.size)
+        self->now.is_too_long = true;
+    else
+        buffer_add (&self->text, bytes, size);
 }
 
 sql_step_t sql_scan_fail (sql_scan_t *self, const char *format, ...)

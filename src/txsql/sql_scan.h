@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sql_scan.h - the scan of one statement, which sql_split.c continues line by line with a client's rules.
+ *
+ * dialect/sql_tokens.h finds the words, quotes and comments.  These files add what only the clients know.
  */
 #ifndef TXSQL_SQL_SCAN_H
 #define TXSQL_SQL_SCAN_H
 
 #include "base/buffer.h"
+#include "dialect/sql_tokens.h"
 #include "txsql/sql_split.h"
 
 enum { SQL_DELIMITER_MAX = 15 }; /* bytes, as in the client mariadb */
@@ -22,13 +25,12 @@ typedef struct sql_statement_scan {
     sql_syntax_t syntax;
     bool has_syntax;
     uint64_t first_line; /* 0: there were only blanks and comments */
-    char quote;          /* that is open; '$' for a dollar quote */
-    bool escapes;        /* a backslash escapes the next character in this quote */
-    size_t comments;     /* how many are open */
+    sql_lexer_t lexer;   /* has the quote or the comments that are open */
     uint64_t open_line;  /* of that quote or the outermost comment */
+    bool is_too_long;
 
     /* Only for psql. */
-    size_t tag, tag_size; /* the place of the dollar quote's tag in the text */
+    size_t tag; /* the place of the dollar quote's tag in the text */
     size_t parentheses, blocks;
     char initials[5]; /* of the first words, if they can begin the definition of a routine */
 
@@ -44,6 +46,7 @@ typedef struct sql_scan {
     bool is_native;
     char delimiter[SQL_DELIMITER_MAX + 1];
     buffer_t text;
+    size_t limit; /* of the text, in bytes */
     sql_statement_scan_t now;
     char error[160];
 } sql_scan_t;
@@ -56,11 +59,11 @@ sql_step_t sql_scan_mariadb (sql_scan_t *self);
 /* Takes the rest of the line as the argument of DELIMITER. */
 sql_step_t sql_scan_delimiter (sql_scan_t *self);
 
-/* Scans on in the open comments, which nest as in PostgreSQL. */
-void sql_scan_nested_comments (sql_scan_t *self);
+/* Steps over the next piece of the line with the statement's rules, and returns its type, as sql_lex does. */
+int sql_scan_lex (sql_scan_t *self);
 
-/* Scans on in the open quote, which is no dollar quote. */
-void sql_scan_quoted (sql_scan_t *self);
+/* Adds bytes to the text, unless that would exceed the limit. */
+void sql_scan_add (sql_scan_t *self, const void *bytes, size_t size);
 
 /* True if the rest of the line begins with this text. */
 bool sql_scan_begins (const sql_scan_t *self, const char *text);
@@ -78,20 +81,5 @@ sql_step_t sql_scan_fail (sql_scan_t *self, const char *format, ...) __attribute
 
 /* Fails because of the command at the rest of the line. */
 sql_step_t sql_scan_refuse_command (sql_scan_t *self);
-
-static inline bool sql_is_blank (char c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
-static inline bool sql_is_digit (char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static inline bool sql_is_letter (char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (unsigned char) c >= 0x80;
-}
 
 #endif

@@ -17,39 +17,28 @@ static void s_take (sql_scan_t *self, const char *start)
 {
     if (!self->now.first_line)
         self->now.first_line = self->line.number;
-    buffer_add (&self->text, start, (size_t) (self->at - start));
+    sql_scan_add (self, start, (size_t) (self->at - start));
 }
 
 static void s_add_blank (sql_scan_t *self, char blank)
 {
     if (self->text.size > 0)
-        buffer_add (&self->text, &blank, 1);
+        sql_scan_add (self, &blank, 1);
 }
 
 /* --- comments ----------------------------------------------------------------------- */
 
 static void s_scan_comment (sql_scan_t *self)
 {
-    const char *start = self->at, *close = memmem (start, (size_t) (self->end - start), "*/", 2);
-    self->at = close ? close + 2 : self->end;
+    const char *start = self->at;
+    if (self->now.lexer.comments == 0)
+        self->now.is_hint = self->now.first_line && start[2] == '+';
+
+    int type = sql_scan_lex (self);
     if (self->now.is_hint)
         s_take (self, start);
-    if (!close)
-        return;
-
-    self->now.comments = 0;
-    if (!self->now.is_hint)
+    else if (type == TOKEN_COMMENT)
         s_add_blank (self, ' ');
-}
-
-static void s_open_comment (sql_scan_t *self)
-{
-    self->now.comments = 1;
-    self->now.open_line = self->line.number;
-    self->now.is_hint = self->now.first_line && self->at[2] == '+';
-    self->at += 2;
-    if (self->now.is_hint)
-        s_take (self, self->at - 2);
 }
 
 /* A version has five or six digits.  MariaDB ignores those of MySQL 5.7 and later, and MySQL ignores "M!". */
@@ -87,12 +76,14 @@ static void s_close_executable (sql_scan_t *self)
     s_add_blank (self, ' ');
 }
 
-/* Two dashes need a blank after them, except before a statement. */
+/* Before a statement, the client needs no blank after two dashes. */
 static bool s_at_line_comment (const sql_scan_t *self)
 {
-    if (*self->at == '#')
+    const char *at = self->at;
+    if (!self->now.first_line && sql_scan_begins (self, "--"))
         return true;
-    return self->now.first_line ? sql_scan_begins_word (self, "--") : sql_scan_begins (self, "--");
+    return sql_lex (&(sql_lexer_t){.is_mysql = true}, &at, self->end - at < 3 ? self->end : at + 3) ==
+           TOKEN_LINE_COMMENT;
 }
 
 static sql_step_t s_skip_line_comment (sql_scan_t *self)
@@ -167,25 +158,14 @@ static sql_step_t s_scan_backslash (sql_scan_t *self)
 
 /* --- statements ------------------------------------------------------------------------- */
 
+/* Scans a quote, or code up to a place where the client must look. */
 static void s_scan_code (sql_scan_t *self)
 {
-    static const bool is_special[256] = {['\''] = true, ['"'] = true, ['`'] = true, ['\\'] = true,
-                                         ['#'] = true,  ['-'] = true, ['/'] = true, ['*'] = true};
-    sql_statement_scan_t *now = &self->now;
-    const char *start = self->at, *at = start + 1;
-    char c = *start;
-
-    if (c == '\'' || c == '"' || c == '`') {
-        now->quote = c;
-        now->escapes = c == '\'' ? now->syntax.single_escapes : c == '"' && now->syntax.double_escapes;
-        now->open_line = self->line.number;
-    } else {
-        while (at < self->end && !is_special[(unsigned char) *at] && *at != *self->delimiter)
-            at++;
-    }
-    self->at = at;
-    if (now->quote)
-        sql_scan_quoted (self);
+    const char *start = self->at;
+    if (self->now.lexer.quote || *start == '\'' || *start == '"' || *start == '`')
+        sql_scan_lex (self);
+    else
+        self->at = sql_skip_plain (start + 1, self->end, *self->delimiter);
     s_take (self, start);
 }
 
@@ -225,8 +205,8 @@ static sql_step_t s_scan_unquoted (sql_scan_t *self)
         return s_skip_line_comment (self);
 
     if (c == '/' && self->at[1] == '*') {
-        if (self->at[2] != '!' && !sql_scan_begins (self, "/*M!"))
-            s_open_comment (self);
+        if (!sql_at_executable (self->at, self->end))
+            s_scan_comment (self);
         else if (now->executable == SQL_OUTSIDE)
             s_open_executable (self);
         else
@@ -244,20 +224,18 @@ sql_step_t sql_scan_mariadb (sql_scan_t *self)
 {
     sql_statement_scan_t *now = &self->now;
     sql_step_t step = SQL_STEP_ON;
-    while (self->at < self->end && step == SQL_STEP_ON) {
-        const char *start = self->at;
-        if (now->comments > 0)
+    while (self->at < self->end && step == SQL_STEP_ON && !now->is_too_long) {
+        if (now->lexer.comments > 0)
             s_scan_comment (self);
-        else if (now->quote) {
-            sql_scan_quoted (self);
-            s_take (self, start);
-        } else
+        else if (now->lexer.quote)
+            s_scan_code (self);
+        else
             step = s_scan_unquoted (self);
     }
 
     if (step == SQL_STEP_DONE && now->executable != SQL_OUTSIDE)
         return sql_scan_fail (self, "the statement ends inside an executable comment");
-    if (step == SQL_STEP_ON && self->line.end_size > 0 && (now->comments == 0 || now->is_hint))
-        s_add_blank (self, now->quote ? self->end[self->line.end_size - 1] : '\n');
+    if (step == SQL_STEP_ON && self->line.end_size > 0 && (now->lexer.comments == 0 || now->is_hint))
+        s_add_blank (self, now->lexer.quote ? self->end[self->line.end_size - 1] : '\n');
     return step;
 }

@@ -18,6 +18,17 @@ sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
     return status;
 }
 
+txc_tx_t *sql_shell_begin (sql_shell_t *self, const txc_tx_options_t *options, unsigned flags)
+{
+    txc_tx_t *tx = txc_tx_begin (self->client, options);
+    if (tx && txc_tx_reserve (tx, flags) == TXC_OK)
+        return tx;
+
+    sql_shell_tell (self, tx ? txc_tx_error (tx) : txc_last_error());
+    txc_tx_destroy (&tx);
+    return NULL;
+}
+
 static void s_begin_error (sql_shell_t *self, const char *rm)
 {
     fflush (self->out);
@@ -42,6 +53,8 @@ sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error)
     if (*error.sqlstate || error.native)
         fprintf (self->errors, ")");
     tool_print (self->errors, " [%s]\n", txc_code_name (error.code));
+    if (error.code == TXC_ELOST && *error.rm) /* Without a resource manager, a guard's lock is lost. */
+        self->is_astray = true;
     return SQL_FAILED;
 }
 

@@ -53,7 +53,8 @@ typedef struct sql_shell {
     bool quit;
     bool has_next_script; /* another --command follows */
     bool is_last;         /* nothing follows the current statement or command */
-    bool is_astray; /* a setting or a statement's end is missing, so the rest of a script must not run */
+    bool is_astray; /* a session, a setting or a statement's end is missing, so the rest of a script must not
+                       run */
     bool quiet;     /* tells nothing but results and errors */
     tool_format_t format;
     const char *null; /* the text for NULL in a table */
@@ -68,6 +69,9 @@ typedef struct sql_shell {
 
 /* Raises self->status to this status, and returns the argument. */
 sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status);
+
+/* Begins a transaction with these flags of txc_tx_reserve.  Returns NULL after it has told an error. */
+txc_tx_t *sql_shell_begin (sql_shell_t *self, const txc_tx_options_t *options, unsigned flags);
 
 /* Tells an error of the library, and returns SQL_FAILED. */
 sql_status_t sql_shell_tell (sql_shell_t *self, txc_error_info_t error);

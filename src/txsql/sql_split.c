@@ -63,7 +63,7 @@ static bool s_read_line (sql_split_t *self, sql_purpose_t purpose)
         return false;
     }
 
-    if (scan->is_native && !scan->now.first_line && scan->now.comments == 0)
+    if (scan->is_native && !scan->now.first_line && scan->now.lexer.comments == 0)
         sql_dump_see (&self->dump, &scan->line);
     free (self->kept_line);
     self->kept_line = NULL;
@@ -103,7 +103,7 @@ sql_input_t *sql_split_lend_input (sql_split_t *self)
 /* An executable comment is a statement, which here lacks its "@rm". */
 static bool s_at_plain_comment (const sql_scan_t *scan)
 {
-    return sql_scan_begins (scan, "/*") && !sql_scan_begins (scan, "/*!") && !sql_scan_begins (scan, "/*M!");
+    return sql_scan_begins (scan, "/*") && !sql_at_executable (scan->at, scan->end);
 }
 
 /* Skips blanks, stray semicolons and comments.  False: the input has ended. */
@@ -112,18 +112,14 @@ static bool s_skip_to_item (sql_split_t *self)
     sql_scan_t *scan = &self->scan;
     for (;;) {
         if (scan->at == scan->end) {
-            if (!s_read_line (self, scan->now.comments > 0 ? SQL_FOR_REST : SQL_FOR_START))
+            if (!s_read_line (self, scan->now.lexer.comments > 0 ? SQL_FOR_REST : SQL_FOR_START))
                 return false;
-        } else if (scan->now.comments > 0) {
-            sql_scan_nested_comments (scan);
+        } else if (scan->now.lexer.comments > 0 || s_at_plain_comment (scan)) {
+            sql_scan_lex (scan);
         } else if (sql_is_blank (*scan->at) || *scan->at == ';') {
             scan->at++;
         } else if (*scan->at == '#' || sql_scan_begins (scan, "--")) {
             scan->at = sql_scan_line_break (scan);
-        } else if (s_at_plain_comment (scan)) {
-            scan->now.comments = 1;
-            scan->now.open_line = scan->line.number;
-            scan->at += 2;
         } else {
             return true;
         }
@@ -180,8 +176,13 @@ static sql_step_t s_scan_line (sql_split_t *self)
         now->syntax =
             self->syntax_of (self->arg, self->rm, now->first_line ? now->first_line : self->scan.line.number);
         now->has_syntax = true;
-        if (now->syntax.dialect == SQL_MYSQL || !now->escapes) /* A quote may be open already. */
-            now->escapes = now->quote == '"' ? now->syntax.double_escapes : now->syntax.single_escapes;
+
+        sql_lexer_t *lexer = &now->lexer;
+        lexer->is_mysql = now->syntax.dialect == SQL_MYSQL;
+        lexer->single_escapes = now->syntax.single_escapes;
+        lexer->double_escapes = now->syntax.double_escapes;
+        if (lexer->is_mysql || !lexer->escapes) /* A quote may be open already. */
+            lexer->escapes = lexer->quote == '"' ? lexer->double_escapes : lexer->single_escapes;
     }
     return now->syntax.dialect == SQL_MYSQL ? sql_scan_mariadb (&self->scan) : sql_scan_psql (&self->scan);
 }
@@ -199,11 +200,11 @@ static sql_step_t s_end_input (sql_split_t *self)
 
     if (sql_input_is_terminal (self->input))
         scan->now.first_line = 0;
-    else if (scan->now.quote || scan->now.comments > 0 || scan->now.executable != SQL_OUTSIDE) {
+    else if (scan->now.lexer.quote || scan->now.lexer.comments > 0 || scan->now.executable != SQL_OUTSIDE) {
         if (!scan->now.first_line)
             scan->now.first_line = scan->now.open_line;
         return sql_scan_fail (scan, "the %s that begins in line %" PRIu64 " has no end",
-                              scan->now.quote ? "quote" : "comment", scan->now.open_line);
+                              scan->now.lexer.quote ? "quote" : "comment", scan->now.open_line);
     }
 
     sql_dump_t dump = self->dump;
@@ -216,13 +217,24 @@ static sql_step_t s_end_input (sql_split_t *self)
     return SQL_STEP_DONE;
 }
 
+static sql_step_t s_refuse_size (sql_scan_t *scan)
+{
+    const sql_lexer_t *lexer = &scan->now.lexer;
+    if (!lexer->quote && lexer->comments == 0)
+        return sql_scan_fail (
+            scan, "the statement has more than %zu bytes: divide it, or raise statement_size", scan->limit);
+    return sql_scan_fail (
+        scan, "the statement has more than %zu bytes; does the %s in line %" PRIu64 " lack its end?",
+        scan->limit, lexer->quote ? "quote" : "comment", scan->now.open_line);
+}
+
 static sql_step_t s_scan_statement (sql_split_t *self, bool *has_ended)
 {
     sql_scan_t *scan = &self->scan;
     for (;;) {
         sql_step_t step = s_scan_line (self);
-        if (step != SQL_STEP_ERROR && scan->text.size > SQL_INPUT_MAX)
-            return sql_scan_fail (scan, "the statement has more than 1 GiB; is a quote missing?");
+        if (scan->now.is_too_long)
+            return s_refuse_size (scan);
         if (step != SQL_STEP_ON)
             return step;
 
@@ -267,6 +279,7 @@ sql_item_t sql_split_next (sql_split_t *self)
     sql_scan_t *scan = &self->scan;
     for (bool has_ended = false; !has_ended;) {
         scan->text.size = 0;
+        scan->limit = sql_input_limit (self->input);
         scan->now = (sql_statement_scan_t){0};
         uint64_t line = 0;
         sql_step_t step =

@@ -21,7 +21,7 @@ typedef enum sql_dialect {
 typedef struct sql_syntax {
     sql_dialect_t dialect;
     bool is_mariadb;
-    uint32_t version;    /* of MariaDB or MySQL, as in an executable comment: 101119 for 10.11.19 */
+    uint32_t version;    /* as in an executable comment: 101119 for 10.11.19; 170000 for PostgreSQL 17 */
     bool single_escapes; /* a backslash escapes the next character in '...' */
     bool double_escapes; /* and in "..." */
     bool marks_escapes;  /* PostgreSQL itself does not know of single_escapes, so '\n' becomes E'\n' */

@@ -27,85 +27,16 @@ static bool s_is_sql_set (sql_token_t first)
 
 bool sql_statement_is_setting (const char *sql)
 {
-    char name[SQL_NAME_SIZE];
     sql_token_t first = sql_first (sql, false);
-    if (s_is_sql_set (first) || sql_is (first, "reset use discard") || sql_creates_temporary (first, name))
+    if (s_is_sql_set (first) || sql_is (first, "reset use discard") || strncmp (sql, "/*", 2) == 0)
         return true;
-    return strncmp (sql, "/*", 2) == 0 || strcasestr (sql, "set_config") || strcasestr (sql, "setseed");
-}
 
-/* The splitter has already asked for the dialect if the tokens depend on it. */
-static bool s_needs_dialect (const char *sql)
-{
-    sql_token_t token = sql_first (sql, false);
-    if (sql_statement_is_setting (sql) || sql_is (token, "copy") || sql_is_call (token))
-        return true;
-    for (; token.type != TOKEN_END; token = sql_next (token))
-        if (token.type == '@' || sql_is (token, "last_insert_id row_count found_rows returning"))
+    /* Without its temporary table, a later statement would use a permanent one with the same name. */
+    bool may_create = sql_is (first, "create") || (sql_is (first, "select with") && strcasestr (sql, "into"));
+    for (sql_token_t token = first; may_create && token.type != TOKEN_END; token = sql_next (token))
+        if (sql_is (token, "temp temporary pg_temp"))
             return true;
-    return false;
-}
-
-/* Without its temporary table, a statement would use a permanent one with the same name. */
-static sql_status_t s_require_tables (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
-{
-    if (sql_is (token, "drop") && sql_is (sql_next (token), "temporary"))
-        return SQL_OK;
-
-    char created[SQL_NAME_SIZE], name[SQL_NAME_SIZE];
-    if (!sql_creates_temporary (token, created))
-        *created = '\0';
-    for (int previous = 0; token.type != TOKEN_END; previous = token.type, token = sql_next (token)) {
-        bool is_qualified = previous == '.' && database->syntax.dialect == SQL_POSTGRESQL;
-        if (is_qualified || (token.type != TOKEN_WORD && token.type != TOKEN_NAME))
-            continue;
-        sql_copy_name (token, name);
-        if (strcmp (name, created) != 0 &&
-            sql_settings_require (shell, database, SQL_TEMPORARY, name) != SQL_OK)
-            return SQL_FAILED;
-    }
-    return SQL_OK;
-}
-
-static sql_status_t s_require_settings (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
-{
-    bool is_set = sql_is (token, "set reset");
-    if (!sql_settings_are_lost (database) || (is_set && database->syntax.dialect == SQL_POSTGRESQL))
-        return SQL_OK;
-    if (!s_is_sql_set (token) && sql_settings_require (shell, database, SQL_PARAMETER, NULL) != SQL_OK)
-        return SQL_FAILED;
-    if (sql_is_call (token) && sql_settings_require (shell, database, SQL_HIDING, NULL) != SQL_OK)
-        return SQL_FAILED; /* The routine can name any table. */
-    if (database->syntax.dialect != SQL_POSTGRESQL || !sql_is (token, "do"))
-        return s_require_tables (shell, database, token);
-
-    char *body = sql_body_of (token);
-    sql_status_t status = s_require_tables (shell, database, sql_database_tokens (database, body));
-    free (body);
-    return status;
-}
-
-static sql_status_t s_note_tables (sql_shell_t *shell, sql_database_t *database, sql_token_t token)
-{
-    char name[SQL_NAME_SIZE];
-    if (sql_creates_temporary (token, name)) {
-        while (token.type != TOKEN_END && !sql_take (&token, "commit"))
-            token = sql_next (token);
-        return sql_is (token, "drop") ? sql_settings_note_local_table (shell, database, name)
-                                      : sql_settings_note (shell, database, SQL_TEMPORARY, name);
-    }
-    if (sql_is (token, "drop")) {
-        for (; token.type != TOKEN_END; token = sql_next (token)) {
-            if (database->syntax.dialect == SQL_POSTGRESQL && sql_next (token).type == '.' &&
-                !sql_is (token, "pg_temp")) {
-                token = sql_next (sql_next (token)); /* That one is permanent. */
-                continue;
-            }
-            sql_copy_name (token, name);
-            sql_settings_forget (database, SQL_TEMPORARY, name);
-        }
-    }
-    return SQL_OK;
+    return strcasestr (sql, "set_config") || strcasestr (sql, "setseed");
 }
 
 static sql_status_t s_run_plain (sql_shell_t *shell, sql_database_t *database, const char *sql)
@@ -125,45 +56,52 @@ static sql_status_t s_run_plain (sql_shell_t *shell, sql_database_t *database, c
         sql_result_print_tag (shell, "OK");
     else if (status == SQL_OK && !is_noise)
         sql_result_print (shell, result);
-
-    if (status == SQL_OK && result && txc_result_insert_id (result) != 0)
-        status = sql_settings_note (shell, database, SQL_INSERT_ID, "");
     txc_result_destroy (&result);
-    if (status != SQL_OK || database->syntax.dialect == SQL_OTHER)
-        return status;
-
-    if (sql_is (first, "call"))
-        database->call = SQL_PROCEDURE_CALL;
-    else if (database->call == SQL_NO_CALL && sql_is_call (first))
-        database->call = SQL_FUNCTION_CALL;
-    return s_note_tables (shell, database, first);
+    return status;
 }
 
-static sql_status_t s_prepare (sql_shell_t *shell, sql_database_t *database, const char *sql)
+static sql_status_t s_learn (sql_shell_t *shell, sql_database_t *database, bool is_needed)
 {
-    if (sql_is (sql_first (sql, false), "select insert update delete replace merge with values table create "
-                                        "alter truncate explain execute"))
-        database->has_got_sql = true;
-
-    /* The search before the commit needs the dialect, and by then the question would need a second
-     * connection. */
-    bool will_search = database->has_got_sql && shell->is_alone && !shell->is_last;
-    if (database->knowledge == SQL_UNASKED && (will_search || s_needs_dialect (sql)))
+    if (is_needed)
         sql_database_learn (shell, database);
-    if (database->knowledge == SQL_UNANSWERED) {
-        database->knowledge = SQL_UNASKED;
+    if (database->knowledge != SQL_UNANSWERED)
+        return SQL_OK;
+    database->knowledge = SQL_UNASKED;
+    return SQL_FAILED;
+}
+
+sql_status_t sql_statement_enter (sql_shell_t *shell, sql_database_t *database)
+{
+    bool misses_session = database->session == SQL_FORGETFUL && !database->has_branch;
+    if (s_learn (shell, database, misses_session) != SQL_OK)
         return SQL_FAILED;
+    if (!misses_session || database->syntax.dialect == SQL_OTHER) {
+        database->has_branch = true;
+        return SQL_OK;
     }
-    if (s_require_settings (shell, database, sql_database_tokens (database, sql)) != SQL_OK)
-        return SQL_FAILED;
-    return sql_settings_restore (shell, database);
+
+    shell->is_astray = true;
+    txc_tx_set_rollback_only (shell->tx, "the agent keeps no session");
+    return sql_shell_fail (
+        shell, database->rm,
+        "this agent keeps no session from one transaction to the next: upgrade the agent, or "
+        "run \\disconnect between the transactions");
 }
 
 sql_status_t sql_statement_run (sql_shell_t *shell, const sql_item_t *item, sql_split_t *split,
                                 sql_input_t *data)
 {
     sql_database_t *database = sql_database_find (shell, item->rm);
-    sql_status_t status = s_prepare (shell, database, item->text);
+
+    /* The splitter has already asked for the dialect if the tokens depend on it. */
+    bool needs_dialect =
+        database->knowledge == SQL_UNASKED &&
+        (sql_statement_is_setting (item->text) || sql_is (sql_first (item->text, false), "copy") ||
+         strcasestr (item->text, "row_count") || strcasestr (item->text, "found_rows") ||
+         strcasestr (item->text, "warning"));
+    sql_status_t status = s_learn (shell, database, needs_dialect);
+    if (status == SQL_OK)
+        status = sql_statement_enter (shell, database);
     sql_copy_t copy =
         database->syntax.dialect == SQL_MYSQL ? SQL_NO_COPY : sql_copy_of (sql_first (item->text, false));
 

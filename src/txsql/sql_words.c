@@ -3,9 +3,13 @@
 
 #include "txsql/sql_words.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 
 bool sql_take (sql_token_t *token, const char *words)
@@ -95,6 +99,17 @@ bool sql_is_call_of_dump (sql_token_t first)
     return sql_is (first, "select") && sql_is (sql_next (first), "pg_catalog setval");
 }
 
+char *sql_format (const char *format, ...)
+{
+    va_list args;
+    va_start (args, format);
+    char *text;
+    int size = vasprintf (&text, format, args);
+    va_end (args);
+    ASSERT (size >= 0);
+    return text;
+}
+
 char *sql_body_of (sql_token_t token)
 {
     while (token.type != TOKEN_END && token.type != TOKEN_STRING && *token.text != '$')
@@ -110,21 +125,48 @@ char *sql_body_of (sql_token_t token)
     return body;
 }
 
-bool sql_creates_temporary (sql_token_t token, char name[SQL_NAME_SIZE])
+/* Reads the name, and returns the token after it. */
+static sql_token_t s_read_name (sql_token_t token, char name[SQL_NAME_SIZE])
 {
-    if (sql_is (token, "select with")) {
-        while (token.type != TOKEN_END && !sql_is (token, "insert merge") && !sql_take (&token, "into"))
-            token = sql_next (token);
-    } else if (!sql_take (&token, "create")) {
-        return false;
+    char part[SQL_NAME_SIZE];
+    sql_copy_name (token, name);
+    while ((token = sql_next (token)).type == '.') {
+        token = sql_next (token);
+        sql_copy_name (token, part);
+        char *longer = sql_format ("%s.%s", name, part);
+        copy_text (name, SQL_NAME_SIZE, longer);
+        free (longer);
+    }
+    return token;
+}
+
+/* Some settings have keywords in the place of their names. */
+sql_set_t sql_read_set (sql_token_t first)
+{
+    static const struct {
+        const char *keyword, *second, *name;
+    } spellings[] = {{"time", "zone", "timezone"},
+                     {"xml", "option", "xmloption"},
+                     {"schema", "", "search_path"},
+                     {"names", "", "client_encoding"},
+                     {"authorization", "", "session_authorization"}};
+
+    sql_set_t set = {0};
+    sql_token_t token = sql_next (first);
+    for (; sql_is (token, "session local") && sql_next (token).type != '.'; token = sql_next (token))
+        set.is_local = set.is_local || sql_is (token, "local");
+
+    token = s_read_name (token, set.name);
+    for (size_t i = 0; i < sizeof spellings / sizeof *spellings; i++) {
+        if (strcmp (set.name, spellings[i].keyword) == 0) {
+            copy_text (set.name, sizeof set.name, spellings[i].name);
+            sql_take (&token, spellings[i].second);
+        }
     }
 
-    while (sql_is (token, "or replace global local"))
+    if (token.type == '=' || sql_is (token, "to"))
         token = sql_next (token);
-    bool is_temporary = sql_take (&token, "temp temporary");
-    while (sql_is (token, "table recursive view sequence if not exists"))
-        token = sql_next (token);
-
-    sql_copy_name (s_last_part (token), name);
-    return (is_temporary && !sql_is (token, "from")) || sql_is (token, "pg_temp");
+    sql_take (&token, "default");
+    set.value = token;
+    return set;
 }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql_words.h - questions about the tokens of a statement that both dialects share. */
+/* sql_words.h - questions about the tokens of a statement. */
 #ifndef TXSQL_SQL_WORDS_H
 #define TXSQL_SQL_WORDS_H
 
-#include "txsql/sql_settings.h"
+#include "txsql/sql_database.h"
+
+enum { SQL_NAME_SIZE = 256 };
 
 /* If the token is one of these keywords, steps over it and returns true. */
 bool sql_take (sql_token_t *token, const char *words);
@@ -27,10 +29,19 @@ bool sql_is_call (sql_token_t first);
 /* True for the calls that a dump makes only for their effects, such as of setval. */
 bool sql_is_call_of_dump (sql_token_t first);
 
+/* Returns a text that is made as by printf.  The caller frees it. */
+char *sql_format (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
+
 /* Returns the code of a DO block of PostgreSQL, which the caller frees. */
 char *sql_body_of (sql_token_t first);
 
-/* True if the statement creates a temporary table or view.  Copies its name. */
-bool sql_creates_temporary (sql_token_t first, char name[SQL_NAME_SIZE]);
+/* SET or RESET of PostgreSQL. */
+typedef struct sql_set {
+    char name[SQL_NAME_SIZE]; /* in lower case */
+    bool is_local;
+    sql_token_t value; /* its first token; TOKEN_END for the default */
+} sql_set_t;
+
+sql_set_t sql_read_set (sql_token_t first);
 
 #endif

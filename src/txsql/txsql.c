@@ -11,6 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+
 #include "os/system.h"
 #include "cli/usage.h"
 #include "admin/endpoint.h"
@@ -18,11 +20,11 @@
 #include "cli/terminal.h"
 #include "config/value.h"
 #include "txsql/sql_command.h"
+#include "txsql/sql_database.h"
 #include "txsql/sql_interrupt.h"
 #include "txsql/sql_load.h"
 #include "txsql/sql_prompt.h"
 #include "txsql/sql_run.h"
-#include "txsql/sql_settings.h"
 
 enum { COMMANDS_MAX = 64 };
 
@@ -101,6 +103,7 @@ static void s_run_file (sql_shell_t *shell, const char *path, bool keep_going)
     }
 
     sql_input_t *input = sql_input_of_file (fd);
+    sql_input_raise_limit (input, txc_client_statement_size (shell->client));
     sql_run_script (shell, input, NULL, keep_going);
     sql_input_destroy (&input);
     close (fd);
@@ -174,7 +177,7 @@ static sql_status_t s_run (sql_shell_t *shell, const s_arguments_t *arguments)
     }
 
     sql_command_end (shell);
-    sql_settings_destroy_all (shell);
+    sql_database_destroy_all (shell);
     return is_interactive ? SQL_OK : shell->status;
 }
 

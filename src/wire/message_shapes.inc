@@ -112,6 +112,15 @@ SHAPE (s_errinfo_t, error,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__Turn
+#define CORE turn_t
+SHAPE (s_turn_t, turn,
+       {SHAPE_U64 (reservation, reservation)},
+       {SHAPE_U64 (number, number)},
+       {SHAPE_U64 (commits, commits)})
+#undef WIRE
+#undef CORE
+
 #define WIRE Txcoord__LockParty
 #define CORE lock_party_t
 SHAPE (s_lock_party_t, lock_party,
@@ -289,7 +298,9 @@ SHAPE (s_exec, exec,
        {SHAPE_BOOL (read_only, exec.read_only)},
        {SHAPE_U32 (depth, exec.depth)},
        {SHAPE_BOOL (keeps_order, exec.keeps_order)},
-       {SHAPE_BOOL (is_reminder, exec.is_reminder)})
+       {SHAPE_BOOL (is_reminder, exec.is_reminder)},
+       {SHAPE_SUB (turn, exec.turn, turn_t)},
+       {SHAPE_BOOL (is_question, exec.is_question)})
 #undef WIRE
 #undef CORE
 
@@ -311,7 +322,8 @@ SHAPE (s_exec_reply, exec_reply,
        {SHAPE_BOOL (marked, exec_reply.marked)},
        {SHAPE_U64 (era, exec_reply.era)},
        {SHAPE_BOOL (needs_prepare, exec_reply.needs_prepare)},
-       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)})
+       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)},
+       {SHAPE_U32 (reserved_ms, exec_reply.reserved_ms)})
 #undef WIRE
 #undef CORE
 
@@ -320,7 +332,8 @@ SHAPE (s_exec_reply, exec_reply,
 SHAPE (s_branch_rollback, branch_rollback,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
-       {SHAPE_U64 (token, token)})
+       {SHAPE_U64 (token, token)},
+       {SHAPE_BOOL (keeps_settings, branch_rollback.keeps_settings)})
 #undef WIRE
 #undef CORE
 
@@ -1111,6 +1124,15 @@ SHAPE (s_name_notice, name_notice,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__ReservationNotice
+#define CORE msg_t
+SHAPE (s_reservation_notice, reservation_notice,
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
+       {SHAPE_U64 (reservation, reservation_notice.reservation), .required = true},
+       {SHAPE_BOOL (ends, reservation_notice.ends)})
+#undef WIRE
+#undef CORE
+
 static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_SESSION_OPEN] = &s_session_open,
     [MSG_SESSION_OPENED] = &s_session_opened,
@@ -1191,4 +1213,5 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_FENCED] = &s_branch_ended,
     [MSG_NAME_NOTICE] = &s_name_notice,
     [MSG_ROLLBACK_COPY] = &s_rollback_notice,
+    [MSG_RESERVATION_NOTICE] = &s_reservation_notice,
 };

@@ -27,8 +27,8 @@ static const char *s_op_name (op_t op)
         "none", "open", "close", "begin", "await-window", "exec", "commit", "stop-waiting", "rollback", "cancel",
         "set-rollback-only", "outcome", "share-outcome", "forget", "export", "join", "detach", "receipt", "reattach", "drop",
         "response", "savepoint", "forbid-writes", "enlist", "replies", "offer", "offer-end", "kind",
-        "change", "get", "list", "watch", "release", "await", "interrupt", "item", "snapshot", "pause", "refused",
-        "link", "message", "tick"};
+        "change", "get", "list", "watch", "release", "await", "interrupt", "item", "snapshot", "reserve",
+        "unreserve", "pause", "refused", "link", "message", "tick"};
     /* clang-format on */
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];

@@ -31,7 +31,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->isolation = options->isolation;
     conn->refuses_writes = options->read_only;
     conn->keeps_order = options->keeps_order;
-    conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
+    conn->wanted_lock_timeout_s = my_lock_timeout_s (options);
     conn->began_ms = waiting_now_ms();
     conn->writes = MY_WROTE_UNKNOWN;
     conn->engines = MY_ENGINES_SAFE;

@@ -5,18 +5,23 @@
  * Without unique_checks and foreign_key_checks, MariaDB loads an empty table in bulk.  An error during that
  * load undoes the whole transaction, and leaves the branch active.  IGNORE, or a handler in a procedure, a
  * function or a trigger, hides this error.  So a branch that turns unique_checks off gets a witness: a row in
- * a temporary table, which must still be there at the vote.
+ * a temporary table, which must still be there at the vote.  The row has the branch's token, because a
+ * reserved connection keeps both the table and the setting for its next branch.
  *
  * A routine can set unique_checks by itself.  The server reports that only when the statement has run, so the
  * branch fails with a retryable error.  From then on, the witness is inserted before such a statement.
  */
 #include "config.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "mysql/branch/branch.h"
 
 #define S_WITNESS "txcoord_witness"
+
+enum { S_SQL_SIZE = 128 };
 
 static bool s_can_lose_writes (const txc_rm_conn_t *conn)
 {
@@ -42,9 +47,11 @@ static bool s_fail (txc_rm_conn_t *conn)
 
 static bool s_insert_witness (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    static const char *const sqls[] = {"CREATE TEMPORARY TABLE IF NOT EXISTS " S_WITNESS
-                                       " (n INT PRIMARY KEY) ENGINE = InnoDB",
-                                       "REPLACE INTO " S_WITNESS " VALUES (1)"};
+    char insert[S_SQL_SIZE];
+    snprintf (insert, sizeof insert, "REPLACE INTO " S_WITNESS " VALUES (1, %" PRIu64 ")", conn->key.token);
+    const char *sqls[] = {"CREATE TEMPORARY TABLE IF NOT EXISTS " S_WITNESS
+                          " (n INT PRIMARY KEY, token BIGINT UNSIGNED) ENGINE = InnoDB",
+                          insert};
     int rcs[2];
     conn->dirt = MY_DIRTY;
     if (my_batch (conn, 2, sqls, rcs, error) != 0 || rcs[0] != 0 || rcs[1] != 0)
@@ -58,8 +65,10 @@ static bool s_insert_witness (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 static bool s_find_witness (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    char count[8];
-    if (my_value (conn, "SELECT COUNT(*) FROM " S_WITNESS " LIMIT 1", count, sizeof count, error) != 0)
+    char sql[S_SQL_SIZE], count[8];
+    snprintf (sql, sizeof sql, "SELECT COUNT(*) FROM " S_WITNESS " WHERE token = %" PRIu64 " LIMIT 1",
+              conn->key.token);
+    if (my_value (conn, sql, count, sizeof count, error) != 0)
         return s_fail (conn);
     if (strcmp (count, "1") == 0)
         return true;
@@ -73,8 +82,11 @@ static bool s_find_witness (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 bool my_needs_witness (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
 {
-    return conn->rm->n_bulk_forms > 0 && conn->bulk != MY_BULK_WITNESSED && s_can_lose_writes (conn) &&
-           s_is_known_form (conn->rm, my_form_digest (statement->sql, statement->size));
+    if (conn->bulk == MY_BULK_WITNESSED || !s_can_lose_writes (conn))
+        return false;
+    return conn->skips_unique_checks ||
+           (conn->rm->n_bulk_forms > 0 &&
+            s_is_known_form (conn->rm, my_form_digest (statement->sql, statement->size)));
 }
 
 bool my_bulk_before (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, const my_verdict_t *verdict,

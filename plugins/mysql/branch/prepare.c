@@ -473,7 +473,8 @@ txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end
 
     if (how == TXC_RM_END_ONE_PHASE)
         return s_commit (conn, false, error);
-    if (how == TXC_RM_END_READ_ONLY) { /* such a branch wrote nothing, so a rollback is as good as a commit */
+    if (how == TXC_RM_END_READ_ONLY && conn->phase != MY_SNAPSHOT) {
+        /* Such a branch wrote nothing, so a rollback is as good as a commit. */
         txc_rm_status_t status = s_commit (conn, true, error);
         return status == TXC_RM_ROLLED_BACK ? TXC_RM_OK : status;
     }

@@ -307,6 +307,11 @@ struct txc_rm_conn {
     bool tracks_changes;         /* session_track_state_change is on */
     bool has_snapshot_isolation; /* innodb_snapshot_isolation is on */
 
+    /* The session of a reserved connection is never cleaned. */
+    bool is_reserved;
+    bool may_lack_tag;        /* a statement since the last my_reserve may have released the lock `tag` */
+    bool skips_unique_checks; /* the branch has begun with unique_checks off (branch/bulk.c) */
+
     /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
     uint64_t harmless[MY_TEXTS_MAX];
     uint64_t texts[MY_NEW_TEXTS_MAX];
@@ -467,6 +472,12 @@ bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
 
 /* --- session.c ---------------------------------------------------------- */
 
+/* The server counts a lock time-out in whole seconds. */
+static inline uint32_t my_lock_timeout_s (const txc_rm_branch_options_t *options)
+{
+    return options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
+}
+
 /* Gives a new or a reset session the settings for branches.  0, an error number, or MY_LOST. */
 int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST. */
@@ -482,10 +493,14 @@ bool my_session_is_harmless (const txc_rm_conn_t *conn, const txc_rm_statement_t
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind);
 /* Starts the cleaning of the session, if its branch has ended without my_session_end_branch. */
 void my_session_start_cleaning (txc_rm_conn_t *conn);
-/* Resets the session, which rolls back a branch that is not prepared.  False: the connection is lost. */
+/* Resets the session, which rolls back a branch that is not prepared.  False: that has failed.  The
+ * connection is then lost, as a reserved one is in any case. */
 bool my_session_reset (txc_rm_conn_t *conn);
 /* Completes the cleaning after the last branch, with a reset if necessary.  Call this before the next use. */
 void my_session_renew (txc_rm_conn_t *conn);
+
+txc_rm_status_t my_reserve (txc_rm_conn_t *conn, txc_rm_sequel_t sequel,
+                            const txc_rm_branch_options_t *options, txc_rm_error_t *error);
 
 /* --- sql_filter.c ---------------------------------------------------------- */
 

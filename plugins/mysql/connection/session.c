@@ -15,6 +15,8 @@
  * The connection also learns which statements need no cleaning query.  my_session_note collects the digests
  * of a branch's new SQL texts in `texts`.  If the query then finds nothing, query.c copies them to
  * `harmless`.
+ *
+ * A reserved connection is not cleaned, so its client finds the session as it has left it.
  */
 #include "config.h"
 
@@ -73,6 +75,14 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
         int rc = my_run (conn, error, "ROLLBACK");
         if (rc != 0)
             return rc;
+    }
+
+    /* On a reserved connection, the time-outs are set once, and then belong to the client. */
+    if (conn->is_reserved) {
+        int rc = my_run (conn, error, "SET SESSION autocommit=%d", autocommit);
+        if (rc == 0)
+            conn->autocommit = autocommit;
+        return rc;
     }
 
     char timeout[16] = "DEFAULT";
@@ -147,6 +157,9 @@ bool my_session_is_harmless (const txc_rm_conn_t *conn, const txc_rm_statement_t
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind)
 {
     uint64_t digest = digest64 (0, statement->sql, statement->size);
+    if (conn->is_reserved && (kind == MY_CALLS || my_contains (statement->sql, statement->size, "RELEASE_")))
+        conn->may_lack_tag = true;
+
     bool may_set_variables = kind == MY_CALLS || memchr (statement->sql, '@', statement->size) != NULL;
     if (!may_set_variables && conn->harmless[digest % MY_TEXTS_MAX] == digest)
         return;
@@ -168,7 +181,7 @@ int my_session_end_branch (txc_rm_conn_t *conn, int n, const char *const *sqls, 
     memcpy (all, sqls, (size_t) n * sizeof *all);
 
     char clean[S_CLEAN_SIZE];
-    bool cleans = MY_PIPELINE && s_take_turn_to_clean (conn);
+    bool cleans = MY_PIPELINE && !conn->is_reserved && s_take_turn_to_clean (conn);
     all[n] = cleans ? s_clean (conn, clean) : NULL;
     if (my_batch_ahead (conn, n, cleans, all, rcs, error) != 0)
         return MY_LOST;
@@ -193,7 +206,7 @@ void my_session_start_cleaning (txc_rm_conn_t *conn)
         return;
 
     s_clean (conn, sql);
-    bool is_sent = MY_PIPELINE && my_send (conn, sql, strlen (sql), &error) == 0;
+    bool is_sent = MY_PIPELINE && !conn->is_reserved && my_send (conn, sql, strlen (sql), &error) == 0;
     my_session_enter (conn, is_sent ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
 }
 
@@ -216,7 +229,7 @@ bool my_session_reset (txc_rm_conn_t *conn)
         good = my_run (conn, &error, "DO GET_LOCK('%s', 0)", conn->tag) == 0;
 
     free (database);
-    if (!good)
+    if (!good || conn->is_reserved)
         conn->lost = true;
     return good;
 }
@@ -234,6 +247,44 @@ void my_session_renew (txc_rm_conn_t *conn)
         conn->dirt = MY_CLEAN;
 
     /* Without pipelining, the cleaning query is never sent, so each branch is followed by a reset. */
-    if ((conn->dirt == MY_DIRTY || !MY_PIPELINE) && !conn->lost)
+    if ((conn->dirt == MY_DIRTY || !MY_PIPELINE) && !conn->lost && !conn->is_reserved)
         my_session_reset (conn);
+}
+
+/* --- reserved connections ------------------------------------------------------------------------ */
+
+/* Takes the tag again, and reads the setting on which the next branch depends.  Returns as my_value. */
+static int s_review (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    char sql[S_CLEAN_SIZE], is_on[8];
+    snprintf (sql, sizeof sql,
+              "SELECT @@unique_checks + 0, IF(IS_USED_LOCK('%s') IS NULL, GET_LOCK('%s', 0), 1) LIMIT 1",
+              conn->tag, conn->tag);
+    int rc = my_value (conn, sql, is_on, sizeof is_on, error);
+    conn->skips_unique_checks = strcmp (is_on, "1") != 0;
+    conn->may_lack_tag = false;
+    return rc;
+}
+
+txc_rm_status_t my_reserve (txc_rm_conn_t *conn, txc_rm_sequel_t sequel,
+                            const txc_rm_branch_options_t *options, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    ASSERT (conn->is_reserved == (sequel != TXC_RM_FIRST));
+    int rc = 0;
+    if (sequel == TXC_RM_FIRST) {
+        my_session_renew (conn);
+        rc = my_session_set (conn, false, my_lock_timeout_s (options), error);
+        conn->is_reserved = true;
+    } else if (conn->dirt == MY_DIRTY || conn->awaits_report || conn->bulk != MY_BULK_NONE ||
+               conn->may_lack_tag) {
+        rc = s_review (conn, error);
+    }
+
+    if (rc == 0)
+        return conn->lost ? my_fail_lost (error) : TXC_RM_OK;
+    conn->lost = true;
+    if (sequel != TXC_RM_FIRST)
+        error->code = TXC_ELOST;
+    return TXC_RM_LOST;
 }

@@ -25,6 +25,7 @@
 #include <strings.h>
 
 #include "base/id.h"
+#include "dialect/sql_tokens.h"
 
 #include "mysql/connection/connection.h"
 
@@ -43,96 +44,24 @@ typedef struct s_scan {
     const char *at, *end;
 } s_scan_t;
 
-static bool s_is_space (char c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
-static bool s_is_word (char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
-           c == '$' || (unsigned char) c >= 0x80;
-}
-
-static bool s_begins (const s_scan_t *scan, const char *text)
-{
-    size_t size = strlen (text);
-    return (size_t) (scan->end - scan->at) >= size && memcmp (scan->at, text, size) == 0;
-}
-
-/* Two dashes open a comment only in front of white space or at the end. */
-static bool s_at_dash_comment (const s_scan_t *scan)
-{
-    return s_begins (scan, "--") &&
-           (scan->at + 2 == scan->end || s_is_space (scan->at[2]) || (scan->at[2] > 0 && scan->at[2] < ' '));
-}
-
-/* Skips space and plain comments.  False at an executable or unfinished comment. */
-static bool s_skip (s_scan_t *scan)
-{
-    while (scan->at < scan->end) {
-        if (s_is_space (*scan->at)) {
-            scan->at++;
-        } else if (*scan->at == '#' || s_at_dash_comment (scan)) {
-            while (scan->at < scan->end && *scan->at != '\n')
-                scan->at++;
-        } else if (s_begins (scan, "/*")) {
-            if (s_begins (scan, "/*!") || s_begins (scan, "/*M!"))
-                return false;
-            const char *close = memmem (scan->at + 2, (size_t) (scan->end - scan->at) - 2, "*/", 2);
-            if (!close)
-                return false;
-            scan->at = close + 2;
-        } else {
-            return true;
-        }
-    }
-    return true;
-}
-
-/* Steps over a quoted text; scan is at its quote.  False if it does not end.  Backslashes escape, as
- * they do without NO_BACKSLASH_ESCAPES. */
-static bool s_skip_quoted (s_scan_t *scan)
-{
-    char quote = *scan->at++;
-    while (scan->at < scan->end) {
-        if (*scan->at == '\\' && quote != '`' && scan->at + 1 < scan->end)
-            scan->at++;
-        else if (*scan->at == quote) {
-            scan->at++;
-            return true;
-        }
-        scan->at++;
-    }
-    return false;
-}
-
+/* Backslashes escape, as they do without NO_BACKSLASH_ESCAPES. */
 static s_token_t s_next (s_scan_t *scan)
 {
-    s_token_t token = {S_AMBIGUOUS, scan->at, 0};
-    if (!s_skip (scan))
-        return token;
+    sql_lexer_t lexer = {.is_mysql = true, .single_escapes = true, .double_escapes = true};
+    for (const char *text; (text = scan->at) < scan->end;) {
+        if (*text == '/' && sql_at_executable (text, scan->end))
+            return (s_token_t){S_AMBIGUOUS, text, 0};
 
-    token.text = scan->at;
-    if (scan->at == scan->end) {
-        token.type = '\0';
-        return token;
+        int type = sql_lex (&lexer, &scan->at, scan->end);
+        s_token_t token = {*text, text, (size_t) (scan->at - text)};
+        if (type == TOKEN_WORD || type == TOKEN_CONSTANT)
+            token.type = 'w';
+        else if (type == TOKEN_UNFINISHED || type < ' ')
+            token.type = S_AMBIGUOUS;
+        if (type < TOKEN_SPACE)
+            return token;
     }
-
-    char c = *scan->at;
-    if (s_is_word (c)) {
-        token.type = 'w';
-        while (scan->at < scan->end && s_is_word (*scan->at))
-            scan->at++;
-    } else if (c == '\'' || c == '"' || c == '`') {
-        token.type = s_skip_quoted (scan) ? c : S_AMBIGUOUS;
-    } else {
-        token.type = c > ' ' ? c : S_AMBIGUOUS;
-        scan->at++;
-    }
-
-    token.size = (size_t) (scan->at - token.text);
-    return token;
+    return (s_token_t){'\0', scan->at, 0};
 }
 
 static bool s_is (const s_token_t *token, const char *word)
@@ -387,7 +316,8 @@ static bool s_is_plain_name (const s_token_t *token)
     if (token->type != '`' && token->type != '"')
         return token->type == 'w';
     for (size_t i = 1; i + 1 < token->size; i++)
-        if (!s_is_word (token->text[i]) && token->text[i] != '-' && token->text[i] != ' ')
+        if (!sql_is_letter (token->text[i]) && !sql_is_digit (token->text[i]) &&
+            !memchr ("$- ", token->text[i], 3))
             return false;
     return true;
 }
@@ -401,7 +331,7 @@ static bool s_take_name (s_scan_t *scan, s_token_t *token, char name[MY_NAME_SIZ
         name[size] = '\0';
         *token = s_next (scan);
         if (token->type != '.')
-            return token->type != '`' || token->text[-1] != '`'; /* Two of them are a part of the name. */
+            return true;
         name[size++] = '.';
         *token = s_next (scan);
     }

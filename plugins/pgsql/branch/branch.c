@@ -34,6 +34,7 @@ typedef struct s_plan {
     bool is_copy;           /* the only statement is a COPY from or to the client */
     bool first;             /* BEGIN and PG_OPEN go before the statements */
     bool precedes_snapshot; /* the only statement must run before the branch takes its snapshot */
+    bool resets_all;        /* the last statement removes the branch's settings, so PG_OPEN follows it */
     bool ask;               /* PG_HAS_WRITTEN goes after them */
     bool prepare;           /* the marker and PREPARE TRANSACTION go after them */
 } s_plan_t;
@@ -44,6 +45,7 @@ typedef struct s_outcome {
     int n_done; /* the statements before the first problem */
     pg_streamed_t streamed;
     bool stale;   /* the server has forgotten a prepared statement of ours, or its result's columns changed */
+    bool has_run; /* the branch has begun, so the server has tried the first statement */
     bool escaped; /* the branch was ended by its own SQL */
     txc_rm_status_t vote;
 } s_outcome_t;
@@ -81,43 +83,6 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 
 /* --- the pipeline of a first statement ------------------------------------------ */
 
-uint32_t pg_send_cleanup (txc_rm_conn_t *conn)
-{
-    uint32_t n = conn->n_closing;
-    if (conn->dirty) {
-        conn->own_prepared = 0;
-        conn->n_closing = 0;
-        pg_cache_unprepare (conn->cache);
-        pg_send_sql (conn, "DISCARD ALL", 0, NULL);
-        pg_send_sync (conn);
-        conn->dirty = false;
-        return 1;
-    }
-
-    for (uint32_t i = 0; i < n; i++) {
-        char sql[40];
-        snprintf (sql, sizeof sql, "DEALLOCATE txc_s%u", conn->closing[i]);
-        pg_send_sql (conn, sql, 0, NULL);
-        pg_send_sync (conn);
-    }
-    conn->n_closing = 0;
-    return n;
-}
-
-void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
-{
-    for (uint32_t i = 0; i < n; i++) {
-        PGresult *result = pg_read (conn);
-
-        /* A statement that is already gone does no harm.  After any other error, nobody should use the
-         * session. */
-        if (!pg_ok (result) && !pg_has_state (result, "26000"))
-            conn->lost = true;
-        PQclear (result);
-        pg_read_sync (conn);
-    }
-}
-
 enum { S_NAME_SIZE = PG_AGENT_NAME + 1 + GTRID_MAX + 1 };
 
 /* For operators, the name of the session gets the gtrid without "txc-" and the cluster. */
@@ -129,20 +94,27 @@ static void s_name_session (const txc_rm_conn_t *conn, char name[S_NAME_SIZE])
     snprintf (name, S_NAME_SIZE, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
 }
 
-void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
+static void s_send_settings (txc_rm_conn_t *conn)
 {
     char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
     s_name_session (conn, name);
     const char *params[] = {conn->gid, name,
                             conn->lock_timeout_ms ? pg_int8 (conn->lock_timeout_ms, timeout) : NULL};
 
-    pg_send_own (conn, begin, 0, NULL);
-    if (conn->is_long)
+    if (conn->is_reserved)
+        pg_send_own (conn, conn->is_long ? PG_OPEN_RESERVED_LONG : PG_OPEN_RESERVED, 2, params);
+    else if (conn->is_long)
         pg_send_own (conn, PG_OPEN_LONG, 3, params);
     else if (conn->lock_timeout_ms)
         pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
     else
         pg_send_own (conn, PG_OPEN, 2, params);
+}
+
+void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
+{
+    pg_send_own (conn, begin, 0, NULL);
+    s_send_settings (conn);
 }
 
 /* Does the same with commands that take no snapshot.  Returns their number. */
@@ -151,11 +123,13 @@ static int s_send_open_without_snapshot (txc_rm_conn_t *conn, unsigned begin)
     char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
     s_name_session (conn, name);
     const char *const settings[][2] = {{"txcoord.branch", conn->gid},
+                                       {"application_name", name},
                                        {"datestyle", "ISO"},
                                        {"extra_float_digits", "1"},
-                                       {"application_name", name},
                                        {"lock_timeout", pg_int8 (conn->lock_timeout_ms, timeout)}};
     int n = (int) (sizeof settings / sizeof *settings) - (conn->lock_timeout_ms ? 0 : 1);
+    if (conn->is_reserved)
+        n = 2; /* Its session has the others, or its client's own. */
 
     pg_send_own (conn, begin, 0, NULL);
     for (int i = 0; i < n; i++) {
@@ -328,6 +302,8 @@ static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
             pg_send_flush (conn);
     }
 
+    if (plan->resets_all)
+        s_send_settings (conn);
     if (plan->ask)
         pg_send_has_written (conn);
     if (plan->prepare)
@@ -367,6 +343,7 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, int n_begi
     s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
     PGresult *failed = s_read_open (conn, n_begin);
 
+    outcome.has_run = !failed;
     if (failed) {
         outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
         outcome.stale = pg_note_stale (conn, failed);
@@ -376,6 +353,8 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, int n_begi
     for (int i = 0; i < plan->n; i++)
         s_read_statement (conn, plan, i, &outcome, error);
 
+    if (plan->resets_all) /* If this command fails, so does the next one of the branch. */
+        PQclear (pg_read (conn));
     if (plan->ask) {
         PGresult *asked = pg_read (conn);
         if (outcome.status == TXC_RM_OK && asked && !pg_ok (asked)) {
@@ -406,6 +385,8 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, int n_begi
 static bool s_may_repeat (txc_rm_conn_t *conn, const s_plan_t *plan, const s_outcome_t *outcome)
 {
     if (!outcome->stale || !plan->first || outcome->streamed.started || conn->lost)
+        return false;
+    if (conn->is_reserved && outcome->has_run) /* The statement is the application's own. */
         return false;
 
     if (PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
@@ -534,7 +515,7 @@ static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *state
     else if (dropped)
         conn->dirty = true;
 
-    if (entry->verdict.refused) {
+    if (entry->verdict.refused && !(entry->verdict.needs_reserved && conn->is_reserved)) {
         pg_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "%s", entry->verdict.refused);
         return NULL;
     }
@@ -554,6 +535,8 @@ static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *state
         return NULL;
     }
 
+    if (conn->is_reserved)
+        pg_reserved_expect (conn, statement->sql, &entry->verdict);
     if (entry->verdict.sets_savepoint)
         conn->has_savepoint = true;
     entry->branch = conn->branch;
@@ -612,6 +595,11 @@ static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t 
         if (plan->n == 0 && conn->awaits_snapshot && entry->verdict.precedes_snapshot) {
             plan->precedes_snapshot = true;
             plan->n = 1;
+            break;
+        }
+        if (entry->verdict.resets_all) {
+            plan->resets_all = true;
+            plan->n++;
             break;
         }
         if (entry->verdict.kind != PG_READS)

@@ -5,6 +5,7 @@
  *     branch.c    start a branch, and execute its statements
  *     prepare.c   mark and prepare a branch, or end it without preparing
  *     snapshot.c  branches that only read, from a snapshot
+ *     reserved.c  keeps a session from branch to branch
  *     result.c    passes a statement's result to the agent
  */
 #ifndef PGSQL_BRANCH_H
@@ -46,13 +47,16 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
                             const txc_rm_sink_t *sinks, int *n_done, txc_rm_status_t *prepare_status,
                             txc_rm_error_t *error);
 
-/* Puts commands into the pipeline that remove what earlier branches have left in the session.  Each has a
- * Sync of its own.  Returns their number, for pg_read_cleanup. */
-uint32_t pg_send_cleanup (txc_rm_conn_t *conn);
-void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n);
-
 /* Puts two commands into the pipeline: `begin` (a pg_own_t), and PG_OPEN. */
 void pg_send_open (txc_rm_conn_t *conn, unsigned begin);
+
+/* --- reserved.c ----------------------------------------------------- */
+
+txc_rm_status_t pg_reserve (txc_rm_conn_t *conn, txc_rm_sequel_t sequel,
+                            const txc_rm_branch_options_t *options, txc_rm_error_t *error);
+
+/* Precedes each statement on a reserved connection, while the pipeline is empty. */
+void pg_reserved_expect (txc_rm_conn_t *conn, const char *sql, const pg_verdict_t *verdict);
 
 /* --- snapshot.c ----------------------------------------------------- */
 

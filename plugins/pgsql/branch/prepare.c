@@ -40,10 +40,13 @@ static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
     params[PROOF] = pg_int8 (shared_secret_marker (&conn->rm->secret, &conn->key), proof);
     params[READ_ONLY] = conn->refuses_writes ? "t" : "f";
 
+    if (conn->is_reserved)
+        pg_send_own (conn, PG_CONSTRAINTS, 0, NULL);
     if (conn->keeps_order)
-        pg_send_own (conn, PG_MARK_SERIALIZABLE, PARAMS, params);
+        pg_send_own (conn, conn->is_reserved ? PG_MARK_RESERVED_SERIALIZABLE : PG_MARK_SERIALIZABLE, PARAMS,
+                     params);
     else
-        pg_send_own (conn, PG_MARK, PARAMS - 1, params);
+        pg_send_own (conn, conn->is_reserved ? PG_MARK_RESERVED : PG_MARK, PARAMS - 1, params);
 }
 
 /* --- the vote ------------------------------------------------------------ */
@@ -73,6 +76,7 @@ txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
     char sql[PG_GID_SIZE + 32];
     snprintf (sql, sizeof sql, "ROLLBACK PREPARED '%s'", conn->gid);
 
+    conn->reserved.must_undo = true;
     PQclear (pg_run (conn, "SET synchronous_commit = local"));
     PGresult *undone = conn->lost ? NULL : pg_run (conn, sql);
     bool ok = undone && pg_ok (undone);
@@ -104,6 +108,10 @@ static void s_explain_other (PGresult *result, txc_rm_error_t *error)
     pg_fail_result (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, result);
 
     const char *function = PQresultErrorField (result, PG_DIAG_SOURCE_FUNCTION), *advice = NULL;
+    if (error && function && strcmp (function, "PrepareTransaction") == 0 && pg_has_state (result, "0A000"))
+        snprintf (error->text, sizeof error->text,
+                  "%s: only a transaction with one database, and without a guard, commits without PREPARE",
+                  CUT (PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY), 100));
     if (!error || !function || strcmp (function, "MarkAsPreparing") != 0)
         return;
 
@@ -151,7 +159,7 @@ static bool s_has_ended (const txc_rm_conn_t *conn, PGresult *result, const char
  * ERROR if a command before the marker has failed. */
 static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_error_t *error)
 {
-    PGresult *marked = pg_read (conn), *ended = pg_read (conn);
+    PGresult *marked = pg_read_all (conn, conn->is_reserved ? 2 : 1), *ended = pg_read (conn);
     pg_read_clean (conn);
 
     PGresult *result = pg_ok (marked) ? ended : marked;
@@ -298,6 +306,14 @@ static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, txc_rm_error_t *
 
 static void s_commit_read_only (txc_rm_conn_t *conn)
 {
+    if (conn->is_reserved) { /* A rollback would undo settings on which the client relies. */
+        PGresult *result = pg_run (conn, "COMMIT");
+        if (!s_has_ended (conn, result, "COMMIT"))
+            conn->lost = true;
+        PQclear (result);
+        return;
+    }
+
     pg_send_sql (conn, "COMMIT", 0, NULL);
     pg_send_own (conn, PG_RESET, 0, NULL);
     pg_send_clean (conn, true);

@@ -418,6 +418,8 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
         close (conn->wire);
     pg_cache_destroy (&conn->cache);
     free (conn->live_below);
+    free (conn->reserved.names);
+    free (conn->reserved.saved);
     free (conn);
     *conn_p = NULL;
 }

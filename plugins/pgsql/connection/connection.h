@@ -109,14 +109,19 @@ typedef enum pg_own {
     PG_OPEN = PG_BEGIN_READ_ONLY + 4,  /* sets the branch's gid and settings */
     PG_OPEN_WITH_TIMEOUT,              /* also sets lock_timeout */
     PG_OPEN_LONG,                      /* also turns tcp_user_timeout off */
+    PG_OPEN_RESERVED,                  /* sets only the gid and the session's name */
+    PG_OPEN_RESERVED_LONG,             /* also turns tcp_user_timeout off */
     PG_HAS_WRITTEN, /* true if the branch has written; fails if the open transaction is not the branch */
     PG_MARK,        /* inserts the marker, and makes the end of the branch durable */
     PG_MARK_SERIALIZABLE, /* the same for a branch with keeps_order */
-    PG_RESET,             /* resets all settings */
-    PG_CLEAN,             /* resets the session (session.c) */
-    PG_CLEAN_THOROUGHLY,  /* also looks for statements that the application has prepared */
-    PG_CLEAN_COMMITTED,   /* also looks for what only a plain COMMIT can leave behind */
-    PG_SEQUENCES,         /* resets currval and lastval */
+    PG_CONSTRAINTS,       /* runs the deferred triggers */
+    PG_MARK_RESERVED,     /* follows that, and does the rest of PG_MARK without resetting the settings */
+    PG_MARK_RESERVED_SERIALIZABLE,
+    PG_RESET,            /* resets all settings */
+    PG_CLEAN,            /* resets the session (session.c) */
+    PG_CLEAN_THOROUGHLY, /* also looks for statements that the application has prepared */
+    PG_CLEAN_COMMITTED,  /* also looks for what only a plain COMMIT can leave behind */
+    PG_SEQUENCES,        /* resets currval and lastval */
     PG_BEGIN_SNAPSHOT,
     PG_SERVED,   /* true if the agent's lock is held */
     PG_STANDBYS, /* for recovery/standbys.c */
@@ -136,6 +141,15 @@ typedef struct pg_expected {
     pg_entry_t *entry; /* of a Parse: the cached statement, borrowed until the answer is read */
     const char *shape; /* of a command whose rows the plugin reads; else NULL */
 } pg_expected_t;
+
+/* The settings of a reserved connection (branch/reserved.c). */
+typedef struct pg_reserved {
+    char *names;       /* of custom settings, each after a comma */
+    char *saved;       /* NULL: they are not known */
+    bool is_exact;     /* the latest branch has begun with the saved settings */
+    bool may_have_set; /* the text of that branch may have changed settings */
+    bool must_undo;    /* this connection has prepared that branch, and rolled it back */
+} pg_reserved_t;
 
 struct txc_rm_conn {
     uint32_t magic;
@@ -188,6 +202,11 @@ struct txc_rm_conn {
     bool dirty;       /* an earlier branch has left something, so DISCARD ALL precedes the next one */
     uint32_t trusted; /* so many branches in a row were cleaned with PG_CLEAN only */
     uint32_t closing[PG_CLOSING_MAX], n_closing; /* prepared statements that the cache has dropped */
+
+    /* The session of a reserved connection is never cleaned, and prepares no text of the application.  There,
+     * `dirty` means that own_prepared may be wrong, so that the plugin's statements go without names, too. */
+    bool is_reserved;
+    pg_reserved_t reserved;
 
     /* The answers that are still to be read, oldest first: */
     pg_expected_t expect[PG_EXPECT_MAX];
@@ -408,6 +427,10 @@ typedef struct pg_verdict {
     pg_kind_t kind;
     const char *refused; /* the reason of a refusal, static; NULL: the statement may run */
     int params;          /* the highest of $1, $2, ... */
+    bool needs_reserved; /* the refusal does not hold on a reserved connection */
+    bool resets_all;     /* RESET ALL */
+    bool may_set;        /* SET, RESET, set_config, or a statement that is there to run a routine */
+    bool defines;        /* CREATE or PREPARE, whose code can change settings later */
     bool sets_savepoint;
     bool precedes_snapshot; /* LOCK or SET, with which a local transaction does not take its snapshot yet */
     bool has_wildcard;      /* an asterisk stands for all columns, which a migration can change */
@@ -446,6 +469,11 @@ void pg_cache_trust (pg_cache_t *self, uint32_t branch);
 void pg_cache_unprepare (pg_cache_t *self);
 
 /* --- session.c ------------------------------------------------------ */
+
+/* Puts commands into the pipeline that remove what earlier branches have left in the session.  Each has a
+ * Sync of its own.  Returns their number, for pg_read_cleanup. */
+uint32_t pg_send_cleanup (txc_rm_conn_t *conn);
+void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n);
 
 /* Puts the commands that reset the session into the pipeline.  They follow the one that ends or prepares a
  * branch. */

@@ -31,11 +31,13 @@ enum { S_ANSWER_MS = 10000 };
  *
  * Dates and numbers get the forms of txc_types.h, whatever the settings of the role or the database are.  The
  * order of day and month in input stays theirs. */
+#define S_OPEN_RESERVED                                                                                      \
+    "SELECT pg_catalog.set_config('txcoord.branch', $1, true),"                                              \
+    " pg_catalog.set_config('application_name', $2, true)"
 #define S_OPEN                                                                                               \
-    "SELECT pg_catalog.set_config('txcoord.branch', $1, true), pg_catalog.set_config('datestyle', 'ISO', "   \
-    "true),"                                                                                                 \
-    " pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('application_name', "    \
-    "$2, true)"
+    S_OPEN_RESERVED ", pg_catalog.set_config('datestyle', 'ISO', true),"                                     \
+                    " pg_catalog.set_config('extra_float_digits', '1', true)"
+#define S_PATIENCE ", pg_catalog.set_config('tcp_user_timeout', '0', true)"
 
 /* The last column is true if something is left that only DISCARD ALL removes.  Cursors WITH HOLD, LISTEN and
  * temporary objects come with a plain COMMIT only.  A temporary schema stays for as long as its session. */
@@ -51,6 +53,12 @@ enum { S_ANSWER_MS = 10000 };
     " OR EXISTS (SELECT FROM pg_catalog.pg_listening_channels())"
 
 #define S_MARK "txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"
+
+/* txcoord.mark_executed runs RESET ALL, so a reserved connection does its other steps by itself. */
+#define S_MARK_RESERVED                                                                                      \
+    PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), "txcoord.mark($3, $4, $5, $6, $7, $8, $9, $10, NOT "    \
+                                                     "$10)")
+#define S_END_RESERVED ", " PG_SQL_DURABLE ", pg_catalog.set_config('statement_timeout', '0', true)"
 
 /* The result has a row for each sender, or else one without a pid.  Only a standby reports a replayed
  * position, and only the sender of a logical subscriber has a database.  The exception is WAL-G, which
@@ -77,11 +85,16 @@ enum { S_ANSWER_MS = 10000 };
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
-    [PG_OPEN_LONG] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true),"
-                            " pg_catalog.set_config('tcp_user_timeout', '0', true)",
+    [PG_OPEN_LONG] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)" S_PATIENCE,
+    [PG_OPEN_RESERVED] = S_OPEN_RESERVED,
+    [PG_OPEN_RESERVED_LONG] = S_OPEN_RESERVED S_PATIENCE,
     [PG_HAS_WRITTEN] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
     [PG_MARK] = "SELECT " S_MARK,
     [PG_MARK_SERIALIZABLE] = "SELECT txcoord.mark_serializable(" S_MARK ", $11)",
+    [PG_CONSTRAINTS] = "SET CONSTRAINTS ALL IMMEDIATE",
+    [PG_MARK_RESERVED] = "SELECT " S_MARK_RESERVED S_END_RESERVED,
+    [PG_MARK_RESERVED_SERIALIZABLE] =
+        "SELECT txcoord.mark_serializable(" S_MARK_RESERVED ", $11)" S_END_RESERVED,
     [PG_RESET] = "RESET ALL",
     [PG_CLEAN] = S_CLEAN,
     [PG_CLEAN_THOROUGHLY] = S_CLEAN S_PREPARED,
@@ -96,7 +109,8 @@ static const char *const s_own_shapes[PG_OWNS] = {
     [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",
     [PG_CLEAN] = "1TTb",           [PG_CLEAN_THOROUGHLY] = "1TTb",
     [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b",
-    [PG_MARK_SERIALIZABLE] = "1b", [PG_STANDBYS] = "*iiITIIBBBBB"};
+    [PG_MARK_SERIALIZABLE] = "1b", [PG_STANDBYS] = "*iiITIIBBBBB",
+    [PG_MARK_RESERVED] = "1b",     [PG_MARK_RESERVED_SERIALIZABLE] = "1b"};
 
 /* --- sending ------------------------------------------------------------- */
 
@@ -138,6 +152,11 @@ void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *p
         sql = read_only;
     }
 
+    if (conn->is_reserved && conn->dirty) {
+        pg_send_query (conn, s_own_shapes[own], sql, n, params);
+        return;
+    }
+
     char name[16];
     snprintf (name, sizeof name, "txc_o%u", own);
     if (!conn->lost && !(conn->own_prepared & 1u << own)) {
@@ -168,7 +187,7 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
      * of parameter types, and fails if its columns change. */
     bool may_change = entry->verdict.has_wildcard || s_is_changing (conn->rm, entry);
     bool is_named = entry->prepared || entry->parsing;
-    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !may_change;
+    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !may_change && !conn->is_reserved;
     if (!deserves_name || (is_named && entry->types != types)) {
         s_sent (conn,
                 PQsendQueryParams (conn->pg, sql, params->n, params->types, params->values, params->sizes,

@@ -46,6 +46,9 @@ static unsigned s_choose (txc_rm_conn_t *conn, bool committed)
 
 void pg_send_clean (txc_rm_conn_t *conn, bool committed)
 {
+    if (conn->is_reserved)
+        return;
+
     char seed[32];
     s_draw_seed (seed);
     const char *params[] = {seed};
@@ -61,6 +64,9 @@ void pg_send_clean (txc_rm_conn_t *conn, bool committed)
 
 void pg_read_clean (txc_rm_conn_t *conn)
 {
+    if (conn->is_reserved)
+        return;
+
     PGresult *cleaned = pg_read (conn);
     PGresult *sequences = pg_read (conn);
     if (PQresultStatus (cleaned) == PGRES_TUPLES_OK) {
@@ -74,4 +80,44 @@ void pg_read_clean (txc_rm_conn_t *conn)
 
     PQclear (cleaned);
     PQclear (sequences);
+}
+
+uint32_t pg_send_cleanup (txc_rm_conn_t *conn)
+{
+    if (conn->is_reserved)
+        return 0;
+
+    uint32_t n = conn->n_closing;
+    if (conn->dirty) {
+        conn->own_prepared = 0;
+        conn->n_closing = 0;
+        pg_cache_unprepare (conn->cache);
+        pg_send_sql (conn, "DISCARD ALL", 0, NULL);
+        pg_send_sync (conn);
+        conn->dirty = false;
+        return 1;
+    }
+
+    for (uint32_t i = 0; i < n; i++) {
+        char sql[40];
+        snprintf (sql, sizeof sql, "DEALLOCATE txc_s%u", conn->closing[i]);
+        pg_send_sql (conn, sql, 0, NULL);
+        pg_send_sync (conn);
+    }
+    conn->n_closing = 0;
+    return n;
+}
+
+void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        PGresult *result = pg_read (conn);
+
+        /* A statement that is already gone does no harm.  After any other error, nobody should use the
+         * session. */
+        if (!pg_ok (result) && !pg_has_state (result, "26000"))
+            conn->lost = true;
+        PQclear (result);
+        pg_read_sync (conn);
+    }
 }

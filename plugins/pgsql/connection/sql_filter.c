@@ -33,6 +33,8 @@
 #define S_LOCK                                                                                               \
     "a session's advisory lock would remain after the branch: use pg_advisory_xact_lock or "                 \
     "pg_try_advisory_xact_lock"
+#define S_DEFAULTS                                                                                           \
+    "SET SESSION CHARACTERISTICS would remain after the branch: use the options of the transaction"
 #define S_SESSIONS                                                                                           \
     "ALTER ROLE and ALTER DATABASE could change the agent's later sessions: run them on your own connection"
 
@@ -48,6 +50,7 @@ typedef struct s_findings {
     bool may_write; /* a call of a function, or a word that can make SELECT write or lock */
     bool writes;    /* INSERT, UPDATE, DELETE or MERGE follows the queries of a WITH */
     bool has_wildcard;
+    bool calls, has_from, sets_config, locks_session;
     pg_copy_t copy; /* FROM STDIN or TO STDOUT, outside of parentheses */
 } s_findings_t;
 
@@ -74,17 +77,18 @@ static bool s_is_function (sql_token_t token)
 }
 
 /* Returns why this call is refused, or NULL. */
-static const char *s_judge_call (sql_token_t function, sql_token_t parenthesis)
+static const char *s_judge_call (sql_token_t function, sql_token_t parenthesis, s_findings_t *findings)
 {
     sql_token_t name = sql_unquoted (function);
     if (sql_is (name, "pg_notify"))
         return S_CHANNEL;
     if (sql_is (name,
                 "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared"))
-        return S_LOCK;
+        findings->locks_session = true;
     if (!sql_is (name, "set_config"))
         return NULL;
 
+    findings->sets_config = true;
     sql_token_t setting = sql_next (parenthesis);
     if (setting.type != TOKEN_STRING)
         return "in a branch, the first argument of set_config must be a plain string";
@@ -108,6 +112,8 @@ static void s_note (s_findings_t *findings, sql_token_t previous, sql_token_t to
         previous.type == ',' || previous.type == '.' || sql_is (previous, "select distinct all returning");
     if (token.type == '*' && begins_column)
         findings->has_wildcard = true;
+    if (outermost && sql_is (token, "from"))
+        findings->has_from = true;
     if (sql_is (token, "into for insert update delete merge"))
         findings->may_write = true;
     if (outermost && previous.type == ')' && sql_is (token, "insert update delete merge"))
@@ -128,10 +134,10 @@ static const char *s_read_all (sql_token_t first, s_findings_t *findings)
         if (previous.type == ';' && token.type != ';' && parentheses == 0 && !has_body)
             return "the SQL text has more than one statement: pass each statement separately";
         if (token.type == '(' && s_is_function (previous)) {
-            const char *refused = s_judge_call (previous, token);
+            const char *refused = s_judge_call (previous, token, findings);
             if (refused)
                 return refused;
-            findings->may_write = true;
+            findings->may_write = findings->calls = true;
         }
 
         if (token.type == '(')
@@ -162,9 +168,6 @@ static const char *s_judge_set (sql_token_t token)
 {
     while (sql_is (token, "session local"))
         token = sql_next (token);
-    if (sql_is (token, "characteristics"))
-        return "SET SESSION CHARACTERISTICS would remain after the branch: use the options of the "
-               "transaction";
     bool is_keyword = sql_is (token, "all authorization names") && sql_next (token).type != '.';
     return is_keyword || s_is_guarded (token) ? S_SETTING : NULL;
 }
@@ -241,6 +244,27 @@ static bool s_precedes_snapshot (sql_token_t first)
     return sql_is (first, "lock") || (sql_is (first, "set") && !sql_is (name, "transaction constraints"));
 }
 
+static bool s_may_set (sql_token_t first, const s_findings_t *findings)
+{
+    if (sql_is (first, "set"))
+        return !sql_is (sql_next (first), "local transaction constraints");
+    bool only_calls = sql_is (first, "select") && findings->calls && !findings->has_from;
+    return only_calls || findings->sets_config || sql_is (first, "reset do call");
+}
+
+/* Returns why the statement needs a reserved connection, or NULL. */
+static const char *s_judge_session (sql_token_t first, const s_findings_t *findings, bool resets_all)
+{
+    sql_token_t name = sql_next (first);
+    while (sql_is (name, "session local"))
+        name = sql_next (name);
+    if (sql_is (first, "set") && sql_is (name, "characteristics"))
+        return S_DEFAULTS;
+    if (findings->locks_session)
+        return S_LOCK;
+    return resets_all ? S_SETTING : NULL;
+}
+
 pg_verdict_t pg_judge (const char *sql, size_t size)
 {
     ASSERT (sql[size] == '\0');
@@ -250,8 +274,18 @@ pg_verdict_t pg_judge (const char *sql, size_t size)
     sql_token_t first = sql_first (sql, false);
     s_findings_t findings = {0};
     const char *refused = s_read_all (first, &findings);
+    sql_token_t second = sql_next (first);
+    bool resets_all = sql_is (first, "reset") && sql_is (second, "all") && sql_next (second).type != '.';
+    if (!refused && !resets_all)
+        refused = s_judge_first_words (first);
+    const char *unless_reserved = refused ? NULL : s_judge_session (first, &findings, resets_all);
+
     return (pg_verdict_t){.kind = s_kind (first, &findings),
-                          .refused = refused ? refused : s_judge_first_words (first),
+                          .refused = refused ? refused : unless_reserved,
+                          .needs_reserved = unless_reserved != NULL,
+                          .resets_all = resets_all,
+                          .may_set = s_may_set (first, &findings),
+                          .defines = sql_is (first, "create prepare"),
                           .params = findings.params,
                           .has_wildcard = findings.has_wildcard,
                           .sets_savepoint = sql_is (first, "savepoint"),

@@ -18,6 +18,7 @@ typedef struct group {
     uint64_t sender;
     uint8_t rm;
     bool is_of_holders;
+    permit_use_t use;
     uint8_t depth;
     uint8_t databases;
     list_t waiting; /* oldest first */
@@ -31,6 +32,7 @@ struct admission {
     uint32_t limits[RMS_MAX]; /* of single databases; UINT32_MAX: none */
     list_t groups;            /* those that have a waiting or a granted permit */
     list_t granted;           /* in the order of their grants */
+    list_t parked;
 };
 
 /* The use of all permits, or of those that one key may have. */
@@ -39,6 +41,7 @@ typedef struct usage {
     uint32_t extra; /* for each level of nesting */
     uint32_t n_granted;
     uint32_t n_newcomers; /* of the granted permits */
+    uint32_t n_reserved;  /* of the granted permits */
     bool has_waiting_holder;
 } usage_t;
 
@@ -50,6 +53,7 @@ admission_t *admission_new (uint32_t capacity)
         self->limits[rm] = UINT32_MAX;
     list_init (&self->groups);
     list_init (&self->granted);
+    list_init (&self->parked);
     return self;
 }
 
@@ -80,7 +84,8 @@ static group_t *s_group (admission_t *self, const permit_t *permit)
     uint8_t databases = permit->is_holder ? 0 : permit->databases;
     LIST_EACH (&self->groups, link) {
         group_t *group = CONTAINER (link, group_t, link);
-        if (s_is_kind_of (group, permit) && group->databases == databases && group->depth == permit->depth)
+        if (s_is_kind_of (group, permit) && group->databases == databases && group->depth == permit->depth &&
+            group->use == permit->use)
             return group;
     }
 
@@ -88,6 +93,7 @@ static group_t *s_group (admission_t *self, const permit_t *permit)
     *group = (group_t){.sender = permit->sender,
                        .rm = permit->id.rm,
                        .is_of_holders = permit->is_holder,
+                       .use = permit->use,
                        .depth = permit->depth,
                        .databases = databases};
     list_init (&group->waiting);
@@ -160,6 +166,51 @@ void admission_leave (permit_t **permit_p)
     *permit_p = NULL;
 }
 
+/* --- reservations -------------------------------------------------------------------------------- */
+
+static permit_t *s_find_reserved (const list_t *permits, uint64_t reservation)
+{
+    LIST_EACH (permits, link) {
+        if (CONTAINER (link, permit_t, link)->reservation == reservation)
+            return CONTAINER (link, permit_t, link);
+    }
+    return nullptr;
+}
+
+void admission_park (admission_t *self, permit_t *permit)
+{
+    ASSERT (permit->reservation != 0 && permit->granted_ms != NEVER_MS);
+    s_remove (permit);
+    permit->use = PERMIT_PARKED;
+    permit->group = s_group (self, permit);
+    permit->group->n_granted++;
+    list_append (&self->parked, &permit->link);
+}
+
+void admission_unpark (admission_t *self, uint64_t reservation)
+{
+    permit_t *permit = s_find_reserved (&self->parked, reservation);
+    ASSERT (permit != nullptr);
+    admission_leave (&permit);
+}
+
+/* Returns the oldest permit of the group whose reserved connection is free, or NULL. */
+static permit_t *s_follower (const admission_t *self, const group_t *group, uint64_t paused_ms)
+{
+    LIST_EACH (&group->waiting, link) {
+        permit_t *permit = CONTAINER (link, permit_t, link);
+        if (s_find_reserved (&self->parked, permit->reservation) && !admission_is_paused (permit, paused_ms))
+            return permit;
+    }
+    return nullptr;
+}
+
+static bool s_may_reserve (const usage_t *usage)
+{
+    uint64_t n = usage->n_reserved;
+    return n == 0 || (n < usage->capacity && n < SHARE_FACTOR * (usage->capacity - n));
+}
+
 /* --- the rule ------------------------------------------------------------------------------------ */
 
 /* Counts all permits if of_key is NULL, and otherwise those with the same key and resource manager. */
@@ -174,6 +225,11 @@ static usage_t s_usage (const admission_t *self, const permit_t *of_key)
         if (of_key && (group->sender != of_key->sender || group->rm != of_key->id.rm))
             continue;
         usage.n_granted += group->n_granted;
+        if (group->use != PERMIT_ORDINARY)
+            usage.n_reserved += group->n_granted;
+
+        if (group->use == PERMIT_FOLLOWS || group->use == PERMIT_PARKED)
+            continue; /* Their connections are taken for good, and they wait for no other one. */
         if (!group->is_of_holders)
             usage.n_newcomers += group->n_granted;
         else if (!list_is_empty (&group->waiting))
@@ -185,6 +241,8 @@ static usage_t s_usage (const admission_t *self, const permit_t *of_key)
 /* True if the group may have another permit, by the rules in admission.h. */
 static bool s_allows (const usage_t *usage, const group_t *group)
 {
+    if (group->use == PERMIT_RESERVES && !s_may_reserve (usage))
+        return false;
     if (group->depth > 0 && usage->capacity > 0)
         return usage->n_granted <= usage->capacity + (group->depth - 1u) * usage->extra;
     if (usage->n_granted >= usage->capacity)
@@ -252,7 +310,7 @@ static permit_t *s_candidate (const admission_t *self, const usage_t *usage, con
     if (s_allows (usage, group))
         return CONTAINER (group->waiting.next, permit_t, link);
     if (usage->capacity == 0 || usage->n_granted >= usage->capacity + group->depth * usage->extra ||
-        group->depth == 0)
+        group->depth == 0 || group->use == PERMIT_RESERVES)
         return NULL;
 
     LIST_EACH (&group->waiting, link) {
@@ -278,16 +336,19 @@ const permit_t *admission_grant (admission_t *self, const bool *serves, uint64_t
         const group_t *group = CONTAINER (link, group_t, link);
         if (list_is_empty (&group->waiting) || !serves[group->rm])
             continue;
-        permit_t *first = s_candidate (self, &usage, group);
+        bool follows = group->use == PERMIT_FOLLOWS;
+        permit_t *first = follows ? s_follower (self, group, paused_ms) : s_candidate (self, &usage, group);
         if (!first || (oldest && oldest->since_ms <= first->since_ms))
             continue;
-        if (!admission_is_paused (first, paused_ms) && s_key_allows (self, first) &&
-            s_database_allows (self, &usage, first))
+        if (follows || (!admission_is_paused (first, paused_ms) && s_key_allows (self, first) &&
+                        s_database_allows (self, &usage, first)))
             oldest = first;
     }
     if (!oldest)
         return NULL;
 
+    if (oldest->use == PERMIT_FOLLOWS)
+        admission_unpark (self, oldest->reservation);
     list_remove (&oldest->link);
     list_append (&self->granted, &oldest->link);
     oldest->group->bytes -= oldest->size;
@@ -337,6 +398,9 @@ void admission_resize (admission_t *self, uint32_t most)
 const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter)
 {
     ASSERT (waiter->is_holder && waiter->granted_ms == NEVER_MS);
+    if (waiter->use == PERMIT_FOLLOWS)
+        return s_find_reserved (&self->granted, waiter->reservation);
+
     bool waits_for_own_key = !s_key_allows (self, waiter);
     usage_t usage = s_usage (self, NULL);
     bool waits_for_own_database = waits_for_own_key || !s_database_allows (self, &usage, waiter);
@@ -346,6 +410,8 @@ const permit_t *admission_blocker (const admission_t *self, const permit_t *wait
         if (waits_for_own_key && permit->sender != waiter->sender)
             continue;
         if (waits_for_own_database && permit->id.rm != waiter->id.rm)
+            continue;
+        if (waiter->use == PERMIT_RESERVES && !s_may_reserve (&usage) && !permit->reservation)
             continue;
 
         /* The waiter's own branch in a neighbour is the obstacle only if there is no other one. */
@@ -396,6 +462,11 @@ bool admission_has_waiting_holder (const admission_t *self, uint8_t rm)
             return true;
     }
     return false;
+}
+
+bool admission_has_parked (const admission_t *self)
+{
+    return !list_is_empty (&self->parked);
 }
 
 uint32_t admission_capacity (const admission_t *self)

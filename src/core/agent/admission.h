@@ -28,6 +28,10 @@
  *
  * In a shared budget, the holders of one database leave an eighth to the other databases.
  *
+ * A reserved connection keeps the permit of its first branch.  Between two branches the permit is parked: it
+ * counts for the capacity and for its key, and only the next branch of this reservation can take its place.
+ * Reservations follow the rule of one group, so they leave a quarter of the permits to other work.
+ *
  * Holders can still wait for each other.  admission_blocker gives the deadlock
  * detector the means to find that.
  */
@@ -48,12 +52,21 @@ enum {
 
 typedef struct admission admission_t;
 
+typedef enum permit_use : uint8_t {
+    PERMIT_ORDINARY,
+    PERMIT_RESERVES, /* the first branch of a reservation */
+    PERMIT_FOLLOWS,  /* a later branch, which waits for the parked permit */
+    PERMIT_PARKED
+} permit_use_t;
+
 /* The caller fills in the first part for admission_request.  Afterwards it only reads the fields. */
 typedef struct permit {
     branch_id_t id;
     uint64_t sender;    /* the key (msg_t.sender) */
     uint32_t key_limit; /* how many permits this key may have; 0: any number */
     uint8_t databases;  /* a digest of the databases that the transaction has announced */
+    permit_use_t use;
+    uint64_t reservation; /* work_t.reservation */
     bool is_holder;
     uint8_t depth; /* of its nesting, up to ADMISSION_DEPTH_MAX; only a holder has one */
     /* For a holder, the time of the transaction's first branch.  For a newcomer, the time of arrival. */
@@ -102,6 +115,12 @@ void admission_raise_limit (admission_t *self, uint8_t rm);
 /* Moves the capacity towards `most`: down at once, and up in steps, because the server may still be full. */
 void admission_resize (admission_t *self, uint32_t most);
 
+/* Parks the granted permit of a reservation, whose branch has ended, and takes it from the caller. */
+void admission_park (admission_t *self, permit_t *permit);
+
+/* Frees the parked permit of this reservation. */
+void admission_unpark (admission_t *self, uint64_t reservation);
+
 /* Frees a waiting or granted permit.  *permit_p may be NULL. */
 void admission_leave (permit_t **permit_p);
 
@@ -119,6 +138,7 @@ void admission_note_vote (permit_t *permit, uint64_t now_ms);
 bool admission_awaits_decisions (const admission_t *self, uint64_t now_ms);
 
 bool admission_has_waiting_holder (const admission_t *self, uint8_t rm);
+bool admission_has_parked (const admission_t *self);
 uint32_t admission_capacity (const admission_t *self);
 
 #endif

@@ -314,6 +314,8 @@ static void s_pass_notes (agent_t *self)
             s_vote (self, note);
         else if (note->kind == NOTE_HANDOVER)
             resolve_adopt (self->resolve, &note->id, &note->handover);
+        else if (note->kind == NOTE_RETURN)
+            open_return (self->open, note->returned);
         else
             s_inquire (self, note);
         msg_destroy (&note->request);
@@ -470,6 +472,8 @@ static int s_rm_message (agent_t *self, const msg_t *message)
         s_sweep (self, id.rm, message);
     else if (message->type == MSG_REPLICATION_QUERY)
         replication_query (self->replication[id.rm], message);
+    else if (message->type == MSG_RESERVATION_NOTICE)
+        open_reservation_notice (self->open, id.rm, message);
     else if (gtrid_is_none (&id.gtrid))
         context_drop (&self->context, message, "the message names no transaction");
     else
@@ -528,6 +532,8 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
         return s_from_client (self, message);
+    case MSG_RESERVATION_NOTICE:
+        return s_rm_message (self, message);
     case MSG_PRINCIPAL_REPLY:
         principals_reply (self->principals, message);
         return TXC_OK;
@@ -844,6 +850,9 @@ static int s_event (agent_t *self, const agent_event_t *event)
     case AGENT_DISCONNECTED:
         open_disconnected (self->open, &event->id);
         return TXC_OK;
+    case AGENT_UNRESERVE:
+        open_unreserve (self->open, event->reservation);
+        return TXC_OK;
     case AGENT_DRAIN:
         stop_begin (self->stop, event->drain_ms);
         return TXC_OK;
@@ -881,6 +890,7 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
     if (context->stop_state != STOP_SERVING)
         s_advance_stop (self);
     open_admit (self->open);
+    s_pass_notes (self);
     three_phase_advance (self->three_phase);
     registration_mark_messages (self->registration);
     context->update = NULL;
@@ -950,9 +960,14 @@ const char *agent_label (const agent_t *self, const gtrid_t *gtrid)
     return open_label (self->open, gtrid);
 }
 
-bool agent_is_snapshot (const agent_t *self, const gtrid_t *gtrid)
+void agent_each_reservation (const agent_t *self, reservation_visit_fn *visit, void *arg)
 {
-    return open_is_snapshot (self->open, gtrid);
+    open_each_reservation (self->open, visit, arg);
+}
+
+bool agent_is_uncounted (const agent_t *self, const gtrid_t *gtrid)
+{
+    return open_is_uncounted (self->open, gtrid);
 }
 
 void agent_database (const agent_t *self, uint32_t rm, database_view_t *view)

@@ -48,8 +48,9 @@ typedef enum agent_event_type {
     AGENT_REVOKED,      /* the key that has begun the open branch id is revoked: roll the branch back */
     AGENT_DISCONNECTED, /* the application of the open branch id has closed its connection: roll the branch
                            back */
-    AGENT_PAUSED,       /* `paused`: all statements at the resource manager id.rm that wait for memory now */
-    AGENT_DRAIN         /* begin the planned stop, in which open branches have drain_ms to end */
+    AGENT_UNRESERVE, /* the client of `reservation` has gone, or its key is revoked: close the connection */
+    AGENT_PAUSED,    /* `paused`: all statements at the resource manager id.rm that wait for memory now */
+    AGENT_DRAIN      /* begin the planned stop, in which open branches have drain_ms to end */
 } agent_event_type_t;
 
 typedef struct agent_event {
@@ -62,6 +63,7 @@ typedef struct agent_event {
     branch_id_t id;
     const buffer_t *paused; /* wait_pair_t */
     uint32_t drain_ms;
+    uint64_t reservation; /* reservation_view_t.number */
 } agent_event_t;
 
 agent_t *agent_new (const agent_config_t *config);
@@ -96,8 +98,12 @@ void agent_each (const agent_t *self, branch_visit_fn *visit, void *arg);
  * step. */
 const char *agent_label (const agent_t *self, const gtrid_t *gtrid);
 
-/* True if the transaction has a snapshot at this agent, or has had one lately. */
-bool agent_is_snapshot (const agent_t *self, const gtrid_t *gtrid);
+/* Calls visit for each reserved connection that is not about to be closed. */
+void agent_each_reservation (const agent_t *self, reservation_visit_fn *visit, void *arg);
+
+/* True if the transaction is a snapshot or a question at this agent, or was one lately.  These always end
+ * with a rollback. */
+bool agent_is_uncounted (const agent_t *self, const gtrid_t *gtrid);
 
 void agent_database (const agent_t *self, uint32_t rm, database_view_t *view);
 

@@ -117,6 +117,7 @@ typedef enum note_kind {
     NOTE_REFUSAL,  /* the branch will never vote: if it is open, carry out `request` */
     NOTE_VOTE,     /* answer the PREPARE in `request` */
     NOTE_HANDOVER, /* an open branch may be prepared now */
+    NOTE_RETURN,   /* a branch that was prepared on a reserved connection has ended */
     NOTE_INQUIRY   /* send the INQUIRY in `request` */
 } note_kind_t;
 
@@ -143,14 +144,28 @@ typedef struct handover {
     char label[LABEL_MAX + 1];
 } handover_t;
 
+/* How a branch has ended, as far as its reserved connection is concerned. */
+typedef enum turn_end : uint8_t {
+    TURN_COMMITTED,
+    TURN_ROLLED_BACK,
+    TURN_UNDONE, /* rolled back after its prepare */
+    TURN_LOST    /* the connection is lost, or the branch's end is not known */
+} turn_end_t;
+
+typedef struct returned {
+    permit_t *permit; /* belongs to the receiver */
+    turn_end_t end;
+} returned_t;
+
 typedef struct note {
     list_t link;
     uint8_t kind; /* note_kind_t */
     branch_id_t id;
-    msg_t *request; /* owned by the note; NULL for a handover */
+    msg_t *request; /* owned by the note; NULL for a handover or a return */
     union {
         branch_vote_t cast;
         handover_t handover;
+        returned_t returned;
     };
 } note_t;
 

@@ -232,18 +232,31 @@ static bool s_is_in_doubt (const branch_t *branch)
     return (branch->state == PREPARED || branch->state == QUARANTINED) && !s_is_decided (branch);
 }
 
+/* The next branch of a reserved connection must see this one's end, so it gets the permit only now. */
+static void s_return_permit (resolve_t *self, permit_t **permit_p, turn_end_t end)
+{
+    permit_t *permit = *permit_p;
+    if (permit && permit->reservation)
+        context_note (self->context, NOTE_RETURN, &permit->id, NULL)->returned = (returned_t){permit, end};
+    else
+        admission_leave (&permit);
+    *permit_p = NULL;
+}
+
 /* Gives up the connection and the permit. */
-static void s_disown (resolve_t *self, branch_t *branch)
+static void s_disown (resolve_t *self, branch_t *branch, turn_end_t end)
 {
     if (branch->connection == CONNECTION_PINNED)
         context_work (self->context, WORK_UNPIN, &branch->id, branch->number);
-    admission_leave (&branch->permit);
+    s_return_permit (self, &branch->permit, end);
     branch->connection = CONNECTION_FOREIGN;
 }
 
 static void s_forget (resolve_t *self, branch_t *branch)
 {
-    s_disown (self, branch);
+    bool has_obeyed = s_is_decided (branch) && branch->heur == HEUR_NONE;
+    turn_end_t decided = branch->verdict.outcome == VOTE_YES ? TURN_COMMITTED : TURN_UNDONE;
+    s_disown (self, branch, has_obeyed ? decided : TURN_LOST);
 
     s_move (self, branch, ENDED);
     if (!self->context->rms[branch->id.rm].scanning)
@@ -411,7 +424,7 @@ static void s_keep_heuristic (resolve_t *self, branch_t *branch, heur_t heur, ui
     branch->since_ms = context->now_ms;
     msg_destroy (&branch->request);
 
-    s_disown (self, branch);
+    s_disown (self, branch, TURN_LOST);
     s_move (self, branch, HEURISTIC);
     heap_set (&self->timers, &branch->timer, context->now_ms + context->config.retry_ms);
 
@@ -772,8 +785,7 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
         context_work (context, WORK_UNPIN, id, handover->number);
     permit_t *permit = handover->permit;
     if (is_taken) {
-        admission_leave (&permit);
-
+        s_return_permit (self, &permit, TURN_LOST);
         return;
     }
 

@@ -27,6 +27,7 @@ typedef struct agent_rm {
     bool service;            /* its branches are calls: try, confirm, cancel */
     bool needs_validation;   /* a branch with keeps_order is checked after its prepare, and so needs one */
     bool snapshots;          /* the plugin can take snapshots */
+    bool reserves;           /* the plugin can keep a session from branch to branch */
     uint32_t waits_ms;       /* for how long the server caches its list of waits for locks */
     uint32_t statement_size; /* in bytes; the agent only announces this limit, and its shell enforces it */
     uint32_t connections;    /* for branches [100] */
@@ -41,6 +42,8 @@ typedef struct agent_rm {
 #define AGENT_SETTINGS(X)                                                                                    \
     /* The time-out of a branch whose application sets none. */                                              \
     X (uint32_t, timeout_ms, "agent/branch_timeout", DURATION, "60s", 100, 86400000)                         \
+    /* A reserved connection, such as that of txsql, is closed if its client is idle for this time. */       \
+    X (uint32_t, idle_ms, "agent/session_idle", DURATION, "30m", 1000, 86400000)                             \
     /* The time between two scans that read all markers; for XA and services, between any two scans. */      \
     X (uint32_t, scan_ms, "agent/scan", DURATION, "10s", 100, 3600000)                                       \
     /* The time between two sweeps, and between two short scans of a database. */                            \

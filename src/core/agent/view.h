@@ -90,4 +90,14 @@ typedef struct database_view {
     const char *lagging_standby, *left_out_standby;
 } database_view_t;
 
+/* A connection that is reserved for one client. */
+typedef struct reservation_view {
+    uint64_t number; /* work_t.reservation */
+    uint64_t key;    /* key_grant_t.key */
+    uint64_t route;  /* to the client */
+    const char *rm;
+} reservation_view_t;
+
+typedef void reservation_visit_fn (void *arg, const reservation_view_t *view);
+
 #endif

@@ -22,6 +22,7 @@
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
+#include "core/client/tables/reservations.h"
 #include "core/client/tables/session_cache.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
@@ -76,11 +77,13 @@ client_t *client_new (const client_config_t *config)
     parts->sessions = client_sessions_new (parts->context, parts->directory);
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->session_cache = session_cache_new();
+    parts->reservations = reservations_new (parts->context, parts->table);
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
     self->batches = batches_new (parts);
 
-    bool has_tables = parts->table && parts->directory && parts->links && parts->sessions;
+    bool has_tables =
+        parts->table && parts->directory && parts->links && parts->sessions && parts->reservations;
     if (!has_tables || !parts->session_cache || !parts->queries || !parts->kv || !self->batches)
         client_destroy (&self);
     return self;
@@ -101,6 +104,7 @@ void client_destroy (client_t **self_p)
     batches_destroy (&self->batches);
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
+    reservations_destroy (&self->parts.reservations);
     session_cache_destroy (&self->parts.session_cache);
     client_sessions_destroy (&self->parts.sessions);
     client_links_destroy (&self->parts.links);
@@ -214,6 +218,7 @@ static void s_close (client_parts_t *self, const client_event_t *event)
         client_tx_set_reason (tx, TXC_EPROTO, NULL, "the client was closed");
         client_commit_begin_rollback (self, tx);
     }
+    reservations_end (self->reservations, NULL);
 
     CLIENT_SESSIONS_EACH (self->sessions, session)
         if (session != self->first_session)
@@ -382,6 +387,7 @@ static void s_tick (client_parts_t *self)
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
 
+    reservations_tick (self->reservations);
     queries_tick (self->queries);
     client_kv_tick (self->kv);
 }
@@ -483,6 +489,13 @@ static int s_event (client_parts_t *self, const client_event_t *event, uint64_t 
     case OP_SNAPSHOT:
         s_advance (self, client_snapshot_request (self, event));
         break;
+    case OP_RESERVE:
+        operations_reserve (self, event);
+        break;
+    case OP_UNRESERVE:
+        reservations_end (self->reservations, event->rm);
+        context_complete (self->context, event->operation, TXC_OK, NULL);
+        break;
     case OP_PAUSE_RESULTS:
         exec_pause_results (self, event->pauses);
         break;
@@ -533,6 +546,7 @@ uint64_t client_next_ms (const client_t *self)
     CLIENT_SESSIONS_EACH (self->parts.sessions, session)
         next = earlier_ms (next, session_next_ms (session));
     next = earlier_ms (next, client_directory_next_ms (self->parts.directory));
+    next = earlier_ms (next, reservations_next_ms (self->parts.reservations));
     next = earlier_ms (next, batches_next_ms (self->batches));
     next = earlier_ms (next, queries_next_ms (self->parts.queries));
     return earlier_ms (next, client_kv_next_ms (self->parts.kv));
@@ -571,8 +585,19 @@ client_report_t client_report (const client_t *self, uint64_t handle)
 
 uint64_t client_statement_size (const client_t *self, const char *rm)
 {
-    const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
-    return entry ? entry->statement_size : 0;
+    uint32_t count = 1;
+    const rm_entry_t *entries = rm ? client_directory_entry (self->parts.directory, rm)
+                                   : client_directory_listed (self->parts.directory, &count);
+    uint64_t largest = 0;
+    for (uint32_t i = 0; entries && i < count; i++)
+        if (entries[i].statement_size > largest)
+            largest = entries[i].statement_size;
+    return largest;
+}
+
+bool client_has_reserved (const client_t *self, const char *rm)
+{
+    return reservations_have (self->parts.reservations, rm);
 }
 
 uint64_t client_token (const client_t *self, uint64_t handle, const char *rm)

@@ -46,8 +46,12 @@ const char *client_endpoint (const client_t *self, uint64_t route);
 /* Returns the gtrid of an open transaction.  The gtrid is not valid if tx is unknown. */
 gtrid_t client_gtrid (const client_t *self, uint64_t tx);
 
-/* Returns the most bytes of a statement that the agent of rm takes, or 0 if that is not known. */
+/* Returns the most bytes of a statement that the agent of rm takes, or 0 if that is not known.  rm NULL: any
+ * agent. */
 uint64_t client_statement_size (const client_t *self, const char *rm);
+
+/* True if an agent has confirmed a reserved connection at rm, and its loss is not known. */
+bool client_has_reserved (const client_t *self, const char *rm);
 
 /* Returns the token of a branch, or 0 if it has none yet. */
 uint64_t client_token (const client_t *self, uint64_t tx, const char *rm);

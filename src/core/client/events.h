@@ -197,6 +197,13 @@ typedef enum op {
      * an error, or with TXC_OK: the transaction then reads the snapshot, and its COMMIT means ROLLBACK. */
     OP_SNAPSHOT,
 
+    /* Lets the later branches of tx use reserved connections, as `flags` says (RESERVING_...).  Completes at
+     * once. */
+    OP_RESERVE,
+
+    /* Ends the reservation at rm, or all of them for NULL.  Completes at once. */
+    OP_UNRESERVE,
+
     /* Makes the agents hold large results back if `pauses` is set, or go on.  It has no completion. */
     OP_PAUSE_RESULTS,
 
@@ -214,6 +221,9 @@ typedef enum op {
     /* Does what is due at now_ms. */
     OP_TICK
 } op_t;
+
+/* See txc_tx_reserve. */
+enum { RESERVING_REUSES = 1, RESERVING_ADDS = 2, RESERVING_ASKS = 4 };
 
 typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 

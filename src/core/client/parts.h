@@ -18,6 +18,7 @@ typedef struct client_parts {
     struct client_sessions *sessions;
     struct session *first_session;
     struct session_cache *session_cache; /* of enlisted connections */
+    struct reservations *reservations;
     struct queries *queries;
     struct client_kv *kv;
 } client_parts_t;

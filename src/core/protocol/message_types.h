@@ -88,7 +88,8 @@
     X (FENCE, 83, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (FENCED, 84, PROCESS_AGENT, PROCESS_REPLICA, OWN_RM) \
     X (NAME_NOTICE, 85, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
-    X (ROLLBACK_COPY, 86, PROCESS_REPLICA, PROCESS_REPLICA, ALWAYS)
+    X (ROLLBACK_COPY, 86, PROCESS_REPLICA, PROCESS_REPLICA, ALWAYS) \
+    X (RESERVATION_NOTICE, 87, PROCESS_CLIENT, PROCESS_AGENT, GRANTED_RM)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -227,6 +228,17 @@ typedef struct branch_ref {
     bool read_only;
     uint64_t voucher;
 } branch_ref_t;
+
+/* The place of a branch among those of one reserved connection, which keeps its session from each to the
+ * next. */
+typedef struct turn {
+    /* drawn by the client */
+    uint64_t reservation;
+    /* rises with each branch; the first one has 1, and reserves the connection */
+    uint64_t number;
+    /* how many of the earlier branches have committed, as far as the client knows */
+    uint64_t commits;
+} turn_t;
 
 /* An agent's report on one branch, while some branch waits for a lock. */
 typedef struct lock_party {
@@ -514,6 +526,10 @@ typedef struct msg_exec {
     uint32_t depth;
     bool keeps_order;
     bool is_reminder;
+    /* with the first statement of a branch that runs on a reserved connection */
+    turn_t turn;
+    /* the transaction only asks about the server, so its rollback is not counted */
+    bool is_question;
 } msg_exec_t;
 
 /* EXEC_REPLY */
@@ -534,7 +550,14 @@ typedef struct msg_exec_reply {
     bool needs_prepare;
     /* for how long the branch has waited for its connection */
     uint32_t waited_ms;
+    uint32_t reserved_ms;
 } msg_exec_reply_t;
+
+/* BRANCH_ROLLBACK */
+typedef struct msg_branch_rollback {
+    /* the application has committed this snapshot, which has a reserved connection */
+    bool keeps_settings;
+} msg_branch_rollback_t;
 
 /* BRANCH_COMMIT */
 typedef struct msg_branch_commit {
@@ -970,6 +993,13 @@ typedef struct msg_name_notice {
     char label[LABEL_MAX + 1];
 } msg_name_notice_t;
 
+/* RESERVATION_NOTICE */
+typedef struct msg_reservation_notice {
+    uint64_t reservation;
+    /* otherwise the connection's idle time begins anew */
+    bool ends;
+} msg_reservation_notice_t;
+
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
     msg_session_open_t session_open; \
@@ -985,6 +1015,7 @@ typedef struct msg_name_notice {
     msg_outcome_t outcome; \
     msg_exec_t exec; \
     msg_exec_reply_t exec_reply; \
+    msg_branch_rollback_t branch_rollback; \
     msg_branch_commit_t branch_commit; \
     msg_branch_ended_t branch_ended; \
     msg_agent_hello_t agent_hello; \
@@ -1019,6 +1050,7 @@ typedef struct msg_name_notice {
     msg_replication_query_t replication_query; \
     msg_replication_reply_t replication_reply; \
     msg_outcome_notice_t outcome_notice; \
-    msg_name_notice_t name_notice;
+    msg_name_notice_t name_notice; \
+    msg_reservation_notice_t reservation_notice;
 
 #endif

@@ -13,6 +13,9 @@
  * run on another connection.  RECOVER, SCAN, VERIFY, HOLD and SWEEP run one after
  * the other, on the connection that holds the agent's lock.
  *
+ * The connection of a first EXEC with a `reservation` serves only later branches of that reservation, until
+ * UNRESERVE.  It is never replaced: if it was lost, their first EXEC fails with TXC_ELOST.
+ *
  * Each item names the agent's lock.  The caller uses only connections to the
  * server on which this lock was seen.  Otherwise the result is LOST.
  */
@@ -85,7 +88,9 @@
      * at `from`; LOST */                                                                                    \
     X (VERIFY, 20)                                                                                           \
     /* Changes the hold (scan_t) from `from` to `to`.  Result: as for SWEEP */                               \
-    X (HOLD, 21)
+    X (HOLD, 21)                                                                                             \
+    /* Closes the connection of `reservation`, which has no branch.  No result */                            \
+    X (UNRESERVE, 22)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -213,25 +218,34 @@ typedef struct wait_pair {
     branch_id_t waiter, blocker;
 } wait_pair_t;
 
+/* What the first EXEC of a branch finds on its reserved connection. */
+typedef enum sequel : uint8_t {
+    SEQUEL_FIRST, /* There is no such connection yet. */
+    SEQUEL_NEXT,  /* The session is as the branch before has left it. */
+    SEQUEL_UNDOES /* The branch before was prepared and then rolled back, which can leave its settings. */
+} sequel_t;
+
 typedef struct work {
     uint8_t op; /* work_op_t */
     /* Items that concern the whole resource manager have only rm and gtrid.cluster, which is 0 until the
      * agent knows its cluster */
     branch_id_t id;
-    uint64_t branch;     /* the core's number for the branch, unique in this incarnation; 0: there is none */
-    uint64_t lock;       /* see rm_entry_t; RECOVER takes this lock */
-    uint64_t sender;     /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
-    uint64_t route;      /* EXEC: to the client that gets the result */
-    uint64_t take_over;  /* RECOVER: in a database with this identity, first end the lock's holder */
-    uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
-    bool read_only;      /* EXEC */
-    uint8_t isolation;   /* EXEC */
-    bool keeps_order;    /* EXEC: see Exec in txcoord.proto */
-    uint8_t snapshot;    /* EXEC: snapshot_step_t */
-    bool first, last;    /* EXEC */
-    bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
-    bool commit;         /* END */
-    bool refuse;         /* SETTLE */
+    uint64_t branch;      /* the core's number for the branch, unique in this incarnation; 0: there is none */
+    uint64_t lock;        /* see rm_entry_t; RECOVER takes this lock */
+    uint64_t sender;      /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint64_t route;       /* EXEC: to the client that gets the result */
+    uint64_t take_over;   /* RECOVER: in a database with this identity, first end the lock's holder */
+    uint32_t timeout_ms;  /* EXEC, PREPARE: cancel it after this time; 0: never */
+    bool read_only;       /* EXEC */
+    uint8_t isolation;    /* EXEC */
+    bool keeps_order;     /* EXEC: see Exec in txcoord.proto */
+    uint8_t snapshot;     /* EXEC: snapshot_step_t */
+    bool first, last;     /* EXEC */
+    uint64_t reservation; /* a first EXEC, UNRESERVE: the core's number for a reserved connection; 0: none */
+    sequel_t sequel;      /* a first EXEC with a reservation */
+    bool own;    /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
+    bool commit; /* END */
+    bool refuse; /* SETTLE */
     /* SETTLE with `refuse`, READ_ROWS, WRITE_ROWS: a commit or a row counts only when a replica has it. */
     bool awaits_replicas;
     bool for_vote;  /* SETTLE, REPLICATION: the leader waits for the answer, to decide */
@@ -262,6 +276,7 @@ typedef struct work_done {
      * succeeded, but lists no markers, and may lack open branches. */
     bool is_blocked;
     bool connection_lost;  /* the branch no longer has a connection, whatever the status is */
+    bool is_reserved;      /* a first EXEC: its reserved connection is ready, whatever the status is */
     bool is_server_full;   /* the server has refused another connection, so the item has not run */
     bool is_database_full; /* with is_server_full: the limit is that of this database alone */
     errinfo_t error;       /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */

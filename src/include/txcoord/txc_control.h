@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txc_control.h - savepoints, and the state of a transaction.  The rules of txcoord.h apply.
+ * txc_control.h - savepoints, reserved connections, and the state of a transaction.  The rules of txcoord.h
+ * apply.
  */
 #ifndef TXC_CONTROL_H
 #define TXC_CONTROL_H
@@ -51,6 +52,29 @@ txc_isolation_t txc_tx_isolation (const txc_tx_t *tx);
 
 /* Changes the option commit_return.  Call it before the commit.  Returns TXC_OK or an error. */
 int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
+
+/* The flags of txc_tx_reserve. */
+#define TXC_REUSE    1u /* use the client's reserved connections, and ordinary ones elsewhere */
+#define TXC_RESERVE  2u /* use them, and reserve a connection wherever the client has none yet */
+#define TXC_QUESTION 4u /* the transaction only asks about the server: no metric counts its rollback */
+
+/* Lets the transaction's statements run on connections that the agents of PostgreSQL, MariaDB and MySQL keep
+ * for this client.  Settings, variables and temporary tables then last from one transaction to the next, as
+ * in the database's own client.  Only one transaction at a time can use such a connection.  If it is lost,
+ * the next statement fails with TXC_ELOST, and a later transaction reserves a new one.  Call this before the
+ * first statement.  Returns TXC_OK, TXC_EINVAL or TXC_EPROTO. */
+int txc_tx_reserve (txc_tx_t *tx, unsigned flags);
+
+/* Returns 1 if the client has a reserved connection at this resource manager, and knows of no loss. Otherwise
+ * 0, also after a statement at an agent that reserves none.  Any thread. */
+int txc_client_has_reserved (txc_client_t *client, const char *rm);
+
+/* Lets the agent close the reserved connection at this resource manager, or all of them for NULL, as
+ * txc_client_destroy does.  It does not wait for that.  Returns TXC_OK or an error.  Any thread. */
+int txc_client_unreserve (txc_client_t *client, const char *rm);
+
+/* Returns the largest statement_size of any agent in bytes, or 0 if the client knows none.  Any thread. */
+uint64_t txc_client_statement_size (txc_client_t *client);
 
 #if defined __GNUC__
 #pragma GCC visibility pop

@@ -37,7 +37,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 30
+#define TXC_RM_ABI 31
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -354,10 +354,18 @@ typedef enum txc_rm_snapshot {
     TXC_RM_TAKE_POSITION
 } txc_rm_snapshot_t;
 
+/* What the next branch finds on a reserved connection. */
+typedef enum txc_rm_sequel {
+    TXC_RM_FIRST, /* The connection is reserved from now on, and its session must be like a new one. */
+    TXC_RM_NEXT,  /* The session stays as it is. */
+    TXC_RM_UNDOES /* The last branch was prepared, and has been rolled back since, perhaps by another
+                     connection. */
+} txc_rm_sequel_t;
+
 /* These functions work on the branch that is open on conn, which has the work account or that of a key. */
 typedef struct txc_rm_branch {
     /* Begins a branch.  The plugin may send the command together with the first statement.  The branch must
-     * find the session like a new one, whatever earlier branches have done. */
+     * find the session like a new one, whatever earlier branches have done, unless `reserve` was called. */
     txc_rm_status_t (*start) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
                               const txc_rm_branch_options_t *options, txc_rm_error_t *error);
 
@@ -385,6 +393,14 @@ typedef struct txc_rm_branch {
     txc_rm_status_t (*snapshot) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_snapshot_t step,
                                  const txc_rm_branch_options_t *options, const txc_rm_sink_t *sink,
                                  txc_rm_error_t *error);
+
+    /* Precedes each branch on a connection that serves one client until it is closed: OK, LOST.  Such
+     * branches share their session, as the transactions of the server's own client do.  The plugin never
+     * resets that session: it counts the connection as lost instead, and here answers LOST with TXC_ELOST.
+     * The end of a snapshot with TXC_RM_END_READ_ONLY keeps its settings.  NULL: the resource manager has no
+     * sessions. */
+    txc_rm_status_t (*reserve) (txc_rm_conn_t *conn, txc_rm_sequel_t sequel,
+                                const txc_rm_branch_options_t *options, txc_rm_error_t *error);
 } txc_rm_branch_t;
 
 /* --- recovery ---------------------------------------------------------------------------------- */

@@ -18,8 +18,7 @@ static void s_statement_stays_readable (void **state)
     (void) state;
     s_assert_masked ("UPDATE \"Acct\"\n   SET bal = bal - 100 /* why */ WHERE id = $1 AND name = 'it''s'",
                      false, "UPDATE \"Acct\" SET bal = bal - ? WHERE id = $1 AND name = ?");
-    s_assert_masked ("SELECT E'a', $x$ $$ $x$, x'41', 1.5, true, NULL", false,
-                     "SELECT ?, ?, x?, ?.?, ?, NULL");
+    s_assert_masked ("SELECT E'a', $x$ $$ $x$, x'41', 1.5, true, NULL", false, "SELECT ?, ?, ?, ?, ?, NULL");
     s_assert_masked ("INSERT INTO `t` VALUES (\"a\", 0x41) # why", true, "INSERT INTO `t` VALUES (?, ?)");
     s_assert_masked ("SELECT 'cut", false, "SELECT ...");
     s_assert_masked ("SELECT 'O\\'Neil', name", true, "SELECT ...");

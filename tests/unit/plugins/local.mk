@@ -9,7 +9,7 @@ endif
 endif
 
 tests_unit_plugins_test_mysql_sql_filter_SOURCES = tests/unit/plugins/test_mysql_sql_filter.c \
-	plugins/mysql/connection/sql_filter.c
+	plugins/mysql/connection/sql_filter.c src/dialect/sql_tokens.c
 tests_unit_plugins_test_mysql_sql_filter_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 tests_unit_plugins_test_mysql_sql_filter_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_CFLAGS)
 tests_unit_plugins_test_mysql_sql_filter_LDADD = src/base/libbase.la $(CMOCKA_LIBS)

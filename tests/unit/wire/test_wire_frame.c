@@ -124,6 +124,8 @@ static void s_fill_required (msg_t *message)
         message->deadlock.other = message->gtrid;
     else if (message->type == MSG_KV_READ)
         message->kv_read.what = READ_ENTRY;
+    else if (message->type == MSG_RESERVATION_NOTICE)
+        message->reservation_notice.reservation = 1;
     else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_JOIN)
         message->paxos.replica = 1;
 }

@@ -424,6 +424,8 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.read_only = s_bool();
         m->exec.keeps_order = s_bool();
         m->exec.is_reminder = s_bool();
+        m->exec.is_question = s_bool();
+        m->exec.turn = (turn_t){s_u64(), s_u64(), s_u64()};
         m->exec.depth = s_u32();
         m->exec.last = s_bool();
         m->exec.snapshot = s_below (SNAPSHOT_TAKE_POSITION + 1);
@@ -441,6 +443,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec_reply.needs_prepare = s_bool();
         m->exec_reply.lock = s_u64();
         m->exec_reply.era = s_u64();
+        m->exec_reply.reserved_ms = s_u32();
         m->exec_reply.incarnation = s_u64();
         m->error = s_error (self);
         m->body = s_body();
@@ -464,6 +467,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->error = s_error (self);
         break;
     default: /* BRANCH_ROLLBACK */
+        m->branch_rollback.keeps_settings = s_bool();
         break;
     }
 }
@@ -736,6 +740,10 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_OUTCOME:
     case MSG_DECISION:
         s_fill_end (self, type);
+        break;
+    case MSG_RESERVATION_NOTICE:
+        strcpy (self->message.rm, "bank");
+        self->message.reservation_notice = (msg_reservation_notice_t){s_u64() | 1, s_bool()};
         break;
     case MSG_EXEC:
     case MSG_EXEC_REPLY:

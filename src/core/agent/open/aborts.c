@@ -82,6 +82,7 @@ void open_close (open_t *self)
 
 void open_abandon (open_t *self, uint8_t rm, bool keeps_votes)
 {
+    reserved_abandon (self, rm);
     LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm == rm && !(keeps_votes && branch->state == READ_ONLY))

@@ -17,6 +17,9 @@ void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *req
         return;
     }
 
+    if (branch->state == ACTIVE && branch->is_reserved && branch->snapshot != SNAPSHOT_NONE)
+        branch->keeps_settings = request->branch_rollback.keeps_settings;
+
     switch (branch->state) {
     case WAITING:
     case ACTIVE:

@@ -7,6 +7,7 @@
  *   table.c       finds the branches, and forgets those that have ended
  *   states.c      moves a branch from state to state
  *   replies.c     answers statements
+ *   reserved.c    keeps a connection for the branches of one client
  *   ending.c      ends a branch
  *   checks.c      decides whether a statement may run
  *   exec.c        queues the statements of applications for the database
@@ -47,7 +48,10 @@ typedef struct branch {
     uint8_t vote;     /* vote_t: READ_ONLY, or YES for a last resource that has committed; otherwise NONE */
     bool pinned;      /* a connection is reserved for the branch; false before that, and after its loss */
     bool is_reader;   /* the database has begun it as read-only */
-    uint8_t snapshot; /* snapshot_step_t: the last step that was admitted; NONE: an ordinary branch */
+    bool is_question; /* see Exec in txcoord.proto */
+    bool is_reserved; /* it has got the connection of its reservation */
+    bool keeps_settings; /* see BranchRollback in txcoord.proto */
+    uint8_t snapshot;    /* snapshot_step_t: the last step that was admitted; NONE: an ordinary branch */
     branch_id_t id;
     uint64_t number; /* work_t.branch */
     uint64_t key;    /* with which its first statement came (key_grant_t.key) */
@@ -98,6 +102,8 @@ struct open {
     hash_t sessions;    /* by the number of the session */
     list_t open, ended; /* oldest first */
     uint32_t n_ended;
+    list_t reservations;  /* see reserved.c */
+    uint64_t idle_due_ms; /* not later than the first of their idle limits */
     heap_t timers;
 };
 
@@ -153,6 +159,35 @@ uint32_t branch_left_ms (const open_t *self, const branch_t *branch);
 void branch_reply (open_t *self, const branch_t *branch, branch_statement_t *statement);
 
 void branch_fail_queued_statements (open_t *self, branch_t *branch);
+
+/* --- reserved.c */
+
+/* TXC_OK unless this first statement names a reservation in which it cannot have a turn. */
+int reserved_check (const open_t *self, const branch_id_t *id, const msg_t *exec, errinfo_t *error);
+
+/* Notes the turn of a new branch, and completes its request for a permit.  Returns the branch of the turn
+ * before, which has the token 0 if there is none. */
+branch_id_t reserved_begin_turn (open_t *self, const branch_t *branch, const msg_t *exec, permit_t *request);
+
+/* TXC_OK if the session is as the client of this granted permit believes.  Otherwise the reservation ends. */
+int reserved_admit (open_t *self, const permit_t *permit, errinfo_t *error);
+
+/* Fills in the work of a first statement. */
+void reserved_describe (const open_t *self, const permit_t *permit, work_t *work);
+
+/* Notes that the database has the connection of this permit's reservation. */
+void reserved_confirm (open_t *self, const permit_t *permit);
+
+/* Takes the permit of a branch that has ended, which may be an ordinary one, a waiting one, or NULL. */
+void reserved_return (open_t *self, permit_t **permit_p, turn_end_t end);
+
+/* Closes the connections that have been idle for too long. */
+void reserved_tick (open_t *self);
+
+/* Ends the reservations at this resource manager. */
+void reserved_abandon (open_t *self, uint8_t rm);
+
+void reserved_destroy_all (open_t *self);
 
 /* --- ending.c */
 

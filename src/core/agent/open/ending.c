@@ -12,11 +12,13 @@ void branch_end (open_t *self, branch_t *branch, state_t to)
     ASSERT (branch_has_ended (branch));
     if (to == COMMITTED)
         context->commits++;
-    if (to == ROLLED_BACK && branch->snapshot == SNAPSHOT_NONE)
+    if (to == ROLLED_BACK && branch->snapshot == SNAPSHOT_NONE && !branch->is_question)
         context->rollbacks++;
 
     if (branch->pinned)
         branch_work (self, branch, WORK_UNPIN);
+    turn_end_t end = to == COMMITTED || branch->keeps_settings ? TURN_COMMITTED : TURN_ROLLED_BACK;
+    reserved_return (self, &branch->permit, branch->pinned ? end : TURN_LOST);
     branch->pinned = false;
     branch_fail_queued_statements (self, branch);
     branch_resume_requests (self, branch);
@@ -25,7 +27,6 @@ void branch_end (open_t *self, branch_t *branch, state_t to)
     if (to != HANDED_OVER)
         statements_drop_results (&branch->statements);
 
-    admission_leave (&branch->permit);
     list_append (&branch_session (self, branch->id.gtrid.session)->ended, &branch->session_link);
     list_remove (&branch->link);
     list_append (&self->ended, &branch->link);
@@ -55,7 +56,7 @@ void branch_roll_back (open_t *self, branch_t *branch)
     ASSERT (branch->error != NULL);
     branch_move (self, branch, ENDING);
     if (branch->pinned)
-        branch_work (self, branch, WORK_END);
+        branch_work (self, branch, WORK_END)->commit = branch->keeps_settings;
     else
         branch_end (self, branch, ROLLED_BACK);
 }

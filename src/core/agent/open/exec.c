@@ -66,6 +66,7 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     branch->epoch = context->epoch;
     branch->began_ms = branch->since_ms = context->now_ms;
     branch->key = exec->grant.key;
+    branch->is_question = exec->exec.is_question;
 
     uint64_t timeout_ms = exec->exec.timeout_ms ? exec->exec.timeout_ms : context->config.timeout_ms;
     if (branch->key)
@@ -79,8 +80,15 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     list_init (&branch->session_link);
 
     request->id = branch->id;
+    branch_id_t before = reserved_begin_turn (self, branch, exec, request);
     branch->permit = admission_request (context->admission[id->rm], request);
     branch_limit_wait (self, branch);
+
+    /* The client has gone on, so the rollback of its branch before was lost, or is late. */
+    branch_t *left = before.token ? branch_find (self, &before) : NULL;
+    if (left && branch_is_intact (left))
+        branch_give_up_because (self, left, TXC_EBRANCH,
+                                "a later transaction has taken the reserved connection");
     return branch;
 }
 
@@ -106,8 +114,10 @@ void branch_run_next_statement (open_t *self, branch_t *branch)
     work->timeout_ms = branch_left_ms (self, branch);
     work->body = blob_ref (statement->body);
     label_traceparent (branch->label, work->traceparent);
-    if (work->first)
+    if (work->first) {
         branch->is_reader = work->read_only;
+        reserved_describe (self, branch->permit, work);
+    }
     branch->pinned = true;
 }
 
@@ -127,6 +137,12 @@ void open_admit (open_t *self)
         for (const permit_t *permit; (permit = admission_grant (context->admission[rm], serves,
                                                                 context->paused_ms, context->now_ms));) {
             branch_t *branch = branch_find (self, &permit->id);
+            errinfo_t error;
+            if (reserved_admit (self, permit, &error) != TXC_OK) {
+                branch_give_up (self, branch, &error);
+                continue;
+            }
+
             branch_count_wait (self, branch);
             branch->review_ms = context->now_ms + OPEN_INQUIRY_MS;
             branch_move (self, branch, ACTIVE);
@@ -167,6 +183,8 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
     int rc = branch_check_is_first (self, exec, &error);
     if (rc == TXC_OK)
         rc = branch_check_mode (self, id, exec, &error);
+    if (rc == TXC_OK)
+        rc = reserved_check (self, id, exec, &error);
     if (rc == TXC_OK)
         rc = branch_check_is_ready (self, id, &error);
     if (rc == TXC_OK)

@@ -69,6 +69,18 @@ void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *req
 
 bool open_branch_commit (open_t *self, const branch_id_t *id, const msg_t *request);
 
+/* --- reserved connections --- */
+
+void open_reservation_notice (open_t *self, uint8_t rm, const msg_t *notice);
+
+/* Takes NOTE_RETURN. */
+void open_return (open_t *self, returned_t returned);
+
+/* Ends the reservation with this number, as soon as it has no branch. */
+void open_unreserve (open_t *self, uint64_t number);
+
+void open_each_reservation (const open_t *self, reservation_visit_fn *visit, void *arg);
+
 /* --- the leader --- */
 
 bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare);
@@ -138,7 +150,7 @@ uint64_t open_oldest_statement_ms (const open_t *self, uint8_t rm, uint64_t afte
 lock_party_t open_lock_party (const open_t *self, const branch_id_t *id);
 
 const char *open_label (const open_t *self, const gtrid_t *gtrid);
-bool open_is_snapshot (const open_t *self, const gtrid_t *gtrid);
+bool open_is_uncounted (const open_t *self, const gtrid_t *gtrid);
 
 /* Returns false if visit has stopped the iteration. */
 bool open_each (const open_t *self, branch_visit_fn *visit, void *arg);

@@ -92,10 +92,10 @@ const char *open_label (const open_t *self, const gtrid_t *gtrid)
     return "";
 }
 
-bool open_is_snapshot (const open_t *self, const gtrid_t *gtrid)
+bool open_is_uncounted (const open_t *self, const gtrid_t *gtrid)
 {
     const branch_t *branch = branch_next_of (self, gtrid, NULL);
-    return branch && branch->snapshot != SNAPSHOT_NONE;
+    return branch && (branch->snapshot != SNAPSHOT_NONE || branch->is_question);
 }
 
 static void s_view (const open_t *self, const branch_t *branch, branch_view_t *view)

@@ -32,6 +32,7 @@ void branch_reply (open_t *self, const branch_t *branch, branch_statement_t *sta
     reply->exec_reply.marked = statement->vote == VOTE_YES && context->config.rms[branch->id.rm].markers;
     reply->exec_reply.lock = statement->lock;
     reply->exec_reply.waited_ms = branch->waited_ms;
+    reply->exec_reply.reserved_ms = branch->is_reserved ? context->config.idle_ms : 0;
     reply->exec_reply.needs_prepare = branch_needs_prepare (context, branch);
     if (statement->keeps_order && context->config.rms[branch->id.rm].needs_validation)
         reply->exec_reply.needs_prepare = true;

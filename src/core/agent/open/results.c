@@ -149,6 +149,10 @@ void open_work_done (open_t *self, const work_done_t *done)
     ASSERT (branch != NULL && branch->number == done->branch);
     if (done->connection_lost || done->status == WORK_LOST)
         branch->pinned = false;
+    if (done->is_reserved) {
+        branch->is_reserved = true;
+        reserved_confirm (self, branch->permit);
+    }
 
     switch (done->op) {
     case WORK_EXEC:

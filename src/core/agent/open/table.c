@@ -15,6 +15,8 @@ open_t *open_new (context_t *context)
     hash_init (&self->sessions);
     list_init (&self->open);
     list_init (&self->ended);
+    list_init (&self->reservations);
+    self->idle_due_ms = NEVER_MS;
     heap_init (&self->timers);
     return self;
 }
@@ -55,6 +57,7 @@ void open_destroy (open_t **self_p)
     LIST_EACH (&self->ended, link)
         s_free (self, CONTAINER (link, branch_t, link));
     branch_forget_idle_sessions (self);
+    reserved_destroy_all (self);
     hash_fini (&self->branches);
     hash_fini (&self->sessions);
     heap_fini (&self->timers);

@@ -41,11 +41,11 @@ static void s_send_withheld_replies (open_t *self, branch_t *branch)
 
 /* Refuses a branch that has got no permit in time.  A stopping agent lets it wait on, because its own pause
  * is no overload.  Neither is a pause of the decisions, whose cause may lie in another database.  But a key
- * with a limit is told of it. */
+ * with a limit is told of it.  A branch with a reserved connection waits only for the branch before it. */
 static void s_waited_too_long (open_t *self, branch_t *branch)
 {
     context_t *context = self->context;
-    if (context->stop_state != STOP_SERVING ||
+    if (context->stop_state != STOP_SERVING || branch->permit->use == PERMIT_FOLLOWS ||
         (!branch->permit->key_limit &&
          admission_awaits_decisions (context->admission[branch->id.rm], context->now_ms))) {
         branch->review_ms = NEVER_MS;
@@ -53,18 +53,20 @@ static void s_waited_too_long (open_t *self, branch_t *branch)
         return;
     }
 
+    errinfo_t error;
+    error_set (&error, TXC_EOVERLOAD,
+               "no connection has become free in half of the time-out: see txctl waits%s%s",
+               branch->permit->key_limit ? ", and the key's limit (branches= in the keyring)" : "",
+               admission_has_parked (context->admission[branch->id.rm])
+                   ? "; idle sessions of txsql keep connections until they end, or run \\disconnect"
+                   : "");
     context->rms[branch->id.rm].queue.n_refused++;
-    branch_give_up_because (
-        self, branch, TXC_EOVERLOAD,
-        branch->permit->key_limit
-            ? "no connection has become free in half of the time-out: see txctl waits, and "
-              "the key's limit (branches= in the keyring)"
-            : "no connection has become free in half of the time-out: see txctl waits");
+    branch_give_up (self, branch, &error);
 }
 
 uint64_t open_next_ms (const open_t *self)
 {
-    return heap_next_ms (&self->timers);
+    return earlier_ms (heap_next_ms (&self->timers), self->idle_due_ms);
 }
 
 void open_tick (open_t *self)
@@ -85,6 +87,8 @@ void open_tick (open_t *self)
         else
             s_inquire (self, branch);
     }
+
+    reserved_tick (self);
 
     /* A forgotten floor lets a very late first statement begin a branch.  That branch gets a new token, so no
      * commit lists it. */

@@ -92,6 +92,19 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
     return tx->handle;
 }
 
+void operations_reserve (client_parts_t *self, const client_event_t *event)
+{
+    ASSERT (event->op == OP_RESERVE);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    errinfo_t error;
+    int code = exec_check_open (self, tx, &error);
+    if (code == TXC_OK && tx->n_branches > 0)
+        code = error_set (&error, TXC_EPROTO, "the transaction has a branch already");
+    if (code == TXC_OK)
+        tx->reserving = (uint8_t) event->flags;
+    context_complete (self->context, event->operation, code, code == TXC_OK ? NULL : &error);
+}
+
 void operations_exec (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_EXEC);
@@ -216,6 +229,8 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
     ASSERT (!tx || event->op == (tx->joined ? OP_DETACH : OP_COMMIT));
 
     if (tx && tx->snapshot) { /* a snapshot has nothing to commit */
+        if (tx->state == CLIENT_TX_ACTIVE)
+            tx->keeps_settings = tx->reserving && !tx->rollback_only;
         operations_rollback (self, event);
         return;
     }

@@ -11,6 +11,7 @@
 /* Returns the handle of the new transaction, or 0. */
 uint64_t operations_begin (client_parts_t *self, const client_event_t *event);
 
+void operations_reserve (client_parts_t *self, const client_event_t *event);
 void operations_exec (client_parts_t *self, const client_event_t *event);
 
 /* Handles OP_TX_ITEM. */

@@ -21,6 +21,7 @@
 #include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
+#include "core/client/tables/reservations.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -124,6 +125,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
         memset (&tx->error, 0, sizeof tx->error);
 
     sharing_end (self, tx);
+    reservations_end_turns (self->reservations, tx);
     client_tx_move (tx, s_state_of (tx));
     tx->wait_ms = earlier_ms (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
 
@@ -334,8 +336,10 @@ static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_bra
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
 
-    if (type != MSG_BRANCH_COMMIT)
+    if (type == MSG_BRANCH_ROLLBACK) {
+        message->branch_rollback.keeps_settings = tx->keeps_settings;
         return;
+    }
 
     message->branch_commit.count = branch->ref.count;
     branch->asked_once = branch->phase == BRANCH_ACTIVE && branch->enlisted.state == ENLISTED_NONE;

@@ -14,6 +14,7 @@
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/links.h"
+#include "core/client/tables/reservations.h"
 #include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
@@ -281,6 +282,8 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
         message->exec.held_ms = s_held_ms (tx, self->context->now_ms);
         s_add_ancestors (self, tx, branch->route, &message->exec);
         message->exec.databases = tx->databases;
+        message->exec.turn = branch->turn;
+        message->exec.is_question = tx->reserving & RESERVING_ASKS;
     }
 
     message->exec.pauses_results = self->context->pauses_results;
@@ -303,10 +306,19 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE && branch->statement.seq);
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
-    if (!branch->wanted_ms)
+    if (!branch->wanted_ms) {
         branch->wanted_ms = self->context->now_ms;
+        reservations_begin_turn (self->reservations, tx, branch);
+    }
     if (!s_locate (self, tx, branch))
         return;
+
+    /* An older agent would run the statement in another session.  exec_fail_if_cut fails it at the next tick.
+     */
+    if (reservations_is_elsewhere (self->reservations, branch, branch->incarnation)) {
+        branch->retry.due_ms = self->context->now_ms + 1;
+        return;
+    }
 
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
@@ -494,8 +506,10 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     if (!branch->ref.token && has_begun && message->exec_reply.incarnation != branch->incarnation)
         return NULL; /* an earlier branch at another agent, which is no longer needed */
 
-    if (!branch->ref.token)
+    if (!branch->ref.token) {
         tx->stopwatch.waiting_ms += branch->sent_ms - branch->wanted_ms + message->exec_reply.waited_ms;
+        reservations_answered (self->reservations, branch, message);
+    }
 
     if (message->exec_reply.code == TXC_OK) {
         branch->ref.token = message->token;
@@ -672,8 +686,18 @@ void exec_fail_if_cut (client_parts_t *self, client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         errinfo_t error;
-        const client_branch_t *branch = &tx->branches[i];
-        if (branch->statement.seq && client_links_is_cut (self->links, branch, &error))
+        client_branch_t *branch = &tx->branches[i];
+        if (!branch->statement.seq)
+            continue;
+
+        if (branch->route && reservations_is_elsewhere (self->reservations, branch, branch->incarnation)) {
+            error_set (&error, TXC_ELOST,
+                       "the session is lost, because its agent has restarted or was replaced");
+            memcpy (error.rm, branch->ref.rm, sizeof error.rm);
+            branch->route = 0; /* The present agent knows nothing of the branch. */
+            reservations_end (self->reservations, branch->ref.rm);
+            s_fail (self, tx, &error);
+        } else if (client_links_is_cut (self->links, branch, &error))
             s_fail (self, tx, &error);
     }
 }

@@ -119,6 +119,7 @@ typedef struct client_branch {
     /* The agent, and the request that it has not answered */
     uint64_t route, incarnation;
     uint64_t lock; /* the agent's lock when the directory last listed the resource manager as up */
+    turn_t turn;   /* at a reserved connection (reservations.h); all 0: it gets an ordinary one */
     retry_t retry;
     uint64_t awaited_route; /* the request waits for this link (links.h); 0: for none */
     uint8_t delivery;       /* client_delivery_t */
@@ -205,6 +206,8 @@ typedef struct client_tx {
     gtrid_t gtrid;
     uint8_t state, isolation;
     bool read_only;
+    uint8_t reserving;         /* see OP_RESERVE */
+    bool keeps_settings;       /* see BranchRollback in txcoord.proto */
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t name_due_ms;      /* see protocols/naming.h */
     uint64_t deadline_ms;

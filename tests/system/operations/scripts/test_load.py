@@ -214,6 +214,18 @@ def test_progress_and_an_interrupt_at_a_terminal(site):
 
 
 @pytest.mark.environment
+@pytest.mark.parametrize("options", [[], ["--inserts"]])
+def test_the_dump_of_a_newer_postgresql(site, options):
+    before = dump_and_empty(site)
+    site.run("", *BOTH)
+    dump = subprocess.check_output([f"{from_conda('postgresql=18')}/bin/pg_dump", "-a", "-t", "*.t", "-t", "kinds",
+                                    *options, site.postgres.conninfo()]).decode()
+    site.postgres.psql("-c", "TRUNCATE t, trial.t, kinds RESTART IDENTITY")
+    load(site, "bank_pg", dump)
+    assert "transaction_timeout" in dump and contents(site) == before
+
+
+@pytest.mark.environment
 def test_with_mysql():
     server, client = from_conda("mysql-server=8.4"), from_conda("mysql-client=8.4")
     run_tests(__file__, "-k", "dumps_load or bad_last_row", TXC_MYSQLD=f"{server}/bin/mysqld",

@@ -58,7 +58,8 @@ def load(site: Site, rm: str, text: str, status: int = 0) -> str:
     ("pg", "DO $$BEGIN CREATE TEMP TABLE t (id int) ON COMMIT DROP; END$$; DELETE FROM t;", "ON COMMIT"),
     ("pg", "BEGIN; SET CONSTRAINTS ALL DEFERRED; COMMIT; INSERT INTO child VALUES (1); INSERT INTO parent VALUES (1);",
      "foreign key"),
-    ("pg", "CREATE TEMP TABLE t (id int);\n\\c bank\nDELETE FROM t;", "temporary table t")])
+    ("pg", "BEGIN; SET LOCAL search_path = trial; SAVEPOINT s; SET search_path = public; ROLLBACK TO s; COMMIT;"
+     "DELETE FROM t;", "search_path")])
 def test_refused(site: Site, rm: str, text: str, reason: str) -> None:
     assert reason in load(site, rm, text, status=2)
     assert site.ids("public") == site.ids("trial") == site.ids("my") == [1, 2]
@@ -69,6 +70,9 @@ def test_refused(site: Site, rm: str, text: str, reason: str) -> None:
     ("my", "SET autocommit = 0; DELETE FROM t; SET autocommit = 1;"),
     ("my", "SET autocommit = 0; LOCK TABLES t WRITE; DELETE FROM t; UNLOCK TABLES;"),
     ("my", "SET @a = @@autocommit, autocommit = 0; COMMIT; SET autocommit = @a; DELETE FROM t"),
+    ("pg", "CREATE TEMP TABLE t (id int);\n\\c bank\nDELETE FROM t;"),
+    ("pg", "SET search_path = trial; RESET ALL; DELETE FROM t;"),
+    ("pg", "SET transaction_timeout = 0; DELETE FROM t;"),
     ("pg", "SELECT set_config('search_path', 'trial', true); DELETE FROM t;"),
     ("pg", "INSERT INTO t VALUES (3, set_config('search_path', 'trial', true)); DELETE FROM t;"),
     ("pg", "DO $$BEGIN SET LOCAL search_path = trial; END$$; DELETE FROM t;"),
@@ -86,7 +90,8 @@ def test_as_in_the_native_client(site: Site, rm: str, text: str) -> None:
     ("my", "CALL hide ();")])
 def test_a_temporary_table_does_not_reach_the_next_file(site: Site, rm: str, text: str) -> None:
     first = site.write("first.sql", text)
-    assert "temporary table t" in site.refusal("DELETE FROM t;", f"-lbank_{rm}={first}", f"-lbank_{rm}=-")
+    site.run("DELETE FROM t;", f"-lbank_{rm}={first}", f"-lbank_{rm}=-")
+    assert site.ids("my" if rm == "my" else "public") == []
 
 
 def dump(site: Site, rm: str, *options: str) -> str:
@@ -122,6 +127,11 @@ def test_a_whole_dump_does_not_hide_a_cut_one(site: Site) -> None:
 def test_a_failed_load_names_the_sequences_that_it_has_set(site: Site, rm: str, text: str, name: str) -> None:
     errors = load(site, rm, f"{text} INSERT INTO t VALUES (1, '');", status=2)
     assert "nothing was loaded" not in errors and name in errors.partition("sequences")[2]
+
+
+def test_the_advice_for_a_sequence_that_may_not_be_set(site: Site) -> None:
+    site.postgres.psql("-c", "CREATE SEQUENCE used; GRANT USAGE ON used TO txagent")
+    assert "GRANT UPDATE ON SEQUENCE" in load(site, "pg", "SELECT pg_catalog.setval('public.used', 2, true);", status=2)
 
 
 @pytest.mark.parametrize("text", ["DELETE FROM t;\n", "DELETE FROM t; COPY t FROM stdin;\n7\tx\n"])

@@ -4,7 +4,6 @@ import subprocess
 
 import pytest
 
-from cluster import poll
 from scripts import Site
 
 pytestmark = pytest.mark.asan
@@ -56,7 +55,7 @@ def native(text):
     "SELECT pg_catalog.set_config('search_path', 'no-such,' || 'TRIAL', false)", "/* c */ SET search_path = trial",
     "DO $$BEGIN SET search_path = trial; END$$", "DO $$BEGIN PERFORM set_config('search_path', 'trial', false); END$$",
     r"\begin | SET search_path = trial | \commit", r"SET search_path = trial | \begin | RESET search_path | \rollback",
-    r"SET search_path = trial | \begin",
+    r"SET search_path = trial | \begin", "UPDATE pg_settings SET setting = 'trial' WHERE name = 'search_path'",
     r"\begin | SET search_path = trial | SET LOCAL search_path = public | \commit"])
 def test_a_search_path_holds(site, setting):
     site.run(script("bank_pg", f"{setting} | DELETE FROM t" + (r" | \commit" if setting.endswith("begin") else "")))
@@ -78,7 +77,19 @@ def test_a_search_path_holds(site, setting):
     "SET client_encoding = 'UTF8' | SET NAMES 'utf-8' | SET standard_conforming_strings = on | RESET ROLE"
     " | SET SESSION AUTHORIZATION DEFAULT | SET default_transaction_read_only = off | SELECT 'ä'",
     "SET app.tenant = a | SET work_mem = '5MB' | SELECT length('x') | SHOW app.tenant",
-    r"SET lock_timeout = '7s' | \begin | SHOW lock_timeout | \commit"])
+    r"SET lock_timeout = '7s' | \begin | SHOW lock_timeout | \commit",
+    "SELECT go_to_trial () | SHOW search_path", "SET app.tenant = a | SELECT become ('b') | SHOW app.tenant",
+    "SELECT set_config('search_path', 'trial', 1 > 2) | SHOW search_path",
+    "INSERT INTO door SELECT 1 | SHOW search_path", "SELECT days_first () | SELECT '01/02/2026'::date",
+    "SELECT 1 FROM setseed(0.5) | SELECT random()", "INSERT INTO t VALUES (nextval('t_id_seq') + 5) | SELECT lastval()",
+    "SET default_transaction_isolation = 'repeatable read' | SHOW transaction_isolation",
+    "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY | SHOW transaction_read_only",
+    "SELECT pg_try_advisory_lock(7) | SELECT pg_advisory_unlock(7)", "PREPARE p AS SELECT 7 | EXECUTE p | EXECUTE p",
+    r"\begin | DECLARE c CURSOR WITH HOLD FOR SELECT id FROM t ORDER BY id | \commit | FETCH c | FETCH c",
+    "CREATE TEMP TABLE t (id int) | INSERT INTO t VALUES (7) | TABLE t | DROP TABLE t | SELECT count(*) FROM t",
+    "SELECT 1 FROM hide () | INSERT INTO t VALUES (7) | SELECT 1 FROM wipe () | SELECT count(*) FROM public.t",
+    r"CREATE TEMP TABLE s (id int) | \begin | INSERT INTO s VALUES (1) | \rollback | SELECT count(*) FROM s",
+    "CREATE TEMP TABLE s (id int) ON COMMIT DELETE ROWS | INSERT INTO s VALUES (1) | SELECT count(*) FROM s"])
 def test_as_in_psql(site, text):
     expected = site.postgres.psql("-f", site.write("native.sql", native(text)))
     site.fill(1, 2)
@@ -109,6 +120,11 @@ def test_as_in_psql(site, text):
     "SET timestamp = 5 | SELECT UNIX_TIMESTAMP() | SET timestamp = 0 | SELECT NOW(6) < SYSDATE(6) AND @@timestamp > 5",
     "SET sql_select_limit = 0 | SET @a = 1 | SELECT 2 | SELECT @a LIMIT 1",
     "SET STATEMENT div_precision_increment = 1 FOR SELECT 1 / 3 | SELECT 1 / 3",
+    "CREATE TEMPORARY TABLE t (id INT) | INSERT INTO t VALUES (7) | SELECT * FROM t | DROP TEMPORARY TABLE t"
+    " | SELECT COUNT(*) FROM t", "CALL hide () | CALL wipe () | DROP TEMPORARY TABLE t | SELECT COUNT(*) FROM t",
+    r"CREATE TEMPORARY TABLE s (id INT) | \begin | INSERT INTO s VALUES (1) | \rollback | SELECT COUNT(*) FROM s",
+    "SELECT GET_LOCK('job', 0) | SELECT RELEASE_LOCK('job')", "SET tx_read_only = 1 | SELECT @@tx_read_only",
+    "SET innodb_lock_wait_timeout = 77 | DELETE FROM t | SELECT @@innodb_lock_wait_timeout",
     "USE bank | use `bank` | SELECT DATABASE()"])
 def test_as_in_mariadb(site, text):
     expected = site.mariadb.sql("SET NAMES utf8mb4;" + native(text))
@@ -121,32 +137,14 @@ def test_as_in_mariadb(site, text):
     ("bank_pg", "SET ROLE postgres", "cannot change"), ("bank_pg", "SET work_mem = nonsense", "invalid value"),
     ("bank_pg", "SET client_encoding = 'LATIN1'", "UTF-8"), ("bank_pg", "SET NAMES 'LATIN1'", "UTF-8"),
     ("bank_pg", "SET standard_conforming_strings = off", "cannot change"),
-    ("bank_pg", "SET default_transaction_read_only = on", "no effect"),
     ("bank_pg", "SELECT set_config('role', 'postgres', false)", "cannot change"),
-    ("bank_pg", "SELECT go_to_trial ()", "search_path"),
-    ("bank_pg", "SET app.tenant = a | SELECT become ('b')", "app.tenant"),
-    ("bank_pg", "SELECT set_config('search_path', 'trial', 1 > 2)", "search_path"),
-    ("bank_my", "SET `sql_mode` = nonsense", "sql_mode"),
-    ("bank_pg", "CREATE TEMP TABLE t (id int)", "temporary table"),
-    ("bank_pg", "SELECT 1 INTO TEMPORARY T", "temporary table"),
-    ("bank_pg", "DO $$BEGIN CREATE TEMP TABLE t (id int); END$$", "temporary table"),
-    ("bank_pg", "SELECT hide ()", "temporary table"), ("bank_my", "CALL hide ()", "temporary table"),
-    ("bank_pg", "SET search_path = pg_temp, public | CREATE TABLE t (id int)", "temporary table"),
-    ("bank_pg", r"\begin | CREATE TEMP TABLE x () | ALTER TABLE x RENAME TO t | \commit", "temporary table"),
-    ("bank_pg", "CREATE TEMP TABLE t () | DO $$BEGIN DELETE FROM t; END$$", "temporary table"),
-    ("bank_pg", "SELECT hide () | SELECT wipe ()", "temporary table"),
-    ("bank_my", "CREATE TEMPORARY TABLE t (id INT) | CALL wipe ()", "temporary table"),
-    ("bank_pg", "CREATE TEMP TABLE t () | DROP TABLE IF EXISTS elsewhere.t", "temporary table"),
-    ("bank_pg", "UPDATE pg_settings SET setting = 'trial' WHERE name = 'search_path'", "search_path"),
-    ("bank_pg", "SELECT go_to_trial () FROM t", "search_path"), ("bank_pg", "INSERT INTO door SELECT 1", "search_path"),
-    ("bank_pg", "SELECT days_first ()", "datestyle"), ("bank_pg", "SELECT setseed(0.5)", "\\begin"),
+    ("bank_my", "SET `sql_mode` = nonsense", "sql_mode"), ("bank_pg", "CREATE TEMP TABLE t (id nonsense)", "nonsense"),
     ("bank_pg", "BEGIN", "ends here"), ("bank_my", "START TRANSACTION", "ends here"),
     ("bank_my", "XA START 'x'", "ends here"), ("bank_pg", r"\begin nonsense", "ends here"),
     ("bank_my", "USE mysql", "only in the database bank"), ("bank_my", "SET NAMES latin1", "UTF-8"),
     ("bank_my", "SET @@character_set_client = 'sjis'", "UTF-8"), ("bank_my", "SET autocommit = 0", "autocommit"),
     ("bank_my", "/*!40101 SET sql_mode = nonsense */", "sql_mode"), ("bank_my", "SET ROLE boss", "role"),
-    ("bank_my", "SET tx_read_only = 1", "no effect"), ("bank_my", "SET insert_id = 5", "\\begin"),
-    ("bank_my", "CREATE TEMPORARY TABLE IF NOT EXISTS `t` (id INT)", "temporary table")])
+    ("bank_my", "SET insert_id = 5", "\\begin")])
 def test_a_setting_that_cannot_hold_stops_the_script(site, rm, setting, reason):
     assert reason in site.refusal(script(rm, f"{setting} | DELETE FROM t"), "--keep-going")
     assert site.ids("public") == site.ids("my") == [1, 2]
@@ -162,28 +160,21 @@ def test_the_count_of_an_earlier_transaction_is_refused(site):
     assert "ROW_COUNT" in site.refusal(script("bank_my", "DELETE FROM t | SELECT ROW_COUNT()"))
 
 
-def test_a_variable_of_a_failed_transaction_is_lost_until_it_is_set(site):
-    out, errors = site.run(script("bank_my", r"\begin | DO @a := 1 | SELECT nonsense | \rollback | SELECT 1 | SELECT @a"
-                                  " | SET @a = 2 | SELECT @a"), "-k", "-t", "-q", status=2)
-    assert out == "1\n2\n" and "<stdin>:6: error: @bank_my: the value of @a" in errors
+def test_variables_outlast_a_failed_transaction(site):
+    text = r"\begin | DO @a := 1 | CALL seven (@n) | SELECT nonsense | \rollback | SELECT @a, @inner"
+    assert site.run(script("bank_my", text), "-k", "-t", "-q", status=2)[0] == "1\t8\n"
 
 
-def test_a_variable_that_a_procedure_may_have_set_unseen(site):
-    text = r"\begin | CALL seven (@n) | SELECT nonsense | \rollback | SELECT @inner | CALL seven (@m) | SELECT @inner"
-    out, errors = site.run(script("bank_my", text), "-k", "-t", "-q", status=2)
-    assert out == "8\n" and "<stdin>:5: error: @bank_my: if a procedure has set @inner" in errors
-
-
-def test_one_transaction_can_have_more_variables_than_txsql_carries(site):
+def test_a_session_has_any_number_of_variables(site):
     many = ", ".join(f"@v{number} = {number}" for number in range(1100))
-    text = rf"\begin 5m | SET {many} | SELECT @v1099 | \commit | SELECT @v5 | SELECT @v1099"
-    out, errors = site.run(script("bank_my", text), "-t", "-q", status=2)
-    assert out == "1099\n5\n" and "at most 1000" in errors
+    assert site.values(script("bank_my", f"SET {many} | SELECT @v5, @v1099")) == ["5\t1099"]
 
 
-def test_a_setting_that_no_agent_takes_can_be_dropped(site):
-    text = "DO $$BEGIN SET application_name = x; END$$ | SELECT 1 | SELECT 2 | RESET ALL | SELECT 3"
-    assert site.run(script("bank_pg", text), "-k", "-t", status=2)[0] == "3\n"
+@pytest.mark.parametrize("text", ["EXECUTE missing", "PREPARE p AS SELECT | PREPARE p AS SELECT",
+                                  "DO $$BEGIN DEALLOCATE ALL; END$$"])
+def test_trouble_with_prepared_statements_keeps_the_session(site, text):
+    text = script("bank_pg", f"SET search_path = trial | {text} | SHOW search_path")
+    assert site.tool("txsql", "-C", site.endpoint, "-ktq", text=text)[1] == "trial\n"
 
 
 def test_a_table_with_the_name_temp_is_not_temporary(site):
@@ -193,14 +184,8 @@ def test_a_table_with_the_name_temp_is_not_temporary(site):
 
 def test_a_temporary_table_can_be_made_again(site):
     once = r"\begin | CREATE TEMPORARY TABLE s (id INT) | INSERT INTO s VALUES (1) | SELECT id FROM s | \commit"
+    once += " | DROP TEMPORARY TABLE s"
     assert site.values(script("bank_my", f"{once} | {once}")) == ["1", "1"]
-
-
-def test_settings_outlive_the_connections_of_the_agent(site):
-    site.run(script("bank_pg", "SET search_path = trial | SELECT pg_terminate_backend(pg_backend_pid())"
-                    + " | DELETE FROM t" * 3), "-k", status=2)
-    assert (site.ids("trial"), site.ids("public")) == ([], [1, 2])
-    poll(lambda: site.txsql("@bank_pg SELECT 1;")[0] == 0, 60, "statements run again")
 
 
 def test_settings_hold_in_a_snapshot(site):
@@ -222,7 +207,7 @@ def test_a_table_that_the_commit_drops_is_not_missed(site):
     assert site.ids("public") == []
 
 
-def test_a_lost_table_that_hides_none_lets_routines_run(site):
+def test_a_temporary_table_hides_only_its_namesake(site):
     site.run(script("bank_pg", "CREATE TEMP TABLE notes () | SELECT wipe ()"))
     assert site.ids("public") == []
 

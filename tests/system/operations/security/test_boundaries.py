@@ -512,6 +512,28 @@ def test_prepared_branches_count_against_the_limit(cluster, proto):
         poll(lambda: not branches(cluster), 30, "the operator has ended them")
 
 
+def test_a_session_of_txsql_counts_for_its_key_and_ends_with_it(cluster):
+    new_client(cluster, "scripts", "branches=1")
+    variables = cluster.environment() | {"TXCOORD_KEY": cluster.network.key("scripts"),
+                                         "TXCOORD_KEYRING": cluster.network.keyring}
+    with subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint, "-qt"], env=variables, text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+        def session():
+            print("@bank_pg SELECT pg_backend_pid();", file=shell.stdin, flush=True)
+            return int(shell.stdout.readline())
+
+        pid = session()
+        with client_of(cluster, "scripts") as client, pytest.raises(txcoord.Error, match="sessions of txsql"):
+            with client.begin(timeout=3) as tx:
+                tx.execute("bank_pg", "SELECT 1")
+        new_client(cluster, "passing")
+        revoke(cluster, "passing")  # This cuts the connections of all keys.
+        assert session() == pid
+        revoke(cluster, "scripts")
+        poll(lambda: not cluster.postgres.rows(f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"), 30, "its end")
+        shell.kill()
+
+
 def test_a_key_has_a_limit_of_time(cluster, proto):
     new_client(cluster, "slow", f"timeout={TIME_LIMIT}")
     assert begin_branch(cluster, proto, "slow", 1).code == 0, "the branch begins"

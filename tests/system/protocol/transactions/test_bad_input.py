@@ -88,7 +88,7 @@ def test_unknown_rm_and_oversized_statement(cluster):
     code, _, said = cluster.txsql("@bank_xy SELECT 1;")
     assert code == 2 and 'no agent serves a resource manager "bank_xy"' in said, f"an unknown resource manager: {said}"
     code, _, said = cluster.txsql("@bank_pg SELECT '" + "x" * (17 << 20) + "';")
-    assert code == 2 and "TXC_ELIMIT" in said, f"a statement too large: {said[-300:]}"
+    assert code == 2 and "raise statement_size" in said, f"a statement too large: {said[-300:]}"
     code, _, said = cluster.txsql("@bank_pg SELECT repeat('x', 20000000);")
     assert code == 2 and "result_size" in said, f"a result too large: {said[-300:]}"
     transfers_run(cluster)

@@ -26,8 +26,7 @@ class Bank:
         before, process = self.balance(), self.cluster.processes[self.agent]
         if crash:
             process.stop()
-            # txsql first commits its question for the dialect.
-            self.cluster.restart(self.agent, "--crash-at", f"{crash}:2")
+            self.cluster.restart(self.agent, "--crash-at", crash)
             self.cluster.wait_ready()
         process = self.cluster.processes[self.agent]
         with subprocess.Popen([*self.cluster.outside(), self.cluster.program("txsql"), "-C", self.cluster.endpoint,

@@ -4,7 +4,7 @@ check_PROGRAMS += tests/unit/core/agent/test_core_orphan tests/unit/core/agent/t
 	tests/unit/core/agent/test_core_agent_resolve tests/unit/core/agent/test_core_agent_database \
 	tests/unit/core/agent/test_core_agent_participant tests/unit/core/agent/test_core_agent_snapshot \
 	tests/unit/core/agent/test_core_agent_waiting tests/unit/core/agent/test_core_agent_servers \
-	tests/unit/core/agent/test_core_candidates
+	tests/unit/core/agent/test_core_candidates tests/unit/core/agent/test_core_agent_reserved
 check_LTLIBRARIES += tests/unit/core/agent/libagentrig.la
 endif
 
@@ -43,6 +43,10 @@ tests_unit_core_agent_test_core_agent_snapshot_LDADD = $(rig_ldadd)
 tests_unit_core_agent_test_core_agent_waiting_SOURCES = tests/unit/core/agent/test_core_agent_waiting.c
 tests_unit_core_agent_test_core_agent_waiting_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_agent_test_core_agent_waiting_LDADD = $(rig_ldadd)
+
+tests_unit_core_agent_test_core_agent_reserved_SOURCES = tests/unit/core/agent/test_core_agent_reserved.c
+tests_unit_core_agent_test_core_agent_reserved_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_agent_test_core_agent_reserved_LDADD = $(rig_ldadd)
 
 tests_unit_core_agent_test_core_agent_servers_SOURCES = tests/unit/core/agent/test_core_agent_servers.c
 tests_unit_core_agent_test_core_agent_servers_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

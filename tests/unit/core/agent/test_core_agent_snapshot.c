@@ -149,7 +149,7 @@ static void the_end_of_a_snapshot_is_not_counted_as_a_rollback (void **state)
         rig_answer (rig, WORK_END, WORK_OK);
         agent_status (rig->agent, &status);
         assert_int_equal (status.rollbacks, i);
-        assert_int_equal (agent_is_snapshot (rig->agent, &ids[i].gtrid), i == 0);
+        assert_int_equal (agent_is_uncounted (rig->agent, &ids[i].gtrid), i == 0);
     }
 }
 
