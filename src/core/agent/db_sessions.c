@@ -3,8 +3,7 @@
  * db_sessions.c - asks a database for its lock waits, and ends the sessions of dead applications.
  *
  * A wait can lead through sessions that have no global transaction.  MariaDB does not tell who holds a
- * table's metadata lock, so a session that has waited a second for one counts as waiting for each
- * transaction that is older than its wait.
+ * table's metadata lock, so after a second the plugin guesses that from the older transactions.
  */
 #include "core/agent/db_sessions.h"
 
@@ -61,6 +60,7 @@ struct db_sessions {
     enlisted_branch_t *open; /* ordered by token */
     uint32_t n_open;
     uint64_t inquire_ms; /* when the leader is next asked about them */
+    uint64_t listed_ms;  /* when a hello has last named their sessions */
 };
 
 db_sessions_t *db_sessions_new (context_t *context, uint8_t rm)
@@ -315,14 +315,15 @@ bool db_sessions_end (db_sessions_t *self, const branch_id_t *id)
     return false;
 }
 
-void db_sessions_list (const db_sessions_t *self, buffer_t *numbers)
+void db_sessions_list (db_sessions_t *self, buffer_t *numbers)
 {
+    self->listed_ms = self->context->now_ms;
     for (uint32_t i = 0; i < self->n_open; i++)
         context_name_session (self->context, numbers, &self->open[i].id.gtrid);
 }
 
 /* END_SESSION spares a branch that was prepared meanwhile.  If it fails, the next scan lists the branch
- * again. */
+ * again.  An application can connect again, so the answer to a hello does not hold for newer branches. */
 void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed)
 {
     if (!context_serves (self->context, self->rm))
@@ -330,7 +331,8 @@ void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed)
 
     uint32_t kept = 0;
     for (uint32_t i = 0; i < self->n_open; i++) {
-        if (closed_sessions_have (closed, &self->open[i].id.gtrid))
+        if (self->open[i].seen_ms <= self->listed_ms &&
+            closed_sessions_have (closed, &self->open[i].id.gtrid))
             context_work (self->context, WORK_END_SESSION, &self->open[i].id, 0);
         else
             self->open[kept++] = self->open[i];

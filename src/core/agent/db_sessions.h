@@ -73,7 +73,7 @@ bool db_sessions_end (db_sessions_t *self, const branch_id_t *id);
 void db_sessions_scanned (db_sessions_t *self, const scan_t *scan);
 
 /* Adds the sessions of the open enlisted branches to the list for a heartbeat. */
-void db_sessions_list (const db_sessions_t *self, buffer_t *numbers);
+void db_sessions_list (db_sessions_t *self, buffer_t *numbers);
 void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed);
 
 /* Asks the leader now about the open enlisted branches of these sessions. */

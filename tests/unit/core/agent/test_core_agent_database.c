@@ -409,6 +409,21 @@ static void an_open_enlisted_branch_ends_with_its_application (void **state)
     assert_false (work.prepared);
 }
 
+static void a_late_answer_spares_a_newer_enlisted_branch (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    marker_t open = s_marker (1, MARKER_OPEN);
+    rig_pass (rig, 1);
+    rig_scan (rig, (scan_t){.open = &open, .n_open = 1});
+    rig_welcome (rig, RIG_SESSION);
+    assert_null (rig_work (rig, WORK_END_SESSION));
+
+    rig_pass (rig, 1000);
+    rig_welcome (rig, RIG_SESSION);
+    assert_non_null (rig_work (rig, WORK_END_SESSION));
+}
+
 static void the_leader_is_asked_about_an_old_enlisted_branch (void **state)
 {
     rig_t *rig = *state;
@@ -671,6 +686,7 @@ int main (void)
         TEST (without_markers_the_cursor_is_kept_in_memory),
         TEST (without_markers_the_cursor_proves_no_rollback),
         TEST (an_open_enlisted_branch_ends_with_its_application),
+        TEST (a_late_answer_spares_a_newer_enlisted_branch),
         TEST (the_leader_is_asked_about_an_old_enlisted_branch),
         TEST (heartbeats_take_turns_with_many_sessions),
         TEST (waits_of_enlisted_branches_are_reported_and_withdrawn),
