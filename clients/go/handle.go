@@ -67,8 +67,8 @@ func (h *Handle) inTurn(ctx context.Context, needsFloor bool, run func() error) 
 	case s.copyingBy != nil:
 		return s.refuse("a COPY holds the transaction's only connection: run other statements before or after it")
 	}
-	return s.refuse("a statement of other code has failed, so PostgreSQL ignores all statements until the rollback "+
-		"of that code: use the pool after it (%v)", s.failure.err)
+	return s.refuseAfter(s.failure.err, "a statement of other code has failed, so PostgreSQL ignores all statements "+
+		"until the rollback of that code: use the pool after it")
 }
 
 func (h *Handle) endTurn() {

@@ -77,6 +77,11 @@ func (s *Share) refuse(format string, args ...any) error {
 	return s.loan.guard.stop(fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...)))
 }
 
+// refuseAfter also quotes the cause. That can have values, so it is no part of the refusal that addReason finds.
+func (s *Share) refuseAfter(cause error, text string) error {
+	return s.loan.guard.stop(fmt.Errorf("%w (%v)", fmt.Errorf("%w: %s", ErrRefused, text), cause))
+}
+
 // haltedBy returns nil while statements can run.
 func (s *Share) haltedBy() error {
 	if s.isClosed.Load() {
@@ -207,7 +212,7 @@ func (s *Share) noteError(h *Handle, err error) error {
 	server := replyOf(err)
 	switch {
 	case server.Number == wrongStateOfXA:
-		return s.refuse("the statement would end the transaction: give it txcoord.Alone(ctx) (%v)", err)
+		return s.refuseAfter(err, "the statement would end the transaction: give it txcoord.Alone(ctx)")
 	case server.Number != 0 || s.failure != nil:
 		return err
 	case server.SQLState == "40001": // Another try behind a savepoint would have the same snapshot.

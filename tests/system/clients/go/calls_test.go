@@ -137,6 +137,28 @@ func TestAServiceWritesTheSameRowsWithATicket(t *testing.T) {
 	})
 }
 
+func TestARefusalTellsTheCallerNoValueOfTheErrorThatItQuotes(t *testing.T) {
+	eachPair(t, func(p *pair) {
+		if p.calleeRM != "bank_pg" {
+			p.Skip("in MariaDB, a failed statement stops no other one")
+		}
+		p.handle = func(ctx context.Context, _ http.ResponseWriter) {
+			db, _ := txcoord.DB(ctx, p.calleeRM, p.callee)
+			other, _ := db.BeginTx(ctx, nil)
+			defer other.Rollback()
+			other.Exec("DO $$BEGIN RAISE 'ann@example.org'; END$$")
+			if err := p.write(ctx); !strings.Contains(fmt.Sprint(err), "ann@") {
+				p.Errorf("the service itself is not told the cause: %v", err)
+			}
+		}
+		err := p.place(p.post)
+		p.expectReason(err, "a statement of other code has failed")
+		if strings.Contains(err.Error(), "ann@") {
+			p.Fatal(err)
+		}
+	})
+}
+
 func TestAFailedCallTellsItsReason(t *testing.T) {
 	eachPair(t, func(p *pair) {
 		nothing := func(*txcoord.Tx) error { return nil }
