@@ -91,6 +91,9 @@ def _encoded(value: Optional[str]) -> Optional[bytes]:
     return None if value is None else value.encode(errors="replace")
 
 
+_PRIVATE = "_repeats_programs_reason"  # An Error with this attribute can have values in its text.
+
+
 def _failure_of_service(error: BaseException) -> ErrorInfo:
     """What the caller may know of an error: the codes of a database, a refusal by this package, or the error's type."""
     causes = list(with_causes(error))
@@ -103,7 +106,7 @@ def _failure_of_service(error: BaseException) -> ErrorInfo:
         return info
     if is_retryable(error):
         return ErrorInfo(Code.ERM, 0, b"40001", b"", said)
-    is_refusal = own and own.code in (Code.EPROTO, Code.EINVAL, Code.ECALL) and not (state or native)
+    is_refusal = own and own.code in (Code.EPROTO, Code.ECALL) and not (state or native or hasattr(own, _PRIVATE))
     return ErrorInfo(Code.ECALL, 0, b"", b"", said if is_refusal else f"it has raised {type(error).__name__}".encode())
 
 
@@ -230,9 +233,9 @@ class Transaction:
         with self._lock:
             if not self._roll_back_if_postponed() and self._handle.value:
                 self._report_abort()
-                if failure and self.enlisted:
+                if error is not None and failure and self.enlisted:
                     self._explain_rollback(failure)
-                    lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
+                    self._blame(error, failure)
                 if error is not None:
                     self.trace.note_error(error)
                 with self.trace.ending(self._timings, "ROLLBACK"):
@@ -243,6 +246,10 @@ class Transaction:
                 info = self._reason()
                 self._forbids_retry = info.code == Code.ECALL
                 self.rollback_reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
+
+    def _blame(self, error: BaseException, failure: Failure) -> None:
+        """Makes a driver's error the reason of the rollback, unless it has one.  The caller holds the lock."""
+        lib.txc_tx_set_rollback_only(self._handle, failure.text)
 
     def _explain_rollback(self, failure: Failure) -> None:
         """Lets the console show a driver's error, with its database if that is known.  The caller holds the lock."""
@@ -942,6 +949,7 @@ class Part(Transaction):
         self.hooks.hold()
         self.after_hooks: Callable[[], object] = lambda: None  # frees what the hooks have opened in their thread
         self.receipt: Optional[str] = None
+        self._has_programs_reason = False
         self.isolation = Isolation(lib.txc_tx_isolation(self._handle))  # SERIALIZABLE also if the caller asks for it
 
     def begin_trace(self) -> None:
@@ -953,6 +961,20 @@ class Part(Transaction):
         self.begin_trace()
         super().__enter__()
         return self
+
+    def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
+        """As in a Transaction.  The caller does not get the reason, which can have values."""
+        self._has_programs_reason = True
+        super().set_rollback_only(reason)
+
+    def _error(self, code: Optional[int] = None, first: Optional[int] = None) -> BaseException:
+        error = super()._error(code, first)
+        if self._has_programs_reason:
+            setattr(error, _PRIVATE, True)
+        return error
+
+    def _blame(self, error: BaseException, failure: Failure) -> None:
+        lib.txc_tx_respond(self._handle, None, 500, byref(_failure_of_service(error)))
 
     @uninterrupted
     def forbid_writes(self, reason: str) -> None:

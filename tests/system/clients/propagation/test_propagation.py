@@ -177,6 +177,27 @@ def test_a_swallowed_failure_rolls_back(call):
     call.rolls_back("a called service has failed")
 
 
+def test_a_receipt_has_the_codes_of_the_error_that_has_left_the_block(call):
+    with pytest.raises((psycopg2.Error, pymysql.Error), match="secret"), call.joined() as part:
+        call.connection.cursor().execute("SELECT secret FROM acct")
+    error = pytest.raises(txcoord.Error, call.tx.reattach, part.receipt).value
+    assert error.sqlstate == "42703" or error.native == 1054
+    assert "secret" not in str(error) and not error.retryable
+
+
+@pytest.mark.parametrize("is_reason", [True, False])
+def test_an_error_of_the_package_tells_the_caller_no_text_of_the_program(call, is_reason):
+    with pytest.raises(txcoord.RolledBack), call.login() as connection, call.callee.join(call.tx.export()) as part:
+        with pytest.raises(txcoord.Error, match="secret") as caught:
+            if is_reason:
+                part.set_rollback_only("secret")
+                part.enlist(call.rm, connection)
+            else:
+                call.callee.outcome("secret")
+        part.fail_with(caught.value)
+    assert "secret" not in str(pytest.raises(txcoord.Error, call.tx.reattach, part.receipt).value)
+
+
 def test_a_lost_response_rolls_back_although_the_programs_retry_succeeds(call):
     call.serve()
     call.tx.reattach(call.serve(sql=call.sql(1, next(ACCOUNTS))))
