@@ -94,6 +94,24 @@ def test_each_float_is_restored_bit_for_bit(site: Owned, options: str) -> None:
     assert_copied(site, f"SELECT CAST(`b``` AS DOUBLE) FROM {ODD_NAME} ORDER BY i")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["a\\", "\\G", "a\r\nb", "a;\ndelimiter x", "-- a", "/*", "'\"", "%_", "NULL"])
+def test_any_name_of_a_table_or_column_is_restored(site: Owned, name: str) -> None:
+    def run(database: str, sql: str) -> str:
+        text = sql.format(f"`{name}`").encode().hex()
+        return site.mariadb.sql(f"SET @s = CONVERT(X'{text}' USING utf8mb4); PREPARE s FROM @s; EXECUTE s",
+                                database=database)
+
+    run("bank", "CREATE TABLE {0} ({0} FLOAT, i INT, g DOUBLE AS (i * 2) STORED) SELECT 1 AS i, 48.85837 AS {0}")
+    try:
+        site.shell(f"timeout 60 txctl dump night --rm bank_my 'bank_my={site.mariadb.url()}';"
+                   f"{MY_SHELL} --binary-mode copy <night/bank_my.sql")
+        query = "SELECT {0} + 0e0, i, g FROM {0}"
+        assert run("copy", query) == run("bank", query) != ""
+    finally:
+        run("bank", "DROP TABLE {0}")
+
+
 def test_all_other_types_stay_exact_beside_a_float(site: Owned) -> None:
     site.mariadb.sql("SET sql_mode = 'ALLOW_INVALID_DATES';" + "".join(
         f"CREATE TABLE t{n} (i INT AUTO_INCREMENT PRIMARY KEY, v {kind}); INSERT INTO t{n} (v) VALUES (NULL), "
