@@ -37,8 +37,7 @@ static char *s_cut (char *at)
     return at;
 }
 
-/* Undoes the percent-encoding in place.  Returns false if an escape is not valid, or stands for NUL. */
-static bool s_decode (char *text)
+bool my_url_decode (char *text)
 {
     char *to = text;
     for (; *text; text++, to++) {
@@ -125,7 +124,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
         return false;
 
     for (int i = 0; i < MY_URL_KEYS; i++)
-        if (self->values[i] && !s_decode (self->values[i]))
+        if (self->values[i] && !my_url_decode (self->values[i]))
             return s_refuse (error, "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
 
     if (!s_read_timeout (self, error))

@@ -24,4 +24,7 @@ bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_r
  * none. */
 const char *my_url_value (const my_url_t *self, const char *key);
 
+/* Undoes the percent-encoding in place.  Returns false if an escape is not valid, or stands for NUL. */
+bool my_url_decode (char *text);
+
 #endif

@@ -4,9 +4,11 @@
 #include "txagent/logins.h"
 
 #include <signal.h>
+#include <string.h>
 
 #include "base/accept.h"
 #include "daemon/report.h"
+#include "dialect/link.h"
 #include "txagent/recovery.h"
 #include "txagent/safety.h"
 
@@ -49,6 +51,25 @@ static bool s_is_safe (const target_t *target, const config_t *config, txc_rm_co
     return is_safe;
 }
 
+/* A server can ask each account for its password in another way.  No other failure of these accounts counts,
+ * because txctl apply need not have their passwords. */
+static bool s_allows_links_of_keys (const target_t *target)
+{
+    bool allows = true;
+    for (uint32_t i = 0; i < target->n_logins; i++) {
+        txc_rm_conn_t *conn = NULL;
+        txc_rm_error_t why = {0};
+        if (target->plugin->connection->connect (target->rm, TXC_RM_FIRST_KEY + i, &conn, &why) == TXC_RM_OK)
+            target->plugin->connection->disconnect (&conn);
+        else if (strstr (why.text, LINK_REFUSAL)) {
+            report_line (REPORT_ERROR, NULL, "%s: accounts/%s: %s", target->name, target->logins[i].key,
+                         why.text);
+            allows = false;
+        }
+    }
+    return allows;
+}
+
 static logins_result_t s_check (const target_t *target, const config_t *config)
 {
     /* A server that does not answer is not waited for twice. */
@@ -62,7 +83,7 @@ static logins_result_t s_check (const target_t *target, const config_t *config)
     conn = s_log_in (target, TXC_RM_WORK, &code);
     if (conn)
         target->plugin->connection->disconnect (&conn);
-    if (code == TXC_ECONFIG)
+    if (code == TXC_ECONFIG || !s_allows_links_of_keys (target))
         return LOGINS_REFUSED;
     return is_safe ? LOGINS_PASSED : LOGINS_UNSAFE;
 }

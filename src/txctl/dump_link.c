@@ -17,14 +17,24 @@ typedef struct sources {
     region_t region;
 } sources_t;
 
+/* libpq refuses a URL with an escape that is not valid, so the result does not matter then. */
+static const char *s_decoded (sources_t *self, const char *text, size_t size)
+{
+    char *copy = region_alloc (&self->region, size + 1, 1);
+    *(char *) mempcpy (copy, text, size) = '\0';
+    my_url_decode (copy);
+    return copy;
+}
+
 /* Returns the last value of a parameter of the URL, or NULL. */
 static const char *s_parameter (sources_t *self, const char *name)
 {
     const char *value = NULL;
-    size_t size = strlen (name);
-    for (const char *at = strchr (self->address, '?'); at; at = strchr (at + 1, '&'))
-        if (strncmp (at + 1, name, size) == 0 && at[1 + size] == '=')
-            value = region_printf (&self->region, "%.*s", (int) strcspn (at + 2 + size, "&"), at + 2 + size);
+    for (const char *at = strchr (self->address, '?'); at; at = strchr (at + 1, '&')) {
+        size_t size = strcspn (at + 1, "=&");
+        if (at[1 + size] == '=' && strcmp (s_decoded (self, at + 1, size), name) == 0)
+            value = s_decoded (self, at + 2 + size, strcspn (at + 2 + size, "&"));
+    }
     return value;
 }
 
@@ -120,8 +130,10 @@ dump_demands_t dump_link_to_postgresql (const char *address)
     if (!link_environment_allows_plain_text() && !(is_known && s_stays_local (&sources))) {
         const char *mode = s_option (&sources, "sslmode", "PGSSLMODE");
         const char *binding = s_option (&sources, "channel_binding", "PGCHANNELBINDING");
-        bool is_unverified =
-            link_mode_takes_any_certificate (mode) && !s_option (&sources, "sslrootcert", "PGSSLROOTCERT");
+
+        /* With sslmode=require, libpq verifies nothing if the authority's file is missing. */
+        const char *root = s_option (&sources, "sslrootcert", "PGSSLROOTCERT");
+        bool is_unverified = link_mode_takes_any_certificate (mode) && !(root && access (root, R_OK) == 0);
         demands =
             (dump_demands_t){.tls = link_mode_falls_back (mode),
                              .binding = is_unverified && (!binding || strcmp (binding, "prefer") == 0) &&

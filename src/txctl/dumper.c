@@ -123,6 +123,15 @@ static bool s_read_mariadb (dumper_t *self)
     return s_read_password (self);
 }
 
+/* The URL has room for the parameter.  libpq refuses an empty parameter between two separators. */
+static void s_add_parameter (char *url, const char *parameter)
+{
+    bool has_query = strchr (url, '?') != NULL;
+    if (!has_query || !strchr ("?&", url[strlen (url) - 1]))
+        strcat (url, has_query ? "&" : "?");
+    strcat (url, parameter);
+}
+
 /* Reads the argument NAME=URL. */
 static bool s_read_word (dumper_t *self, const char *word)
 {
@@ -146,9 +155,9 @@ static bool s_read_word (dumper_t *self, const char *word)
     self->demands = dump_link_to_postgresql (url.address);
     self->is_tls_by_rule = self->demands.tls;
     if (self->demands.tls && !self->demands.must_yield)
-        strcat (strcat (self->url, strchr (self->url, '?') ? "&" : "?"), S_TLS);
+        s_add_parameter (self->url, S_TLS);
     if (self->demands.binding && !self->demands.must_yield)
-        strcat (strcat (self->url, strchr (self->url, '?') ? "&" : "?"), S_BINDING);
+        s_add_parameter (self->url, S_BINDING);
     return true;
 }
 
