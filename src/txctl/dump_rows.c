@@ -22,6 +22,7 @@ typedef enum form : char {
     FORM_TEXT = 't',    /* the server's text, in quotes; also for numbers and times */
     FORM_LATIN1 = 'l',  /* the same after a conversion to UTF-8, which keeps each byte of latin1 */
     FORM_WIDENED = 'w', /* a FLOAT as a DOUBLE, of which the server prints all digits */
+    FORM_NUMBER = 'n',  /* an ENUM or a SET as its number, without quotes */
     FORM_BYTES = 'b'    /* hexadecimal digits */
 } form_t;
 
@@ -158,13 +159,15 @@ static void s_add_column (plan_t *plan, form_t form, const char *name)
     fputs (", ", values);
     s_write_name (values, name);
     fputs (" <=> NULL, ", values);
-    if (form == FORM_WIDENED)
+    if (form == FORM_WIDENED || form == FORM_NUMBER)
         fputs ("CAST(", values);
     else if (form == FORM_LATIN1)
         fputs ("CONVERT(", values);
     s_write_name (values, name);
     if (form == FORM_WIDENED)
         fputs (" AS DOUBLE)", values);
+    else if (form == FORM_NUMBER)
+        fputs (" AS UNSIGNED)", values);
     else if (form == FORM_LATIN1)
         fputs (" USING utf8mb4)", values);
 }
@@ -174,6 +177,7 @@ static void s_add_column (plan_t *plan, form_t form, const char *name)
 static const char s_columns[] =
     "SELECT 'r', CONCAT(CASE"
     " WHEN generation_expression IN ('ROW START', 'ROW END') THEN IF(data_type = 'timestamp', 'p', 'x')"
+    " WHEN " DUMP_HAS_EMPTY_MEMBER " THEN 'n'"
     " WHEN data_type = 'float' THEN 'w' WHEN character_set_name = 'latin1' THEN 'l'"
     " WHEN character_set_name NOT LIKE 'utf8%' THEN 'b'"
     " WHEN data_type REGEXP 'binary|blob|^bit|^geom|point|linestring|polygon|vector' THEN 'b'"
@@ -224,7 +228,8 @@ static size_t s_copy_value (const dump_rows_t *self, form_t form)
         return size;
     }
 
-    fputs (form == FORM_BYTES ? "X'" : "'", self->dump);
+    const char *quote = form == FORM_NUMBER ? "" : "'";
+    fputs (form == FORM_BYTES ? "X'" : quote, self->dump);
     for (int byte; (byte = s_next_byte (self->answers)) != EOF; size += 2) {
         if (form == FORM_BYTES) {
             putc_unlocked (digits[byte >> 4], self->dump);
@@ -232,7 +237,7 @@ static size_t s_copy_value (const dump_rows_t *self, form_t form)
         } else
             s_write_character (self->dump, byte);
     }
-    putc_unlocked ('\'', self->dump);
+    fputs (quote, self->dump);
     return size;
 }
 

@@ -16,10 +16,14 @@
 
 #include "base/buffer.h"
 
+/* In such a column of the catalog, two values have the same text. */
+#define DUMP_HAS_EMPTY_MEMBER "column_type REGEXP '^(enum|set)[(](.*,)?''''[,)]'"
+
 /* This query returns a row if the dump programs can change a value of the database, and else none. */
 #define DUMP_ROWS_ARE_NEEDED                                                                                 \
     "SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE() AND (data_type IN ('float', "  \
-    "'double') OR character_set_name NOT REGEXP '^(utf|ucs2|latin1|ascii|binary)') LIMIT 1"
+    "'double') OR character_set_name NOT REGEXP '^(utf|ucs2|latin1|ascii|binary)' OR " DUMP_HAS_EMPTY_MEMBER \
+    ") LIMIT 1"
 
 /* The options of mariadb and mysql for lines with tabs between the values, whatever an option file says.
  * After an error the program must end, or it would skip rows, or go on at another snapshot. */

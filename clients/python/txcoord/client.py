@@ -567,6 +567,6 @@ def guarding_locks(mode: Union[Mode, str], unguarded: bool) -> list[LockBlock]:
 
 def refuse_join_in_lock(unguarded: bool) -> None:
     """Raises inside of the block of a lock.  It must run in the caller's own context."""
-    if not unguarded and (locks := lock_blocks()):
-        raise plain_error(Code.EPROTO, f"the lock {locks[-1].name} cannot guard a transaction that another program has "
+    if not unguarded and lock_blocks():  # The caller gets this text, so it does not name the lock.
+        raise plain_error(Code.EPROTO, "a lock cannot guard a transaction that another program has "
                           "begun: let the caller take the lock, or pass unguarded=True")

@@ -213,3 +213,10 @@ def test_postgresql_keeps_all_digits_whatever_its_settings_say(site: Owned) -> N
         PGOPTIONS=-cextra_float_digits=-5 txctl dump night --rm bank_pg 'bank_pg={site.postgres.url()}'
         createdb copy; pg_restore --table=place --dbname=copy night/bank_pg.dump""")
     assert site.postgres.rows(query, database="copy") == site.postgres.rows(query) != []
+
+
+def test_an_empty_member_keeps_its_number(site: Owned) -> None:
+    site.mariadb.sql("SET sql_mode = ''; CREATE TABLE place (s SET('', 'a'), e ENUM('a', ''));"
+                     " INSERT INTO place VALUES (0, 0), (1, 1), (3, 2), (NULL, NULL)")
+    copy(site)
+    assert_copied(site, "SELECT s + 0, e + 0 FROM place")
