@@ -433,7 +433,9 @@ def test_a_lost_grant_is_unhealthy(cluster, rm):
         server.sql(f"REVOKE EXECUTE ON {procedures_of('bank')}.* FROM txagent@localhost;"
                    f"REVOKE EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark FROM txagent@localhost")
         server.end_sessions("USER = 'txagent'")
-    assert not transfer(cluster)
+    with txcoord.Client(cluster.endpoint) as client, pytest.raises(txcoord.RolledBack), client.begin() as tx:
+        for bank in ("bank_pg", "bank_my"):  # The session of txsql would not call mark_executed.
+            tx.execute(bank, "UPDATE acct SET bal = bal + 1 WHERE id = 3")
     await_problem(cluster, f"{rm}: .*txctl setup", seconds=10)
     server.install()
     poll(lambda: cluster.txctl("status")[0] == 0 and transfer(cluster), 30, "the cluster is healthy, and commits")
