@@ -10,9 +10,13 @@ import shlex
 import pytest
 
 import changes
+import examples
+import golang
+import nodejs
 from databases import Postgres
 from installation import PASSWORD, PATIENCE, TRANSFER, blocks, lines, steps
 from machines import Machines
+from paths import TOP
 from processes import poll
 
 pytestmark = pytest.mark.slow
@@ -296,16 +300,39 @@ for address in 127.0.0.1 ::1; do : </dev/tcp/$address/7400 </dev/tcp/$address/74
     assert "committed" in site.must("unshare --pid --mount-proc --kill-child setpriv --reuid=nobody bash -e by_hand")
 
 
-def test_the_trial_on_one_machine_commits(site):
-    site.postgres.psql("-c", "CREATE DATABASE trial_pg", "-c", "CREATE DATABASE trial_my", database="postgres")
-    trial = re.sub(r"bank_(pg|my)=\S+", rf"bank_\1={SERVER}/trial_\1", *blocks("cluster.md", "A trial on one machine"))
+def test_the_trial_on_one_machine_serves_go_and_node_also_without_its_first_host(site, tmp_path):
+    table = "CREATE TABLE acct (id int PRIMARY KEY, bal int); INSERT INTO acct VALUES (1, 100)"
+    rights = "GRANT SELECT, UPDATE ON acct TO buyer"
+    site.postgres.psql("-c", "CREATE DATABASE trial", "-c", "CREATE USER buyer PASSWORD 'pw'", database="postgres")
+    site.postgres.psql("-c", table, "-c", rights, database="trial")
+    site.mariadb.sql(f"CREATE DATABASE trial; USE trial; {table}; CREATE USER buyer IDENTIFIED BY 'pw'; {rights}",
+                     database=None)
+    (tmp_path / "transfer.mjs").write_text(examples.blocks("doc/guide/node.md", "js")[0])
+    in_node = shlex.join(nodejs.command(tmp_path, tmp_path / "transfer.mjs"))
+    in_go = golang.build(tmp_path / "transfer", f"{TOP}/doc/examples/transfer.go")
+
+    trial, = blocks("cluster.md", "A trial on one machine")
+    trial = trial.replace("postgres://dev@127.0.0.1/bank", f"{SERVER}/trial")
+    trial = trial.replace("dev@127.0.0.1/bank", "root@10.77.0.254/trial")
     trial = trial.replace("--replicas", "--work trial --replicas")  # The other tests have taken the usual accounts.
+    grants = blocks("cluster.md", "A trial on one machine", "sql")[0].replace("bank", "trial").replace("app", "buyer")
+    fail_over, stop = re.findall("`(kill .*?)`", examples.section("doc/operations/cluster.md",
+                                                                  "## A trial on one machine"))
     (site.home / "trial").mkdir()
-    (site.home / "trial/commands").write_text(trial + r"""
-TXCOORD_CONFIG=cluster/application/client.cfg txsql -c '\begin' -c '@bank_pg SELECT 1' -c '@bank_my SELECT 1' \
-    -c '\commit'
+    (site.home / "trial/commands").write_text(f"""{trial}
+psql {SERVER}/trial -c '{grants.splitlines()[0]}'
+mariadb --host=10.77.0.254 --user=root -e '{grants}'
+export PG_URL=postgres://buyer:pw@10.77.0.254/trial MYSQL_URL=mysql://buyer:pw@10.77.0.254/trial
+export PG_DSN=$PG_URL?sslmode=disable MYSQL_DSN='buyer:pw@tcp(10.77.0.254)/trial'
+{in_node}; {in_go} 5
+{fail_over}
+{in_node}; {in_go} 5
+[ -z "$(pgrep -f host1/)" ]
+{stop}; wait
 """)
     assert "committed" in site.must("cd trial; unshare --pid --mount-proc --kill-child bash -e commands")
+    assert site.postgres.psql("-c", "SELECT bal FROM acct", database="trial") == "80"
+    assert site.mariadb.sql("SELECT bal FROM acct", database="trial") == "120"
 
 
 def test_a_prepared_database_needs_no_administrator(site):
