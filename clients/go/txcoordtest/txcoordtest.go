@@ -2,8 +2,11 @@
 
 // Package txcoordtest runs txcoord on an application's test databases.
 //
-// It starts the program txcoord-dev from PATH, with a coordinator, an agent and a txgate. Afterwards the databases have
-// no table and no account of txcoord, also if the tests are killed. The application's rows stay.
+// It starts the program txcoord-dev, with a coordinator, an agent and a txgate. Afterwards the databases have no table
+// and no account of txcoord, also if the tests are killed. The application's rows stay.
+//
+// A release has the programs in a file such as txcoord-go-VERSION-linux-amd64.tar.gz, which unpacks into this package.
+// Without it, the programs must be in PATH.
 //
 // Each database is given as NAME=URL, with an administrator's account, as txcoord-dev(1) describes. The tests must log
 // in with the same account. A database can serve one test process at a time, so give each package its own, or run
@@ -62,8 +65,12 @@ func start(databases []string) (client txcoord.Client, stop func() error, err er
 	if len(databases) == 0 {
 		return client, nil, errors.New("txcoordtest: name at least one database, as NAME=URL")
 	}
+	program, remove, err := findProgram()
+	if err != nil {
+		return client, nil, fmt.Errorf("txcoordtest: cannot unpack txcoord's programs: %w", err)
+	}
 	var messages bytes.Buffer
-	command := exec.Command("txcoord-dev", append([]string{"--temporary"}, databases...)...)
+	command := exec.Command(program, append([]string{"--temporary"}, databases...)...)
 	command.Stderr = &messages
 	input, inputErr := command.StdinPipe() // The program runs until this pipe closes.
 	output, outputErr := command.StdoutPipe()
@@ -71,10 +78,13 @@ func start(databases []string) (client txcoord.Client, stop func() error, err er
 		err = command.Start()
 	}
 	if err != nil {
-		return client, nil, fmt.Errorf("txcoordtest: %w: install txcoord, and put its programs into PATH", err)
+		remove()
+		return client, nil, fmt.Errorf("txcoordtest: %w: unpack txcoord-go-VERSION-%s.tar.gz of a release, "+
+			"or install txcoord and put its programs into PATH", err, platform)
 	}
 
 	stop = func() error {
+		defer remove()
 		input.Close()
 		if err := command.Wait(); err != nil {
 			return fmt.Errorf("txcoordtest: txcoord-dev has ended with %w:\n%s", err, &messages)

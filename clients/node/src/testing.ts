@@ -13,17 +13,31 @@ export interface TestCluster extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
+/** The package of a release that has the programs for this machine. */
+const PROGRAMS = `txcoord-${process.platform}-${process.arch}`;
+
+function findProgram(): string {
+  try {
+    return require.resolve(`${PROGRAMS}/bin/txcoord-dev`);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "MODULE_NOT_FOUND") throw error;
+    return "txcoord-dev";
+  }
+}
+
 /**
  * Starts `txcoord dev --temporary`, and sets `$TXGATE` and `$TXGATE_KEY` until it stops.  `databases` has the URL of an
- * administrator for each name, and the tests must log in with the same accounts.  `program` is its path.
+ * administrator for each name, and the tests must log in with the same accounts.  `program` is the path of
+ * `txcoord-dev`.  By default it comes from a package such as `txcoord-linux-x64`, or else from `PATH`.
  */
-export async function startTxcoord(databases: Record<string, string>, program = "txcoord-dev"): Promise<TestCluster> {
+export async function startTxcoord(databases: Record<string, string>, program = findProgram()): Promise<TestCluster> {
   const pairs = Object.entries(databases).map(([name, url]) => `${name}=${url}`);
   const child = spawn(program, ["--temporary", ...pairs], { detached: true }); // It must outlive a Ctrl-C.
   let complaints = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => (complaints += text));
   await once(child, "spawn").catch((cause: unknown) => {
-    throw new Error(`txcoord: cannot start ${JSON.stringify(program)}: install txcoord, or pass its path`, { cause });
+    const advice = `install the package ${PROGRAMS} of a release, put txcoord's programs into PATH, or pass the path`;
+    throw new Error(`txcoord: cannot start ${JSON.stringify(program)}: ${advice}`, { cause });
   });
   const closed = once(child, "close");
 
