@@ -108,7 +108,8 @@ def servers() -> Iterator[Servers]:
 
 def test_from_a_package_and_with_the_helper_for_tests(user: User, servers: Servers, tmp_path: Path) -> None:
     user.import_modules()
-    user.run(commands("From a package"))
+    user.run("CHECKOUT/clients/go/export ../txcoord-go-main.tar.gz")
+    user.run(commands("From a package").replace("RELEASE", ".."))
     user.check_build()
 
     install_programs(tmp_path / "usr")

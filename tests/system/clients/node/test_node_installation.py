@@ -18,7 +18,8 @@ from shop import listens
 
 pytestmark = pytest.mark.environment("ecosystem")
 
-FROM_GIT, FROM_PACKAGE = examples.blocks("doc/guide/node.md", "sh")
+_, FROM_GIT = examples.blocks("doc/guide/node.md", "sh")  # test_release_files.py runs the first block.
+FROM_PACKAGE = "(cd CHECKOUT && npm install && npm pack); mv CHECKOUT/*.tgz .; npm install ./*.tgz"
 
 
 @pytest.fixture(scope="module")

@@ -88,6 +88,7 @@ def test_the_wheel_commits_in_a_clean_environment(release, run, loaded, cluster,
     assert any("libzmq" in file for file in files)
     assert not outside(tmp_path, files)
     assert "committed" in run(python, release / "examples/transfer.py", cluster.endpoint).stdout
+    assert run(tmp_path / "bin/txctl", "--version").stdout == run(release / "bin/txctl", "--version").stdout
 
 
 def test_a_c_program_is_built_with_pkg_config(release, run, cluster, tmp_path):
