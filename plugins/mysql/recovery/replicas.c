@@ -91,7 +91,8 @@ static bool s_were_acknowledged (const my_semi_sync_t *before, const my_semi_syn
 
 /* --- the proofs -------------------------------------------------------------------------------- */
 
-/* Older versions of MariaDB can count a wait that a KILL has ended as acknowledged. */
+/* Older versions of MariaDB can count a wait that a KILL has ended as acknowledged.  There the proof is
+ * always a write, and a KILL of that very write can go unnoticed. */
 static bool s_counts_kills (const txc_rm_conn_t *conn)
 {
     unsigned long version = my_server_version (conn);
