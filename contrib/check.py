@@ -34,7 +34,7 @@ BUILD, ASAN_BUILD = WORK / "gcc", WORK / "asan"
 
 COMMANDS = ("gate", "all", "hunt")
 QUICK_PACKAGES = ["build", "databases", "test"]
-PACKAGES = [*QUICK_PACKAGES, "demo", "tutorial", "bundle", "check", "site", "java", "java-test"]
+PACKAGES = [*QUICK_PACKAGES, "demo", "tutorial", "bundle", "check", "site", "java"]
 
 # The queues in their order, each with its number of workers.  Most tests wait for their servers much of the time, so
 # the main queue has more workers than cores.  Tests with the marker `timing` need a processor that is not overloaded.

@@ -77,7 +77,7 @@ def start_mariadb(stack: contextlib.ExitStack, directory: str) -> Database:
     password_file.write_text(password)
     return Database("bank_my", url=f"{server.url()}&password_file={quote(str(password_file))}",
                     shell=f"mariadb --defaults-file={options} bank",
-                    jdbc=f"jdbc:mariadb://127.0.0.1:{port}/bank?user=root&password={password}")
+                    jdbc=f"jdbc:mariadb://127.0.0.1:{port}/bank?sslMode=disable&user=root&password={password}")
 
 
 def start_databases(stack, directory):

@@ -1,5 +1,6 @@
 # make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
-EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/go.mod tests/go.sum tests/lint/eslint.json
+EXTRA_DIST += tests/run tests/pytest.ini tests/durations tests/go.mod tests/go.sum tests/lint/eslint.json \
+	tests/lib/jars/pom.xml
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go ts cpp pml)))
 EXTRA_DIST += tests/system/clients/node/package.json tests/system/clients/node/package-lock.json \

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Status;
+import jakarta.transaction.SystemException;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.sql.Connection;
@@ -7,10 +11,6 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Random;
 import javax.sql.DataSource;
-import javax.transaction.HeuristicMixedException;
-import javax.transaction.RollbackException;
-import javax.transaction.Status;
-import javax.transaction.SystemException;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 

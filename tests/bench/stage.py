@@ -127,10 +127,9 @@ class Stage:
     @functools.cached_property
     def java(self) -> list[Any]:
         with unittest.mock.patch.dict(os.environ, TXC_BUILD=self.own_build):
-            classes, _, *libraries = jvm.javac(self.cluster.path("classes"), [LOADS / "Load.java"], *jvm.JDBC)
+            classes, _, *libraries = jvm.javac(self.cluster.path("classes"), [LOADS / "Load.java"], *jvm.JDBC,
+                                               txcoord=jvm.library_of_make)
         path = [classes, f"{self.cluster.build}/clients/java/txcoord.jar", *libraries]
-        if self.cluster.build != self.own_build:
-            path += jvm.jars("jna")  # 0.6 needs it.
         return jvm.java(path, "Load", properties=self.cluster.properties, options=["-XX:+UseSerialGC"])
 
     @functools.cached_property

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.TransactionManager;
 import java.io.BufferedReader;
 import java.io.FileOutputStream;
 import java.io.InputStreamReader;
@@ -16,8 +18,6 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
-import javax.transaction.RollbackException;
-import javax.transaction.TransactionManager;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 

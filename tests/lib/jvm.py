@@ -1,41 +1,72 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Java in the tests: Debian's jars, the compiler, JUnit, programs that answer lines, and databases for JDBC."""
+"""Java in the tests: the libraries, the compiler, JUnit, programs that answer lines, and databases for JDBC."""
 import contextlib
+import fcntl
+import fnmatch
+import hashlib
 import itertools
 import os
 import select
 import subprocess
 import unittest.mock
+from pathlib import Path
 
 from cluster import Cluster
 from databases import free_port
+from ecosystem import mvn
 from enlisted import accounts
 from paths import TOP
 from processes import Failure
+from programs import downloads
 
 # A test's JVM lives for seconds, so the optimizing compiler and a parallel collector would only cost time.
 QUICK = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
 NATIVE_ACCESS = "--enable-native-access=ALL-UNNAMED"
 TESTS = f"{TOP}/tests/system/clients/java"
+SOURCES = Path(TOP, "clients/java/txcoord/src/main/java/txcoord")
+POM = Path(TOP, "tests/lib/jars/pom.xml")
 
-JTA = "geronimo-jta-1.2-spec"
-JDBC = ["postgresql", "mariadb-java-client", "HikariCP", "slf4j-api", "slf4j-nop"]
-POOLS = [*(f"commons-{name}" for name in "dbcp dbcp2 pool pool2 logging".split()), "tomcat10-jdbc", "tomcat10-juli"]
-JUNIT = ["apiguardian-api", "opentest4j", "opentest4j-reporting-events", "opentest4j-reporting-schema", "picocli",
-         "univocity-parsers", *(f"junit-jupiter-{name}" for name in ("api", "engine", "params")),
-         *(f"junit-platform-{name}" for name in ("commons", "console", "engine", "launcher", "reporting"))]
-SPRING = ["commons-logging",
-          *(f"spring3-{name}" for name in "aop beans context core expression jdbc orm transaction".split())]
-JPA = ["eclipselink", "eclipselink-jpa-2.1-spec", "org.eclipse.persistence.jpa.jpql", "asm-all"]
+JTA = "jakarta.transaction-api"
+JDBC = ["postgresql", "mariadb-java-client", "HikariCP", "slf4j-*"]
+POOLS = ["commons-*", "tomcat-*"]
+JUNIT = ["junit-*"]
+SPRING = ["spring-*", "commons-logging", "jspecify", "micrometer-*"]
+JPA = ["eclipselink", "jakarta.persistence-api", "jakarta.xml.bind-api", "asm*"]
 
 
-def jars(*names):
-    """The paths of Debian's jars with these names."""
-    paths = [f"/usr/share/java/{name}.jar" for name in names]
-    for path in paths:
-        if not os.path.exists(path):
-            raise Failure(f'{path} is missing: run "contrib/packages java java-test"')
-    return paths
+def made_once(sources, make):
+    """Returns a directory that `make` has filled for this content of the files.  Workers and runs share it."""
+    digest = hashlib.sha256(b"".join(source.read_bytes() for source in sources)).hexdigest()[:16]
+    directory = downloads() / f"java-{digest}"
+    with open(f"{directory}.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / "done").exists():
+            directory.mkdir(exist_ok=True)
+            make(directory)
+            (directory / "done").touch()
+    return directory
+
+
+def jars(*patterns):
+    """The paths of those libraries of POM whose artifact has such a name."""
+    listed = made_once([POM], lambda directory: mvn(
+        POM.parent, "dependency:build-classpath", f"-Dmdep.outputFile={directory}/path")) / "path"
+    by_name = {Path(path).parents[1].name: path for path in listed.read_text().split(":")}
+    if unknown := [pattern for pattern in patterns if not fnmatch.filter(by_name, pattern)]:
+        raise Failure(f"{POM} lacks {unknown}")
+    return [by_name[name] for pattern in patterns for name in fnmatch.filter(by_name, pattern)]
+
+
+def library():
+    """The class path of txcoord's library, as Maven builds it for jakarta.transaction."""
+    sources, needed = sorted(SOURCES.glob("*.java")), jars(JTA, "postgresql")
+    classes = made_once([POM, *sources], lambda directory: _compile(directory, sources, needed))
+    return [str(classes), *jars(JTA)]
+
+
+def library_of_make():
+    """The class path of the same library for javax.transaction."""
+    return [built(), "/usr/share/java/geronimo-jta-1.2-spec.jar"]
 
 
 def built():
@@ -51,13 +82,17 @@ def tool(name):
     return f"{os.environ['JAVA_HOME']}/bin/{name}" if os.environ.get("JAVA_HOME") else name
 
 
-def javac(directory, sources, *libraries, release=25):
-    """Compiles these files, and the classes of TESTS that they use, against the built jar and Debian's jars with these
-    names.  Returns the class path that runs them, as a list."""
-    path = [built(), *jars(JTA, *libraries)]
-    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-parameters", f"--release={release}",
-                    "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), "-sourcepath", TESTS, "-d",
-                    directory, *sources], check=True)
+def _compile(directory, sources, path, *options):
+    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-parameters", "-g", "--release=25",
+                    "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), *options, "-d", directory,
+                    *sources], check=True)
+
+
+def javac(directory, sources, *libraries, txcoord=library):
+    """Compiles these files, and the classes of TESTS that they use, against txcoord and the jars with these names.
+    Returns the class path that runs them, as a list."""
+    path = [*txcoord(), *jars(*libraries)]
+    _compile(directory, sources, path, "-sourcepath", TESTS)
     return [str(directory), *path]
 
 
@@ -69,9 +104,9 @@ def java(path, *arguments, properties=None, options=QUICK):
 
 def junit(path, classes, properties):
     """Runs the tests of these classes of the package txcoord in one JVM."""
-    subprocess.run(java(path, "org.junit.platform.console.ConsoleLauncher", "--disable-banner", "--disable-ansi-colors",
-                        "--fail-if-no-tests", *(f"--select-class=txcoord.{name}" for name in classes),
-                        properties=properties),
+    subprocess.run(java(path, "org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner",
+                        "--disable-ansi-colors", "--fail-if-no-tests",
+                        *(f"--select-class=txcoord.{name}" for name in classes), properties=properties),
                    check=True)
 
 
@@ -143,7 +178,7 @@ def jdbc_cluster(rows=100, settings=None, **options):
             "test.coordinator": cluster.endpoint,
             "test.postgres": f"jdbc:postgresql://127.0.0.1:{pg}/bank?user=app",
             "test.postgres.admin": f"jdbc:postgresql://127.0.0.1:{pg}/bank?user=postgres",
-            "test.mariadb": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=app&useSSL=false",
-            "test.mariadb.admin": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=root",
+            "test.mariadb": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=app&sslMode=disable",
+            "test.mariadb.admin": f"jdbc:mariadb://127.0.0.1:{my}/bank?user=root&sslMode=disable",
         }
         yield cluster

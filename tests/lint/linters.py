@@ -163,13 +163,6 @@ def _paths_of_maven(project, scratch):
     return (scratch / "path").read_text("utf-8").split(":"), sources
 
 
-def _with_javax(file, directory):
-    """Copies a file.  Debian has only the API javax.transaction, so clients/java/local.mk makes the same change."""
-    copy = directory / file.name
-    copy.write_text(re.sub(r"(?m)^(import .*?)\bjakarta\.", r"\1javax.", file.read_text("utf-8")), "utf-8")
-    return copy
-
-
 def javac(top, files, scratch):
     findings = []
     for number, (directory, group) in enumerate(_grouped(files, lambda file: file.parent)):
@@ -178,9 +171,8 @@ def javac(top, files, scratch):
         if project and project != Path(top, "clients/java/txcoord"):
             classes, sources = _paths_of_maven(project, work)
         else:
-            classes = [jvm.built(), *jvm.jars(jvm.JTA, *jvm.JDBC, *jvm.POOLS, *jvm.JUNIT, *jvm.SPRING, *jvm.JPA)]
+            classes = [*jvm.library(), *jvm.jars("*")]
             sources = [directory, jvm.TESTS, f"{TOP}/tests/lib"]
-            group = [_with_javax(file, work) for file in group]
 
         # The output is searched for warnings, because -Werror would also count those of the other files.
         done = _run(jvm.tool("javac"), *(f"-J{option}" for option in jvm.QUICK), "-J-Duser.language=en",

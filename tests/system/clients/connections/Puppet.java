@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.SystemException;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.lang.reflect.InvocationHandler;
@@ -14,9 +17,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import javax.sql.DataSource;
-import javax.transaction.HeuristicMixedException;
-import javax.transaction.RollbackException;
-import javax.transaction.SystemException;
 import txcoord.TransactionOptions;
 import txcoord.TransactionOptions.Isolation;
 import txcoord.TxcTransactionManager;
@@ -103,7 +103,8 @@ public final class Puppet {
 
     private void open(String database, List<String> words) throws SQLException {
         if (connections.containsKey(database)) connections.get(database).close();
-        Connection connection = DriverManager.getConnection("jdbc:%s://127.0.0.1:%s/bank?user=app&autoReconnect=%b"
+        Connection connection = DriverManager.getConnection("jdbc:%s://127.0.0.1:%s/bank?user=app&sslMode=disable"
+                .concat("&autoReconnect=%b")
                 .formatted(database.equals("pg") ? "postgresql" : "mariadb", words.get(0), words.contains("reconnect")));
         if (words.contains("serializable")) connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
         isolation = words.contains("across") ? Isolation.SERIALIZABLE : Isolation.DEFAULT;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.Transaction;
 import java.io.FileOutputStream;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
@@ -8,8 +10,6 @@ import java.sql.SQLException;
 import java.util.Random;
 import java.util.concurrent.Callable;
 import javax.sql.DataSource;
-import javax.transaction.HeuristicMixedException;
-import javax.transaction.Transaction;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+import jakarta.jms.Connection;
+import jakarta.jms.Session;
+import jakarta.jms.TextMessage;
 import java.util.Collections;
 import java.util.Scanner;
 import java.util.StringJoiner;
-import javax.jms.Connection;
-import javax.jms.Session;
-import javax.jms.TextMessage;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.broker.BrokerService;
 import org.apache.activemq.broker.region.Queue;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import static java.nio.file.StandardOpenOption.APPEND;
 
+import jakarta.jms.JMSException;
+import jakarta.jms.XAConnection;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import javax.jms.JMSException;
-import javax.jms.XAConnection;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import org.apache.activemq.ActiveMQXAConnectionFactory;

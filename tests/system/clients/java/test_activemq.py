@@ -18,10 +18,9 @@ from saving import SAME, save
 
 pytestmark = [pytest.mark.slow, pytest.mark.damages]
 
-CLIENT = ["activemq-client", "geronimo-jms_1.1_spec", "geronimo-j2ee-management-1.1-spec", "hawtbuf", "slf4j-api",
-          "slf4j-nop", "postgresql", "mariadb-java-client"]
-BROKER = ["activemq-broker", "activemq-kahadb-store", "activemq-protobuf", "activemq-openwire-legacy", "jackson-core",
-          "jackson-databind", "jackson-annotations"]
+CLIENT = ["activemq-client", "jakarta.jms-api", "hawtbuf", "slf4j-*", "postgresql", "mariadb-java-client"]
+BROKER = ["activemq-broker", "activemq-kahadb-store", "activemq-protobuf", "activemq-openwire-legacy", "jackson-*",
+          "jakarta.annotation-api"]
 STEPS = ("before.end", "before.prepare", "after.prepare", "before.commit", "after.commit")
 ORDERS = ("row,send", "send,row", "receive,row,send")
 XAER_RMERR, XAER_NOTA = -3, -4

@@ -2,7 +2,7 @@
 """Runs the JUnit tests of the wrapper for JDBC pools.
 
 The wrapper uses internal parts of the drivers, so each new version of a driver needs this test.  TXC_DRIVERS can be a
-class path with other drivers or pools than Debian's.  With TXC_SCHEME=mysql, the URLs are those of MySQL's Connector/J.
+class path with other drivers or pools.  With TXC_SCHEME=mysql, the URLs are those of MySQL's Connector/J.
 """
 import os
 
@@ -27,10 +27,12 @@ def test_pools_of_postgresql_and_mariadb(tmp_path):
         cluster.others.append(pooler.process)
         cluster.properties |= {
             "test.postgres.former": f"jdbc:postgresql://127.0.0.1:{former_pg}/bank?user=app",
-            "test.mariadb.former": f"jdbc:mariadb://127.0.0.1:{former_my}/bank?user=app",
+            "test.mariadb.former": f"jdbc:mariadb://127.0.0.1:{former_my}/bank?user=app&sslMode=disable",
             "test.pooler": pooler.conninfo("app").replace("dbname=bank", "dbname=pgbouncer"),
             "test.pooled": f"jdbc:postgresql://127.0.0.1:{pooler.port}/bank?user=app&prepareThreshold=0"}
         cluster.start_daemons()
-        properties = {name: value.replace("jdbc:mariadb:", f"jdbc:{scheme}:")
-                      for name, value in cluster.properties.items()}
+        properties = cluster.properties
+        if scheme == "mysql":
+            properties = {name: value.replace("jdbc:mariadb:", "jdbc:mysql:").replace("=disable", "=DISABLED")
+                          for name, value in properties.items()}
         jvm.junit(path, CLASSES, properties)

@@ -29,6 +29,5 @@ def test_the_plain_jta_of_the_guide(cluster, tmp_path):
 
 def test_spring_and_jpa(cluster, tmp_path):
     sources = [f"{jvm.TESTS}/txcoord/{name}.java" for name in CLASSES]
-    # Debian's EclipseLink reads the entities' class files itself, and knows no newer format.
-    path = jvm.javac(tmp_path, sources, *jvm.JUNIT, *jvm.JDBC, *jvm.SPRING, *jvm.JPA, release=17)
+    path = jvm.javac(tmp_path, sources, *jvm.JUNIT, *jvm.JDBC, *jvm.SPRING, *jvm.JPA)
     jvm.junit(path, CLASSES, {**cluster.properties, "test.coordinator.pid": cluster.processes["txcoord"].pid})

@@ -97,7 +97,7 @@ def test_the_tests_of_a_user_do_not_follow_the_file(cluster: Cluster) -> None:
 @pytest.mark.slow
 def test_java_takes_the_file(cluster: Cluster, tmp_path: Path) -> None:
     (tmp_path / "Begin.java").write_text(JAVA)
-    command = jvm.java(jvm.javac(tmp_path, [tmp_path / "Begin.java"]), "Begin")
+    command = jvm.java(jvm.javac(tmp_path, [tmp_path / "Begin.java"], txcoord=jvm.library_of_make), "Begin")
     assert runner(cluster, *command, TXCOORD_CONFIG=client_file(cluster))()[0] == 0
     status, said = runner(cluster, *command, TXCOORD="")()
     assert status != 0 and "$TXCOORD_CONFIG" in said

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.RollbackException;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -16,7 +17,6 @@ import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import javax.sql.DataSource;
-import javax.transaction.RollbackException;
 import txcoord.TransactionOptions;
 import txcoord.TransactionOptions.Isolation;
 import txcoord.TxcTransactionManager;
@@ -48,7 +48,7 @@ final class JavaAdapter {
     static HikariDataSource newPool(String db, int size) {
         HikariDataSource pool = new HikariDataSource();
         pool.setJdbcUrl(db.equals("pg") ? "jdbc:postgresql://127.0.0.1:" + System.getenv("PG_PORT") + "/bank?user=app"
-                : "jdbc:mariadb://127.0.0.1:" + System.getenv("MY_PORT") + "/bank?user=app&useSSL=false");
+                : "jdbc:mariadb://127.0.0.1:" + System.getenv("MY_PORT") + "/bank?user=app&sslMode=disable");
         pool.setMaximumPoolSize(size);
         return pool;
     }

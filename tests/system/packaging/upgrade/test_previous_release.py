@@ -49,7 +49,7 @@ class Release:
 
         golang.build(directory / "go", CALLERS / "callers.go", package=f"{sources}/clients/go")
         with unittest.mock.patch.dict(os.environ, TXC_BUILD=build):
-            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], *jvm.JDBC)
+            self.classes = jvm.javac(directory, [CALLERS / "Callers.java"], *jvm.JDBC, txcoord=jvm.library_of_make)
 
     def programs(self, cluster):
         """Yields the name of each program, its command, its variables, and how many calls cover all its cases."""

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.RollbackException;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import javax.sql.DataSource;
-import javax.transaction.RollbackException;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 

@@ -49,7 +49,7 @@ class InJava(Client):
         command = jvm.java(
             path, "Transfers", self.cluster.endpoint,
             f"jdbc:postgresql://{hosts}/bank?user=shop&targetServerType=primary&connectTimeout=2&socketTimeout=10",
-            "jdbc:mariadb://127.0.0.1/bank?user=shop&useSSL=false")
+            "jdbc:mariadb://127.0.0.1/bank?user=shop&sslMode=disable")
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1,
                               env=self.cluster.environment()) as self.program:
             super().run()

@@ -193,7 +193,8 @@ class Clients:
             "PG_URL": f"postgres://app@{hosts}/bank?target_session_attrs=read-write&connect_timeout=2&sslmode=disable",
             "PG_JDBC":
             f"jdbc:postgresql://{hosts}/bank?user=app&targetServerType=primary&connectTimeout=2&socketTimeout=20",
-            "MYSQL_JDBC": f"jdbc:mariadb://{SERVICE_ADDRESS}/bank?user=app&connectTimeout=2000&socketTimeout=20000"}
+            "MYSQL_JDBC": f"jdbc:mariadb://{SERVICE_ADDRESS}/bank?user=app&connectTimeout=2000&socketTimeout=20000"
+                          "&sslMode=disable"}
         for client in self.all.values():
             client.start()
 

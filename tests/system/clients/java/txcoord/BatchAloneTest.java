@@ -3,10 +3,10 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.*;
 import java.sql.*;
 import java.util.*;
 import java.util.concurrent.atomic.AtomicReference;
-import javax.transaction.*;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;

@@ -3,12 +3,12 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.SystemException;
 import java.sql.*;
 import java.util.List;
 import java.util.concurrent.FutureTask;
-import javax.transaction.HeuristicMixedException;
-import javax.transaction.RollbackException;
-import javax.transaction.SystemException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;

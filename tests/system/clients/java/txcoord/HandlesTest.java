@@ -3,6 +3,8 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Status;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
@@ -12,8 +14,6 @@ import java.sql.Savepoint;
 import java.sql.Statement;
 import java.util.concurrent.FutureTask;
 import javax.sql.DataSource;
-import javax.transaction.RollbackException;
-import javax.transaction.Status;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;

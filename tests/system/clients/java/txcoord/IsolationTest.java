@@ -3,9 +3,9 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.RollbackException;
 import java.sql.Connection;
 import java.sql.SQLException;
-import javax.transaction.RollbackException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;

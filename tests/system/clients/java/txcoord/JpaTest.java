@@ -4,11 +4,11 @@ package txcoord;
 import static org.junit.jupiter.api.Assertions.*;
 import static org.springframework.transaction.TransactionDefinition.*;
 
+import jakarta.persistence.*;
+import jakarta.transaction.Status;
 import java.util.List;
 import java.util.Map;
-import javax.persistence.*;
 import javax.sql.DataSource;
-import javax.transaction.Status;
 import org.eclipse.persistence.transaction.JTATransactionController;
 import org.junit.jupiter.api.*;
 import org.springframework.jdbc.core.JdbcTemplate;

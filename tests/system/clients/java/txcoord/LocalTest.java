@@ -3,8 +3,8 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
-import javax.transaction.RollbackException;
-import javax.transaction.Transaction;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Transaction;
 import java.sql.Connection;
 import java.util.ArrayList;
 import java.util.List;

@@ -4,12 +4,12 @@ package txcoord;
 import static org.junit.jupiter.api.Assertions.*;
 import static org.springframework.transaction.TransactionDefinition.*;
 
+import jakarta.transaction.Status;
 import java.sql.Connection;
 import java.sql.SQLTransientException;
 import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
-import javax.transaction.Status;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -140,7 +140,8 @@ class SpringTest extends SpringFixture {
 
     @Test
     void anAnnotatedMethodIsOneTransaction() {
-        var interceptor = new TransactionInterceptor(spring, new AnnotationTransactionAttributeSource());
+        var interceptor = new TransactionInterceptor((TransactionManager) spring,
+                new AnnotationTransactionAttributeSource());
         ProxyFactory proxies = new ProxyFactory((Service) Runnable::run);
         proxies.addAdvice(interceptor);
         Service service = (Service) proxies.getProxy();
@@ -235,7 +236,7 @@ class SpringTest extends SpringFixture {
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
     void workBeforeTheCommitIsPartOfTheTransaction(boolean fails) {
-        Runnable transaction = () -> run(status -> register(new TransactionSynchronizationAdapter() {
+        Runnable transaction = () -> run(status -> register(new TransactionSynchronization() {
             @Override
             public void beforeCommit(boolean readOnly) {
                 book("x");
@@ -251,7 +252,7 @@ class SpringTest extends SpringFixture {
     void afterTheCommitBothRowsAreVisibleAndNewWorkCommits() {
         run(status -> {
             book("first");
-            register(new TransactionSynchronizationAdapter() {
+            register(new TransactionSynchronization() {
                 @Override
                 public void afterCommit() {
                     assertBooked("first");

@@ -3,10 +3,10 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.RollbackException;
 import java.sql.*;
 import java.util.ArrayList;
 import java.util.List;
-import javax.transaction.RollbackException;
 import org.junit.jupiter.api.*;
 
 /** The library's steps for a branch that runs SQL, on a real MariaDB and beside an XA resource. */

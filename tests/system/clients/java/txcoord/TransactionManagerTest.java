@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
-import static javax.transaction.Status.*;
+import static jakarta.transaction.Status.*;
 import static javax.transaction.xa.XAException.*;
 import static javax.transaction.xa.XAResource.*;
 import static org.junit.jupiter.api.Assertions.*;
 
+import jakarta.transaction.*;
 import java.lang.ref.WeakReference;
 import java.sql.SQLException;
 import java.util.List;
@@ -13,7 +14,6 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
-import javax.transaction.*;
 import javax.transaction.xa.XAException;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.params.ParameterizedTest;

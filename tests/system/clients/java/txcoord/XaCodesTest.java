@@ -5,6 +5,7 @@ import static javax.transaction.xa.XAException.*;
 import static org.junit.jupiter.api.Assertions.*;
 import static txcoord.Purse.State.*;
 
+import jakarta.transaction.*;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -12,7 +13,6 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.stream.IntStream;
-import javax.transaction.*;
 import javax.transaction.xa.XAException;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.api.function.Executable;
