@@ -195,7 +195,7 @@ void welcome_without_databases (void)
         "If you have no databases at hand, these two containers match that command (podman works, too):\n"
         "\n"
         "  docker run -d -p 127.0.0.1:5432:5432 -e POSTGRES_PASSWORD=secret -e POSTGRES_DB=shop \\\n"
-        "      postgres:17 -c max_prepared_transactions=64\n"
+        "      postgres:17 -c max_prepared_transactions=100\n"
         "  docker run -d -p 127.0.0.1:3306:3306 -e MARIADB_ROOT_PASSWORD=secret -e MARIADB_DATABASE=billing "
         "\\\n"
         "      mariadb:10.11\n"
