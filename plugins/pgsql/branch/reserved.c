@@ -19,8 +19,10 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "dialect/sql_tokens.h"
 #include <txcoord/txcoord.h>
 
 enum { S_NAMES_MAX = 64 << 10 }; /* bytes */
@@ -99,6 +101,30 @@ static void s_find_names (pg_reserved_t *self, const char *sql)
     }
 }
 
+/* The name in a SET can have quotes, blanks and comments, which s_find_names does not read. */
+static void s_take_name_of_set (pg_reserved_t *self, const char *sql)
+{
+    sql_token_t token = sql_first (sql, false);
+    if (!sql_is (token, "set"))
+        return;
+    token = sql_next (token);
+    if (sql_is (token, "session") && sql_next (token).type != '.')
+        token = sql_next (token);
+    if (sql_next (token).type != '.')
+        return;
+
+    buffer_t name = {};
+    for (;; token = sql_next (sql_next (token))) {
+        sql_token_t part = sql_unquoted (token);
+        buffer_add (&name, part.text, part.size);
+        if (sql_next (token).type != '.')
+            break;
+        buffer_add (&name, ".", 1);
+    }
+    s_add_names (self, (const char *) name.bytes, name.size);
+    free (name.bytes);
+}
+
 /* --- saved settings -------------------------------------------------------------------------------- */
 
 /* Returns the session's settings, which the caller frees.  NULL: they are not known. */
@@ -129,6 +155,8 @@ void pg_reserved_expect (txc_rm_conn_t *conn, const char *sql, const pg_verdict_
     pg_reserved_t *self = &conn->reserved;
     if (verdict->may_set || verdict->defines)
         s_find_names (self, sql);
+    if (verdict->may_set)
+        s_take_name_of_set (self, sql);
     if (!verdict->may_set || self->may_have_set)
         return;
 

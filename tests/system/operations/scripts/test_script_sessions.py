@@ -158,13 +158,13 @@ def test_a_setting_in_a_snapshot(site: Site, end: str, schema: str) -> None:
                        "@bank_pg SELECT current_schema; @bank_my SELECT @a;") == ["1", schema, "1"]
 
 
-def after_a_late_rollback(site: Site, before: str, inside: str) -> tuple[str, str]:
+def after_a_late_rollback(site: Site, before: str, inside: str, name: str = "app.tenant") -> tuple[str, str]:
     """PostgreSQL has prepared the transaction by the time that MariaDB turns out to have lost its branch."""
     with script_at(site) as script:
         number = script.ask(f"{before}\\begin\n{inside}@bank_pg DELETE FROM public.t; @bank_my DELETE FROM t;"
                             "@bank_my SELECT CONNECTION_ID();")
         site.mariadb.sql(f"KILL {number}")
-        out, errors = script.finish("\\commit\n@bank_pg SELECT current_schema, current_setting('app.tenant', true);")
+        out, errors = script.finish(f"\\commit\n@bank_pg SELECT current_schema, current_setting('{name}', true);")
     assert "rolled back" in errors and site.ids("public") == [1, 2]
     return out, errors
 
@@ -179,6 +179,14 @@ def after_a_late_rollback(site: Site, before: str, inside: str) -> tuple[str, st
 def test_a_rollback_after_the_prepare_undoes_the_settings(site: Site, before: str, inside: str, after: str) -> None:
     before, inside = ("".join(f"@bank_pg {sql};\n" for sql in text.split(" | ") if sql) for text in (before, inside))
     assert after_a_late_rollback(site, before.replace("FROM door", "FROM public.door"), inside)[0] == f"{after}\n"
+
+
+@pytest.mark.parametrize("spelling, name", [
+    ('"app"."zone"', "app.zone"), ("SESSION /* where */ app . zone", "app.zone"), ("app.zone$1", "app.zone$1")])
+def test_a_custom_setting_is_undone_in_each_spelling(site: Site, spelling: str, name: str) -> None:
+    """No routine names this setting."""
+    before, inside = (f"@bank_pg SET {spelling} = {value};\n" for value in "ab")
+    assert after_a_late_rollback(site, before, inside, name)[0] == "public\ta\n"
 
 
 def test_a_setting_that_cannot_be_undone_loses_the_session(site: Site) -> None:
