@@ -3,6 +3,8 @@
 
 #include "txsql/sql_run.h"
 
+#include <string.h>
+
 #include <txcoord/txc_control.h>
 
 #include "txsql/sql_command.h"
@@ -14,8 +16,10 @@
 static sql_status_t s_run_alone (sql_shell_t *shell, const sql_item_t *item, sql_split_t *split,
                                  sql_input_t *data)
 {
-    /* A session would only cost the agent a connection if it ended with its first statement. */
-    bool needs_session = !shell->is_last || sql_statement_is_setting (item->text);
+    /* A session would only cost the agent a connection if it ended with its first statement.  But only a
+     * session may take PostgreSQL's advisory locks that outlast a transaction. */
+    bool needs_session =
+        !shell->is_last || sql_statement_is_setting (item->text) || strcasestr (item->text, "advisory_lock");
     shell->tx = sql_shell_begin (shell, NULL, needs_session ? TXC_RESERVE : TXC_REUSE);
     if (!shell->tx) {
         shell->is_astray = true;

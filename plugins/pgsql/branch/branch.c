@@ -94,7 +94,7 @@ static void s_name_session (const txc_rm_conn_t *conn, char name[S_NAME_SIZE])
     snprintf (name, S_NAME_SIZE, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
 }
 
-static void s_send_settings (txc_rm_conn_t *conn)
+static void s_send_settings (txc_rm_conn_t *conn, typeof (pg_send_own) *send)
 {
     char timeout[PG_NUMBER_SIZE], name[S_NAME_SIZE];
     s_name_session (conn, name);
@@ -102,19 +102,19 @@ static void s_send_settings (txc_rm_conn_t *conn)
                             conn->lock_timeout_ms ? pg_int8 (conn->lock_timeout_ms, timeout) : NULL};
 
     if (conn->is_reserved)
-        pg_send_own (conn, conn->is_long ? PG_OPEN_RESERVED_LONG : PG_OPEN_RESERVED, 2, params);
+        send (conn, conn->is_long ? PG_OPEN_RESERVED_LONG : PG_OPEN_RESERVED, 2, params);
     else if (conn->is_long)
-        pg_send_own (conn, PG_OPEN_LONG, 3, params);
+        send (conn, PG_OPEN_LONG, 3, params);
     else if (conn->lock_timeout_ms)
-        pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
+        send (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
     else
-        pg_send_own (conn, PG_OPEN, 2, params);
+        send (conn, PG_OPEN, 2, params);
 }
 
 void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
 {
     pg_send_own (conn, begin, 0, NULL);
-    s_send_settings (conn);
+    s_send_settings (conn, pg_send_own);
 }
 
 /* Does the same with commands that take no snapshot.  Returns their number. */
@@ -302,8 +302,8 @@ static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
             pg_send_flush (conn);
     }
 
-    if (plan->resets_all)
-        s_send_settings (conn);
+    if (plan->resets_all) /* This pipeline may already prepare the same command. */
+        s_send_settings (conn, pg_send_own_unnamed);
     if (plan->ask)
         pg_send_has_written (conn);
     if (plan->prepare)

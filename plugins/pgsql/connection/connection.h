@@ -316,6 +316,10 @@ void pg_send_query (txc_rm_conn_t *conn, const char *shape, const char *sql, int
                     const char *const *params);
 void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params);
+
+/* Does the same without a prepared statement, for any command but BEGIN. */
+void pg_send_own_unnamed (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params);
+
 typedef struct pg_params {
     int n;
     const char **values;

@@ -169,6 +169,12 @@ void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *p
         s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), query);
 }
 
+void pg_send_own_unnamed (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
+{
+    ASSERT (own >= PG_OPEN && own < PG_OWNS);
+    pg_send_query (conn, s_own_shapes[own], s_own[own], n, params);
+}
+
 static bool s_is_changing (const txc_rm_t *rm, const pg_entry_t *entry)
 {
     uint64_t bit = entry->hash % PG_CHANGING_MAX;
