@@ -8,7 +8,8 @@
  * be out of date, and the session is lost with that rollback.
  *
  * The server lists no custom settings, such as app.tenant.  Their names are taken from the texts of the
- * statements and of the database's routines.
+ * statements and of the database's routines.  If one of these computes a name, that rollback loses the
+ * session, too.
  */
 #include "config.h"
 
@@ -27,12 +28,16 @@
 
 enum { S_NAMES_MAX = 64 << 10 }; /* bytes */
 
+/* Stands among the names for one that is only known at run time. */
+#define S_COMPUTED "*"
+
 /* The branches of an ordinary connection get these settings one by one.  Users' routines begin with the oid
  * 16384. */
 #define S_BEGIN                                                                                              \
-    "SELECT (SELECT pg_catalog.string_agg(DISTINCT m[1], ',') FROM pg_catalog.pg_proc,"                      \
-    " pg_catalog.regexp_matches(prosrc, $$\\mset(?:_config\\W+|\\s+(?:session\\s+)?)(\\w+\\.[\\w.]+)$$, "    \
-    "'gi') m"                                                                                                \
+    "SELECT (SELECT pg_catalog.string_agg(DISTINCT coalesce(m[1], '" S_COMPUTED "'), ',')"                   \
+    " FROM pg_catalog.pg_proc, pg_catalog.regexp_matches(prosrc,"                                            \
+    " $$\\mset(?:(?:_config\\s*\\(\\s*'(?=[\\w.]+'(?:::text)?\\s*,)|\\s+(?:session\\s+)?)(\\w+\\.[\\w.]+)"   \
+    "|_config\\s*\\((?!\\s*'[^']*'(?:::text)?\\s*,))$$, 'gi') m"                                             \
     " WHERE oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid),"                                             \
     " pg_catalog.set_config('datestyle', 'ISO', false), pg_catalog.set_config('extra_float_digits', '1', "   \
     "false),"                                                                                                \
@@ -82,6 +87,17 @@ static void s_add_names (pg_reserved_t *self, const char *names, size_t size)
     *(char *) mempcpy (self->names + used + 1, names, size) = '\0';
 }
 
+/* True if "set" and this text begin a call of set_config whose first argument is no literal. */
+static bool s_computes_name (const char *rest)
+{
+    if (strncasecmp (rest, "_config", strlen ("_config")) != 0)
+        return false;
+    rest += strlen ("_config");
+    rest += strspn (rest, " \t\r\n(");
+    const char *end = *rest == '\'' ? strchr (rest + 1, '\'') : NULL;
+    return !end || end[strspn (end, "' \t\r\n")] != ',';
+}
+
 /* The search does not regard quotes, because a block or a routine has its code in a string.  A name that is
  * no setting does no harm. */
 static void s_find_names (pg_reserved_t *self, const char *sql)
@@ -89,6 +105,8 @@ static void s_find_names (pg_reserved_t *self, const char *sql)
     static const char *const fillers[] = {"_config", " session "};
     for (const char *at = sql; (at = strcasestr (at, "set")) != NULL;) {
         at += strlen ("set");
+        if (s_computes_name (at))
+            s_add_names (self, S_COMPUTED, strlen (S_COMPUTED));
         for (size_t i = 0; i < sizeof fillers / sizeof *fillers; i++)
             if (strncasecmp (at, fillers[i], strlen (fillers[i])) == 0)
                 at += strlen (fillers[i]);
@@ -177,7 +195,7 @@ void pg_reserved_expect (txc_rm_conn_t *conn, const char *sql, const pg_verdict_
 static bool s_undo (txc_rm_conn_t *conn)
 {
     const pg_reserved_t *self = &conn->reserved;
-    char *settings = self->saved ? s_read (conn) : NULL;
+    char *settings = self->saved && !strstr (self->names, S_COMPUTED) ? s_read (conn) : NULL;
     bool is_undone = settings && strcmp (settings, self->saved) == 0;
     if (settings && !is_undone && self->is_exact) {
         PGresult *result = s_query (conn, NULL, S_RESTORE, 2, (const char *[]){settings, self->saved});

@@ -194,6 +194,19 @@ def test_a_setting_that_cannot_be_undone_loses_the_session(site: Site) -> None:
     assert out == "" and "the session is lost" in errors
 
 
+@pytest.mark.parametrize("inside", ["SELECT set_any('my.tenant', 'b')", "SELECT set_config('my.' || 'a', 'b', false)",
+                                    "SELECT set_config(lower('MY.A'), 'b', false)"])
+def test_a_setting_with_a_computed_name_loses_the_session(site: Site, inside: str) -> None:
+    if "set_any" in inside:
+        site.postgres.psql("-c", "CREATE FUNCTION set_any(n text, v text) RETURNS text LANGUAGE sql"
+                                 " AS 'SELECT set_config(n, v, false)'")
+    try:
+        _, errors = after_a_late_rollback(site, "", f"@bank_pg DO $$BEGIN PERFORM ({inside}); END$$;\n")
+    finally:
+        site.postgres.psql("-c", "DROP FUNCTION IF EXISTS set_any")
+    assert "the session is lost" in errors
+
+
 def test_a_bulk_load_cannot_undo_a_later_transaction_unseen(site: Site) -> None:
     text = ("@bank_my SET unique_checks = 0, foreign_key_checks = 0;\n\\begin\n@bank_pg DELETE FROM t;"
             "@bank_my DELETE FROM t; @bank_my INSERT IGNORE INTO fresh VALUES (1), (1);\n\\commit")
