@@ -82,7 +82,8 @@ def frees_its_rows(cluster: Cluster) -> Iterator[None]:
     killed = time.monotonic()
     poll(lambda: all(is_free(cluster, database) for database in DATABASES), SECONDS, "the rows are free")
     print(f"    free after {time.monotonic() - killed:.2f} s")
-    assert (prepared(cluster), balances(cluster)) == (0, before)
+    poll(lambda: prepared(cluster) == 0, SECONDS, "nothing is prepared")  # A server frees the rows first.
+    assert balances(cluster) == before
 
 
 @contextlib.contextmanager

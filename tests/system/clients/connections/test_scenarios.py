@@ -205,11 +205,6 @@ def test_scenario(puppet, name):
         scenario = Scenario(scenario.steps, "rolled back", "0/0")
     for database in DATABASES:
         puppet.open(database, *scenario.settings)
-    if puppet.client == "jdbc" and "reconnect" in scenario.settings:  # JDBC cannot turn this option off.
-        puppet.must("begin")
-        assert puppet.ask("enlist my").startswith("error")
-        assert puppet.ask("commit").startswith("rolled back")
-        return
     play(puppet, scenario)
 
     # The library sends other SQL to a session that has written before, and to one with its own idle limit.

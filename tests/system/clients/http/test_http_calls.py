@@ -105,10 +105,10 @@ def test_a_failed_call_must_be_repeated_or_optional(caller, first, second, commi
 
 def test_a_success_with_the_receipt_of_a_failure_is_an_error(caller):
     ended = caller.call(1, {"request": POST}, end="rollback", cause={"error": "sold out"},
-                        response={"method": "POST", "status": 200})
+                        response={"method": "POST", "status": 200, "reason": "no stock"})
     answer = caller.put("/responses/1", status=200, receipt=ended["receipt"])
     refused(answer, 409, state="active")
-    assert ended["response_status"] == 409 and "sold out" in answer.body["detail"]
+    assert ended["response_status"] == 409 and answer.body["detail"].endswith("has failed: no stock")
     caller.exchange(2)
     assert ok(caller.commit()) and caller.rows() == [False, True]
 

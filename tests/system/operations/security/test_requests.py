@@ -32,7 +32,7 @@ RULES = [
     ("commit enlisted_done mixed_report snapshot_open snapshot_close exec branch_rollback branch_commit", CLIENTS,
      "session database"),
     ("outcome_notice", CLIENTS, "session database"),
-    ("join outcome_query", CLIENTS, "database"),
+    ("join outcome_query reservation_notice", CLIENTS, "database"),
     ("agent_hello", {"agent"}, "name database"),
     ("principal_query", {"agent"}, ""),
     ("vote phase2_done inquiry sweep_request lock_waits exec_reply replication_reply fenced", {"agent"}, "database"),
