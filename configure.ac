@@ -1,5 +1,5 @@
 AC_PREREQ([2.71])
-AC_INIT([txcoord], [0.7.0], [], [txcoord])
+AC_INIT([txcoord], [0.8.0], [], [txcoord])
 AC_CONFIG_SRCDIR([src/core/coordinator/replica.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIR([m4])

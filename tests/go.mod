@@ -11,9 +11,9 @@ require (
 	gorm.io/driver/mysql v1.6.1
 	gorm.io/driver/postgres v1.6.3
 	gorm.io/gorm v1.31.2
-	txcoord v0.7.0
-	txcoord/txgorm v0.7.0
-	txcoord/txpgx v0.7.0
+	txcoord v0.8.0
+	txcoord/txgorm v0.8.0
+	txcoord/txpgx v0.8.0
 )
 
 require (

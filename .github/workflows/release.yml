@@ -1,4 +1,4 @@
-# For a tag such as v0.7.0, makes the files of the release and the container's image, and attaches them to a draft.
+# For a tag such as v0.8.0, makes the files of the release and the container's image, and attaches them to a draft.
 # CONTRIBUTING.md says what a maintainer does before and afterwards.
 name: release
 on:

@@ -6,7 +6,7 @@
        The tests need databases, so "contrib/check tests/system/clients" runs them. -->
   <groupId>txcoord</groupId>
   <artifactId>txcoord-parent</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>pom</packaging>
 
   <modules>

@@ -4,7 +4,7 @@ go 1.27
 
 require (
 	gorm.io/gorm v1.31.2
-	txcoord v0.7.0
+	txcoord v0.8.0
 )
 
 require (

@@ -5,7 +5,7 @@ go 1.27
 require (
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/trace v1.48.0
-	txcoord v0.7.0
+	txcoord v0.8.0
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.27
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
-	txcoord v0.7.0
+	txcoord v0.8.0
 )
 
 require (

@@ -5,7 +5,7 @@
   <parent>
     <groupId>txcoord</groupId>
     <artifactId>txcoord-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>txcoord-spring-boot-starter</artifactId>
   <description>Makes txcoord the transaction manager of Spring Boot 3 or 4.</description>

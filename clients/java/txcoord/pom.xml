@@ -5,7 +5,7 @@
   <parent>
     <groupId>txcoord</groupId>
     <artifactId>txcoord-parent</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>txcoord</artifactId>
   <description>A JTA transaction manager that needs no log in the application.</description>

@@ -45,7 +45,7 @@ extern "C" {
 #endif
 
 #define TXC_VERSION_MAJOR 0
-#define TXC_VERSION_MINOR 7
+#define TXC_VERSION_MINOR 8
 
 /* Returns the version of the library that is loaded, as "MAJOR.MINOR.PATCH".  Any thread. */
 const char *txc_version (void);

@@ -5,7 +5,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>tests</groupId>
   <artifactId>test-libraries</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
 
   <dependencies>
     <dependency>

@@ -25,7 +25,7 @@
     <dependency>
       <groupId>txcoord</groupId>
       <artifactId>txcoord-spring-boot-starter</artifactId>
-      <version>0.7.0</version>
+      <version>0.8.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
