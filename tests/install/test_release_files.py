@@ -185,7 +185,8 @@ def test_java(system: System, servers: Servers, release: Path) -> None:
     check_transfer(system, servers, f"{enter} mvn --batch-mode -Dtxcoord={version} -Dmaven.compiler.release=25 test",
                    PG_URL=f"jdbc:postgresql://127.0.0.1:{servers.pg_port}/shop?user=postgres"
                           f"&password={ENCODED_PASSWORD}",
-                   MY_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing?user=admin&password={PASSWORD}")
+                   MY_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing?sslMode=disable&user=admin"
+                          f"&password={PASSWORD}")
 
 
 def test_node(system: System, servers: Servers) -> None:
