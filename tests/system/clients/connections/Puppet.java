@@ -133,6 +133,7 @@ public final class Puppet {
     }
 
     private String end(boolean commit) throws Exception {
+        for (Connection handle : enlisted.values()) handle.close();
         enlisted.clear();
         if (commit) manager.commit();
         else manager.rollback();

@@ -8,6 +8,7 @@ Only the differences of doc/guide/connections.md may appear, and the test prints
 --rounds is the number of sequences for all clients together (default: 360).
 """
 import collections
+import itertools
 import math
 import random
 import re
@@ -81,11 +82,16 @@ USE_INNODB = "SELECT id FROM acct LOCK IN SHARE MODE"  # Like the marker, this s
 # These clients tell txcoord the driver's level, so their branch is serializable across databases.
 ACROSS = r"^(?=(psycopg2?|go)_\w+, \[[^]]*'serializable')"
 
+NO_SAVEPOINT = "; its savepoint did not exist"
 ABOVE_READ_COMMITTED = "('serializable'|(REPEATABLE READ|SERIALIZABLE), )"
 
-# After these two differences, no local transaction behaves like the branch.  So `compare` checks them itself.
+# After these differences, no local transaction behaves like the branch.  So `compare` checks them itself.
 REFUSED_LATE = "A write in a read-only transaction"
 SETTINGS_STAY = "Settings after a failed commit"
+STOPPED = "Work after a refusal in JDBC"
+
+STOPS_JDBC = "error 1399", "error 1568", "error 25001"
+UNWRITTEN = r"1=(0|\d+00) 2=(0|\d+00) 3=(0|\d+00)( 1)?"  # Only the second writer's work may stay.
 
 DIFFERENCES = {
     "Work that cannot be prepared": Difference(
@@ -99,6 +105,7 @@ DIFFERENCES = {
     "Temporary tables in MySQL": Difference("my", "CREATE TEMPORARY .*", "error 4091"),
     "Read-only in JDBC": Difference("my", ".*", "error 1792", "jdbc.*read_only"),
     "A late SET TRANSACTION": Difference("my", ".*", ".*", "jdbc.*TRANSACTION", first=USE_INNODB),
+    "A failed ROLLBACK TO": Difference("my", "commit", "rolled back.*", NO_SAVEPOINT),
     "An early savepoint": Difference("my", ".*", ".*", "SAVEPOINT a;.*ROLLBACK TO", first=USE_INNODB),
     "More conflicts": Difference("pg", "commit", "retry", f"{ACROSS}.* other "),
     "SET TRANSACTION READ ONLY": Difference("pg", "commit", "rolled back TXC02", f"{ACROSS}.*TRANSACTION READ ONLY"),
@@ -208,7 +215,18 @@ class Comparison:
         answers = [self.step(step) for step in steps]
         if phases == "two phases" and may_write:
             assert second.run("SELECT n FROM t WHERE id = 1") == [int(answers[-1] == "committed")]
+        if self.puppet.client == "jdbc" and any(answer in STOPS_JDBC for answer in answers):
+            self.check_stop(steps, answers)
+            return None
         return [*answers, *self.remains()]
+
+    def check_stop(self, steps, answers):
+        """The session may end with such a transaction, so the connection is replaced, as a pool would do it."""
+        *own, end = (answer for step, answer in zip(steps, answers) if not step.startswith("other"))
+        later = list(itertools.dropwhile(lambda answer: answer not in STOPS_JDBC, own))
+        assert set(later) == {later[0]} and end.startswith("rolled back"), answers
+        assert re.fullmatch(UNWRITTEN, " ".join(self.other.run("SELECT concat(id, '=', n) FROM t ORDER BY id")))
+        self.puppet.open(self.database, *self.settings)
 
     def name_of(self, step, answer, run):
         for name, listed in DIFFERENCES.items():
@@ -224,6 +242,12 @@ class Comparison:
         for phases in rng.sample(["one phase", "two phases"], 2):  # The library remembers a session's last branch.
             run = f"{self.puppet.client}, {self.settings}, {self.level}, {phases}: {'; '.join(steps)}"
             branch, local, skipped, first = self.run_in_branch(steps, phases), whole, {}, ""
+            if branch is None:
+                yield STOPPED
+                whole = self.run_locally(steps, {})
+                continue
+            if ("ROLLBACK TO SAVEPOINT a", "error 1305") in zip(steps, whole):
+                run += NO_SAVEPOINT
             while branch != local:
                 i = next(i for i, answer in enumerate(branch) if answer != local[i])
                 step = [*steps, "the data", "the session"][i]
@@ -233,8 +257,7 @@ class Comparison:
                     yield SETTINGS_STAY  # The session is as after a local commit.
                     break
                 if re.search(f"{ACROSS}.*'read_only'", run) and local[i] in ("error 25006", "error 1792", "ok on"):
-                    data = " ".join(map(str, branch[len(steps)]))  # Only the second writer's work may stay.
-                    assert re.fullmatch(r"1=(0|\d+00) 2=(0|\d+00) 3=(0|\d+00)( 1)?", data), run
+                    assert re.fullmatch(UNWRITTEN, " ".join(map(str, branch[len(steps)]))), run
                     yield REFUSED_LATE
                     break
                 if not name or cause in skipped or first and DIFFERENCES[name].first:
@@ -298,4 +321,4 @@ def test_the_comparison_notices_a_library_that_meddles(puppet, database, step):
 
 def test_the_page_lists_each_difference():
     page = Path(TOP, "doc/guide/connections.md").read_text(encoding="utf-8")
-    assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY] if f"**{name}**" not in page] == []
+    assert [name for name in [*DIFFERENCES, REFUSED_LATE, SETTINGS_STAY, STOPPED] if f"**{name}**" not in page] == []
