@@ -24,7 +24,7 @@ FEW, FAR = 3, 150  # transfers; group/keep has room for some of them
 
 OF_A_GROUP = ("append.*.PROMISED", "append.*.LEARNED", "append.*.CHOSEN", "append.*.NOOP", "append.*.BARRIER",
               "append.*.COMMIT", "checkpoint.*", "send.*.PAXOS_*", "send.*.NOT_LEADER", "send.*.PHASE2_COMMIT",
-              "send.*.SWEEP")
+              "send.*.SWEEP", "send.*.ROLLBACK_COPY")
 
 # Not by chance: test_group.py has new members; a refusal takes two candidates at once; the bank's checkpoints
 # have one chunk, so that no second one is asked for.
@@ -87,6 +87,15 @@ class Cell:
         self.group.start(self.victim)
         self.group.await_caught_up(self.victim)
         conclude(self.bank, row, took)
+
+
+class Explaining(Cell):
+    """Programs roll back, and their leader passes the reasons on to the other replicas."""
+
+    def provoke(self, turn):
+        self.transfer(self.victim)
+        for _ in range(2):
+            self.bank.cluster.txsql(r"\begin 2s", "@bank_pg SELECT 1 / 0;")
 
 
 class Behind(Cell):
@@ -194,6 +203,8 @@ class Situation:
         conclude(self.bank, row, time.monotonic() - killed)
 
 
+KINDS = {Behind: BEHIND, Lonely: ("*_PREVOTE",), Explaining: ("*.ROLLBACK_COPY",)}
+
 # name: the mode, and the load
 VARIANTS = {"2pc": ("2pc", "executed"), "3pc": ("3pc", "executed"), "mixed": ("2pc", "mixed")}
 
@@ -231,7 +242,7 @@ def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds):
         if bank.mode == "3pc":
             members.set_roles(bank.cluster)
             bank.cluster.wait_ready()
-        kind = Behind if matches(point, BEHIND) else Lonely if point.endswith("_PREVOTE") else Cell
+        kind = next((kind for kind, points in KINDS.items() if matches(point, points)), Cell)
         kind(bank, point, rng).run(row)
 
     election = "3s" if victim == "txcoord" and matches(point, PATIENT) else "300ms"
