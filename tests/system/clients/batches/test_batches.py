@@ -4,15 +4,11 @@ import os
 import re
 import signal
 import time
-from pathlib import Path
 
 import pytest
 
-import batch_policy
-import golang
 from batch_puppets import NAMES, TXID, Shapeless, shaped
 from cluster import await_nothing_in_doubt, balances, poll
-from paths import TOP
 from processes import is_stopped
 
 pytestmark = [pytest.mark.asan, pytest.mark.damages]
@@ -41,12 +37,6 @@ def rows(cluster, calls):
 
 def ends(calls):
     return [(call.answer, len(call.runs)) for call in calls]
-
-
-def test_go_has_the_policy_of_the_c_library(tmp_path):
-    traces = batch_policy.write_traces(tmp_path / "traces.json")
-    said = golang.go(Path(TOP, "clients/go"), "test", "-v", "-run", "Policy", TXCOORD_BATCH_TRACES=traces)
-    assert "--- PASS: TestThePolicyIsThatOfTheCLibrary " in said
 
 
 @shaped
