@@ -24,9 +24,6 @@ CLIENT = "export TXGATE_KEY=$(tail -n 1 given/application/application.key) TXCOO
 
 
 class Site(Machines):
-    """PostgreSQL asks for the password itself here, and so only TLS hides it."""
-    postgres_method = "password"
-
     def secrets(self) -> dict[str, str]:
         def last_word(path: str) -> str:
             return (self.home / "cluster" / path).read_text().split()[-1]
@@ -54,7 +51,7 @@ class TestPlainText:
     @classmethod
     def plain(cls):
         with Site() as plain:
-            plain.has_tls = False
+            plain.has_tls, plain.postgres_method = False, "password"  # The capture can then find the passwords.
             plain.start(1)
             with Capture(plain.network) as plain.capture:
                 plain.must("txctl init cluster --replicas 10.77.0.1 --gates 10.77.0.1 --plain-text gates,bank_my "
