@@ -316,15 +316,17 @@ static void s_tell_grants (const administrator_t *self)
             self, TXC_RM_SAY_NOTE,
             ACCOUNT_GRANT_GROUP
             "\n    GRANT %s TO your_application;\n    SET DEFAULT ROLE %s FOR your_application;\n"
-            "If the account already has a default role, grant the group to that role instead. Only the "
-            "administrator who has created the group can grant it, and can pass that on WITH ADMIN OPTION.",
+            "Name the account with its host, such as app@localhost. If it already has a default role, grant "
+            "the group to that role instead. Only the administrator who has created the group can grant it, "
+            "and can pass that on WITH ADMIN OPTION.",
             group, group);
     else
         administrator_say (
             self, TXC_RM_SAY_NOTE,
             ACCOUNT_GRANT_GROUP
             "\n    GRANT %s TO your_application;\n    SET DEFAULT ROLE %s TO your_application;\n"
-            "If the account already has default roles, list them, too.",
+            "Name the account with its host, such as app@localhost. If it already has default roles, list "
+            "them, too.",
             group, group);
 
     if (runner)
