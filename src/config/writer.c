@@ -129,7 +129,7 @@ void writer_lines (writer_t *self, const char *text)
 bool writer_can_hold (const char *value)
 {
     for (const char *at = value; *at; at++)
-        if ((unsigned char) *at < ' ')
+        if ((unsigned char) *at < ' ' && *at != '\t')
             return false;
     return !strchr (value, '"') || !strchr (value, '\'');
 }
@@ -139,7 +139,7 @@ static const char *s_quote (const char *value)
 {
     if (strchr (value, '"'))
         return "'";
-    bool is_bare = *value && *value != ';' && !strpbrk (value, "#'");
+    bool is_bare = *value && *value != ';' && !strpbrk (value, "#'\t");
     for (const char *at = value; is_bare && (at = strchr (at, ' ')) != nullptr; at++)
         is_bare = at > value && at[-1] == ',' && isalnum ((unsigned char) at[1]);
     return is_bare ? "" : "\"";

@@ -38,7 +38,8 @@ void writer_lines (writer_t *self, const char *text);
  * none; the argument can be NULL. */
 char *writer_end (writer_t *self, int depth, bool *is_whole);
 
-/* False if a value has a control character, or both kinds of quotes.  No file can hold it then. */
+/* False if a value has a control character other than a tab, or both kinds of quotes.  No file can hold it
+ * then. */
 bool writer_can_hold (const char *value);
 
 #endif

@@ -368,7 +368,7 @@ static bool s_choose_agents (description_t *self, described_database_t *database
     region_t *region = &self->region;
     const char *key = region_printf (region, "databases/%s/agents", database->name);
     if (!self->wanted.is_kubernetes) {
-        bool names_hosts = database->agents[strspn (database->agents, ", ")] != '\0';
+        bool names_hosts = database->agents[strspn (database->agents, ", \t")] != '\0';
         if (!names_hosts)
             database->agents = s_text (self, "replicas");
         return s_check_hosts (self, database->agents, names_hosts ? key : "replicas");

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 
-#define SEPARATORS ", "
+#define SEPARATORS ", \t"
 
 const char *const principal_kind_names[] = {"replica",  "agent",   "host", "application",
                                             "operator", "monitor", NULL};

@@ -36,13 +36,13 @@ static void s_draw_value (char *value)
 {
     static const char *const pieces[] = {"a",       "log", " ", ", ", "#",  "\"", "'",  "${",
                                          "${HOME}", "$",   "}", "=",  "%s", ";",  "; ", "//",
-                                         "/",       "\\",  "é", "--", ",",  "/*", "1"};
+                                         "/",       "\\",  "é", "--", ",",  "/*", "1",  "\t"};
     char *at = value;
     *at = '\0';
     for (unsigned n = s_draw (6); n > 0; n--)
         at = stpcpy (at, pieces[s_draw (sizeof pieces / sizeof *pieces)]);
     if (s_draw (100) == 0)
-        strcpy (at, s_draw (2) ? "\n" : "\t");
+        strcpy (at, s_draw (2) ? "\n" : "\r");
     else if (s_draw (50) == 0)
         sprintf (at, "%0*d", 960 + (int) s_draw (80), 0);
 }

@@ -114,6 +114,16 @@ def test_tabs_and_long_lines_in_a_configuration(tmp_path):
         assert re.search(cause, run("txcoord", "--check-config", "-c", save(tmp_path / "c", text.encode())).stdout)
 
 
+def test_tabs_in_the_values_of_a_cluster(site):
+    path = site.files / "cluster.cfg"
+    clean = path.read_text()
+    try:
+        path.write_text(re.sub(r"(?m)^( +databases = ).*", r"\1pg,\tmy", clean))
+        assert "txctl:" not in preview(site) and "\t" in path.read_text()
+    finally:
+        path.write_text(clean)
+
+
 def test_the_configuration_of_the_tools(site, tmp_path):
     path, nowhere = tmp_path / "client.cfg", f"ipc://{tmp_path}/nowhere"
     said = try_all(path, f"# mine\ncoordinator = {nowhere}\n", lambda: run(
