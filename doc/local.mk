@@ -26,7 +26,7 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/transfer_pqxx.cpp doc/examples/tutorial.c
-dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
+dist_examples_DATA += doc/examples/batch.c doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
 java_shop = doc/examples/shop-java/src/main/java/shop
 nobase_dist_doc_DATA += doc/examples/node/package.json doc/examples/node/server.ts \
 	doc/examples/node/shop.test.ts doc/examples/node/shop.ts

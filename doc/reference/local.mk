@@ -8,7 +8,9 @@ dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_
 
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
-	doc/man/links/txc_tx_isolation.3 doc/man/links/txc_tx_set_commit_return.3
+	doc/man/links/txc_tx_isolation.3 doc/man/links/txc_tx_set_commit_return.3 doc/man/links/txc_tx_reserve.3 \
+	doc/man/links/txc_client_has_reserved.3 doc/man/links/txc_client_unreserve.3 \
+	doc/man/links/txc_client_statement_size.3
 TXC_TX_EXEC_LINKS = doc/man/links/txc_tx_exec_list.3
 TXC_TX_QUERY_LINKS = doc/man/links/txc_tx_fetch.3 doc/man/links/txc_tx_copy_data.3 doc/man/links/txc_tx_copy_end.3
 TXC_TX_AT_COMMIT_LINKS = doc/man/links/txc_tx_take_result.3
@@ -40,8 +42,12 @@ TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist
 TXC_XOPEN_PG_LINKS = doc/man/links/txc_xopen_mysql.3
 TXC_TX_ENLIST_XA_LINKS = doc/man/links/txc_xa_load.3 doc/man/links/ax_reg.3 doc/man/links/ax_unreg.3
 TXC_TX_EXPORT_LINKS = doc/man/links/txc_tx_join.3 doc/man/links/txc_tx_detach.3 doc/man/links/txc_tx_reattach.3 \
-	doc/man/links/txc_tx_forbid_writes.3 doc/man/links/txc_tx_drop.3 doc/man/links/txc_tx_check_savepoints.3
+	doc/man/links/txc_tx_forbid_writes.3 doc/man/links/txc_tx_drop.3 doc/man/links/txc_tx_check_savepoints.3 \
+	doc/man/links/txc_client_call_outcome.3
 TXC_TX_REQUEST_LINKS = doc/man/links/txc_tx_take_response.3 doc/man/links/txc_tx_respond.3 doc/man/links/txc_response_status.3
+TXC_TX_PG_LINKS = doc/man/links/txc_tx_mysql.3 doc/man/links/txc_pg_pool_new.3 \
+	doc/man/links/txc_mysql_pool_new.3 doc/man/links/txc_pool_destroy.3 doc/man/links/txc_pool_new.3 \
+	doc/man/links/txc_tx_borrow.3 doc/man/links/txc_client_batch_counts.3
 TXC_RUN_LINKS = doc/man/links/txc_retry_pause_ms.3
 TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_rollback_only.3 doc/man/links/txc_tx_has_ended.3 \
 	doc/man/links/txc_tx_explain.3 doc/man/links/txc_error_is_retryable.3
@@ -55,7 +61,8 @@ TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_entry.3 doc/man/links/txc_tx_put
 MAN_LINKS = $(TXC_CLIENT_NEW_LINKS) $(TXC_TX_BEGIN_LINKS) $(TXC_TX_EXEC_LINKS) $(TXC_TX_ROLLBACK_LINKS) $(TXC_PARAM_LINKS) $(TXC_TX_SAVEPOINT_LINKS) \
 	$(TXC_RESULT_LINKS) $(TXC_TX_COMMIT_LINKS) $(TXC_TX_ENLIST_LINKS) $(TXC_TX_ENLIST_XA_LINKS) $(TXC_XOPEN_PG_LINKS) $(TXC_TX_EXPORT_LINKS) $(TXC_TX_ERROR_LINKS) $(TXC_STRERROR_LINKS) \
 	$(TXC_LOCK_LINKS) $(TXC_ENTRY_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_AT_COMMIT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
-	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS) $(TXC_TX_REPORT_LINKS) $(TXC_TX_QUERY_LINKS) $(TXC_TX_REQUEST_LINKS) $(TXC_RUN_LINKS)
+	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS) $(TXC_TX_REPORT_LINKS) $(TXC_TX_QUERY_LINKS) $(TXC_TX_REQUEST_LINKS) $(TXC_RUN_LINKS) \
+	$(TXC_TX_PG_LINKS)
 nodist_man_MANS += $(MAN_LINKS)
 CLEANFILES += $(MAN_LINKS)
 
@@ -79,6 +86,7 @@ $(TXC_XOPEN_PG_LINKS): PAGE = txc_xopen_pg
 $(TXC_TX_EXPORT_LINKS): PAGE = txc_tx_export
 $(TXC_TX_REQUEST_LINKS): PAGE = txc_tx_begin_request
 $(TXC_RUN_LINKS): PAGE = txc_run
+$(TXC_TX_PG_LINKS): PAGE = txc_tx_pg
 $(TXC_TX_ERROR_LINKS): PAGE = txc_tx_error
 $(TXC_STRERROR_LINKS): PAGE = txc_strerror
 $(TXC_LOCK_LINKS): PAGE = txc_lock_acquire
