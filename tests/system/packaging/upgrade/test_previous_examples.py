@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The examples of version 0.6 run with the libraries and the daemons of today.
+"""The examples of version 0.7 run with the libraries and the daemons of today.
 
 None of them needs a change in its code.  A project of Maven only names today's version of the jars.  An example that
-has not changed since 0.6 has its test elsewhere.  The module needs the history of git.
+has not changed since 0.7 has its test elsewhere.  The module needs the history of git.
 """
 import contextlib
 import filecmp
@@ -22,7 +22,7 @@ from cluster import Cluster, balances
 from customers import BALANCE, CANNOT_PAY, PLACED, send
 from databases import free_port
 from examples import check_commit, check_refusals, runner
-from paths import COMMIT_OF_0_6, PYTHONPATH, TOP
+from paths import COMMIT_OF_0_7, PYTHONPATH, TOP
 from processes import Process, poll
 from programs import run
 from shop import Gateway, Shop, listens
@@ -47,10 +47,10 @@ PINS = "shop-python/requirements.txt"  # This file has only the versions of othe
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The directory doc/examples of 0.6."""
+    """The directory doc/examples of 0.7."""
     directory = tmp_path_factory.mktemp("examples")
     archive = directory.with_suffix(".tar")
-    run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={archive}", f"{COMMIT_OF_0_6}:doc/examples")
+    run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={archive}", f"{COMMIT_OF_0_7}:doc/examples")
     run("tar", "-xf", archive, "-C", directory)
 
     dependency = r"(<groupId>txcoord</groupId>\s*<artifactId>[\w-]+</artifactId>\s*<version>)([^<]+)"
@@ -186,7 +186,6 @@ def test_the_shop(old: Path, tmp_path: Path, language: str) -> None:
             ecosystem.mvn(old / "shop-java", "package", "-DskipTests")
             command = [jvm.tool("java"), *jvm.QUICK, "-jar", shutil.move(old / "shop-java/target/shop-1.jar", tmp_path)]
             shutil.rmtree(old / "shop-java/target")
-            # This example has txcoord.endpoint=${TXCOORD}, which must not hide the file.
             variables = {"TXCOORD_CONFIG": cluster.write("client.cfg", f"coordinator = {cluster.endpoint}\n"),
                          "SHOP_URL": cluster.properties["test.postgres"],
                          "BILLING_URL": cluster.properties["test.mariadb"]}
