@@ -100,8 +100,10 @@ func (w worker) transfer() {
 		if id != "" { // Run tries again, and so claims that the last attempt is rolled back.
 			w.note("ret", operation, id, rolledBack)
 		}
+		if id, operation = tx.ID(), "commit"; id == "" {
+			return errors.New("the transaction has not begun") // The history has no name for it.
+		}
 		err := w.work(ctx, tx)
-		id, operation = tx.ID(), "commit"
 		detail := "completed"
 		if err != nil {
 			operation, detail = "rollback", "presumed"
