@@ -102,7 +102,7 @@ def start_job(site, kind, who, commands, database="bank", **variables):
     return site.start_shell(commands, who, KIND=kind, COLUMN=f"c{site.runs}", ENV_PY=ALEMBIC_ENVIRONMENT,
                             POM=FLYWAY_POM,
                             URL=f"{scheme}://{user}@127.0.0.1:{port}/{database}",
-                            JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}&useSSL=false",
+                            JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}&sslMode=disable",
                             PG_CLONE=site.postgres.url(database="bank_copy"),
                             MY_CLONE=site.mariadb.url(database="bank_copy"), **variables)
 
@@ -219,7 +219,8 @@ def test_doctor_notices_an_online_schema_change_in_mariadb(site):
     job = site.start_shell(f"pt-online-schema-change --pause-file {pause} --alter 'ADD note INT' --execute "
                            "D=bank,t=ledger")
     assert any("Created triggers" in line for line in job.stdout)
-    assert "_ledger_new" in site.doctor("schema_change")["text"]
+    # The agent's list of tables can be a second old.
+    assert "_ledger_new" in poll(lambda: site.doctor("schema_change"), 30, "the doctor notices the change")["text"]
 
 
 def test_replicas_are_seeded(site):
