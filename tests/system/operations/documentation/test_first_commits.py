@@ -58,6 +58,12 @@ class Reader:
         return self.home / name
 
 
+def await_ready(dev):
+    dev.await_text("Press Ctrl-C to stop.", seconds=1500)  # It prints this also after a failed check.
+    assert "txcoord is ready" in dev.said()
+    return dev.ready()
+
+
 def with_gateway(commands, dev):
     return commands.replace("http://127.0.0.1:7480", dev.field(r"^  HTTP API +(http://[\d.:]+)"))
 
@@ -91,8 +97,7 @@ class TestFirstCommit:
     @classmethod
     def dev(cls, reader):
         with reader.start_txcoord("contrib/dev") as dev:
-            dev.await_text("txcoord is ready", seconds=1500)
-            yield dev.ready()
+            yield await_ready(dev)
 
     @pytest.fixture
     def transfer(self, reader, dev):
@@ -105,7 +110,7 @@ class TestFirstCommit:
         def balances():
             queries = (f"-c '@bank_{name} SELECT sum(bal) FROM acct'" for name in ("pg", "my"))
             said = reader.run(f"TXCOORD={dev.endpoint} build-dev/bin/txsql {' '.join(queries)}")
-            return [int(number) for number in re.findall(r"\d{6,}", said)]
+            return [int(number) for number in re.findall(r"\b\d{6,7}\b", said)]
 
         def run(commands, directory=None):
             pg, my = balances()
@@ -165,8 +170,8 @@ class TestShops:
         """Starts txcoord, and yields the first commands of the second terminal."""
         start = cls.with_ports(printed("tutorial.md", "contrib/dev $PG"), servers)
         with reader.start_txcoord(start) as dev:
-            dev.await_text("txcoord is ready", seconds=1500)
-            yield f"{start.splitlines()[0]}\n{with_gateway(printed('tutorial.md', 'export TXCOORD'), dev.ready())}"
+            await_ready(dev)
+            yield f"{start.splitlines()[0]}\n{with_gateway(printed('tutorial.md', 'export TXCOORD'), dev)}"
 
     @pytest.fixture
     def order(self, reader, servers, variables, tmp_path):
@@ -175,7 +180,7 @@ class TestShops:
             port, log = free_port(), tmp_path / "shop.log"
             servers.pg("DELETE FROM orders")
             servers.my("UPDATE wallets SET balance = 100")
-            script = variables + self.with_ports(commands, servers).replace("8080", str(port))
+            script = variables + self.with_ports(commands.replace("8080", str(port)), servers)
             with log.open("w") as output:
                 shop = subprocess.Popen(["bash", "-ec", script], cwd=reader.checkout, stdout=output, stderr=output,
                                         env=environment(PORT=str(port), **reader.variables), start_new_session=True)
