@@ -132,7 +132,8 @@ def test_the_java_shop(tmp_path, request):
         said = ecosystem.mvn(project, "package", f"-Dtxcoord.databases={servers.pg_url} {servers.my_url}",
                              SHOP_URL=f"jdbc:postgresql://127.0.0.1:{servers.pg_port}/shop?user=postgres",
                              SHOP_PASSWORD=PASSWORD,
-                             BILLING_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing?sslMode=disable&user=admin",
+                             BILLING_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing"
+                                         "?sslMode=disable&user=admin",
                              BILLING_PASSWORD=PASSWORD)
     assert "Tests run: 1, Failures: 0, Errors: 0" in said
     cluster = request.getfixturevalue("cluster")
