@@ -4,7 +4,7 @@ dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_
 	doc/man/txc_tx_export.3 doc/man/txc_client_outcome.3 doc/man/txc_param.3 doc/man/txc_result.3 doc/man/txc_tx_rollback.3 doc/man/txc_tx_savepoint.3 \
 	doc/man/txc_strerror.3 doc/man/txc_tx_error.3 doc/man/txc_lock_acquire.3 doc/man/txc_entry_get.3 doc/man/txc_tx_guard.3 \
 	doc/man/txc_tx_exec_at_commit.3 doc/man/txc_tx_snapshot.3 doc/man/txc_tx_step.3 doc/man/txc_run.3 doc/man/txc_tx_report.3 doc/man/txc_tx_poll.3 \
-	doc/man/txc_tx_query.3 doc/man/txc_tx_begin_request.3
+	doc/man/txc_tx_query.3 doc/man/txc_tx_begin_request.3 doc/man/txc_batcher_new.3
 
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
@@ -48,6 +48,8 @@ TXC_TX_REQUEST_LINKS = doc/man/links/txc_tx_take_response.3 doc/man/links/txc_tx
 TXC_TX_PG_LINKS = doc/man/links/txc_tx_mysql.3 doc/man/links/txc_pg_pool_new.3 \
 	doc/man/links/txc_mysql_pool_new.3 doc/man/links/txc_pool_destroy.3 doc/man/links/txc_pool_new.3 \
 	doc/man/links/txc_tx_borrow.3 doc/man/links/txc_client_batch_counts.3
+TXC_BATCHER_LINKS = doc/man/links/txc_batcher_destroy.3 doc/man/links/txc_batcher_step.3 \
+	doc/man/links/txc_batcher_orders.3 doc/man/links/txc_batcher_wake_ms.3 doc/man/links/txc_batcher_counts.3
 TXC_RUN_LINKS = doc/man/links/txc_retry_pause_ms.3
 TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_rollback_only.3 doc/man/links/txc_tx_has_ended.3 \
 	doc/man/links/txc_tx_explain.3 doc/man/links/txc_error_is_retryable.3
@@ -62,7 +64,7 @@ MAN_LINKS = $(TXC_CLIENT_NEW_LINKS) $(TXC_TX_BEGIN_LINKS) $(TXC_TX_EXEC_LINKS) $
 	$(TXC_RESULT_LINKS) $(TXC_TX_COMMIT_LINKS) $(TXC_TX_ENLIST_LINKS) $(TXC_TX_ENLIST_XA_LINKS) $(TXC_XOPEN_PG_LINKS) $(TXC_TX_EXPORT_LINKS) $(TXC_TX_ERROR_LINKS) $(TXC_STRERROR_LINKS) \
 	$(TXC_LOCK_LINKS) $(TXC_ENTRY_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_AT_COMMIT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
 	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS) $(TXC_TX_REPORT_LINKS) $(TXC_TX_QUERY_LINKS) $(TXC_TX_REQUEST_LINKS) $(TXC_RUN_LINKS) \
-	$(TXC_TX_PG_LINKS)
+	$(TXC_TX_PG_LINKS) $(TXC_BATCHER_LINKS)
 nodist_man_MANS += $(MAN_LINKS)
 CLEANFILES += $(MAN_LINKS)
 
@@ -87,6 +89,7 @@ $(TXC_TX_EXPORT_LINKS): PAGE = txc_tx_export
 $(TXC_TX_REQUEST_LINKS): PAGE = txc_tx_begin_request
 $(TXC_RUN_LINKS): PAGE = txc_run
 $(TXC_TX_PG_LINKS): PAGE = txc_tx_pg
+$(TXC_BATCHER_LINKS): PAGE = txc_batcher_new
 $(TXC_TX_ERROR_LINKS): PAGE = txc_tx_error
 $(TXC_STRERROR_LINKS): PAGE = txc_strerror
 $(TXC_LOCK_LINKS): PAGE = txc_lock_acquire
