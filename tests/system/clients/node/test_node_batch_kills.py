@@ -8,7 +8,8 @@ import pytest
 from cluster import poll
 from node_orders import Load, check_hooks, check_orders, prepared
 
-pytestmark = [pytest.mark.damages, pytest.mark.slow]
+# A function that takes more than 50 ms runs alone.  On an overloaded machine, each one does.
+pytestmark = [pytest.mark.damages, pytest.mark.slow, pytest.mark.timing]
 
 REPLICAS = 3
 
