@@ -66,6 +66,7 @@ def test_a_burst_commits(cluster, transfers, way):
 
 
 @pytest.mark.slow
+@pytest.mark.timing
 def test_a_large_burst(cluster, transfers, record_property):
     record_property("line", f"Go: {burst.measure(cluster, [transfers, 'joining'])}")
     report = burst.check_late_ones_fail_clearly(cluster, [transfers, "joining"], 80_000, 20, ["Client.Timeout"])

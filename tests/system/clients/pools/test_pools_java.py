@@ -63,6 +63,7 @@ def test_random_programs(adapter, rng, rounds, record_property):
 
 
 @pytest.mark.slow
+@pytest.mark.timing
 def test_a_large_burst(cluster, path, record_property):
     transfers = jvm.java(path, "JavaBurst")
     record_property("line", f"Java: {burst.measure(cluster, transfers)}")

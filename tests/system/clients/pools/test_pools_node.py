@@ -74,6 +74,7 @@ def test_a_burst_commits(cluster, transfers):
 
 
 @pytest.mark.slow
+@pytest.mark.timing
 def test_a_large_burst(cluster, transfers, record_property):
     record_property("line", f"Node.js: {burst.measure(cluster, transfers)}")
     report = burst.check_late_ones_fail_clearly(cluster, transfers, 80_000, 20, ["longer than its timeout"])

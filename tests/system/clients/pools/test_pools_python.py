@@ -46,6 +46,7 @@ def test_a_burst_commits(cluster):
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("way", ["run", "threads"])
+@pytest.mark.timing
 def test_a_large_burst(cluster, way, record_property):
     record_property("line", f"Python, {way}: {burst.measure(cluster, command('python_burst.py', way))}")
 
