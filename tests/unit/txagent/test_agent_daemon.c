@@ -344,7 +344,7 @@ static void test_a_lost_commit_is_listed_until_it_is_repaired (void **state)
     /* The agent shows the list before the leader has checked the markers, and refuses a repair until then. */
     world_await_answer (&w, "{\"command\":\"repaired\",\"rm\":\"mem1\"}", "\"ok\":true");
     world_await_answer (&w, LOST, "\"looking\":false,\"truncated\":false,\"lost\":[]");
-    assert_non_null (strstr (w.body, "\"gap\":false"));
+    world_await_answer (&w, LOST, "\"gap\":false");
     world_close (&w);
 }
 
