@@ -32,6 +32,11 @@ def group_of(item):
     return item.get_closest_marker("xdist_group").args[0]
 
 
+def without_group(nodeid):
+    name, at, group = nodeid.rpartition("@")
+    return name if at and "]" not in group else nodeid  # Without xdist, an @ belongs to a parameter.
+
+
 @pytest.hookimpl(tryfirst=True)  # xdist must see the groups, and then appends them to the names of the tests.
 def pytest_collection_modifyitems(config, items):
     for item in items:
@@ -60,6 +65,10 @@ def pytest_collection_finish(session):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    # xdist gives the whole group of a dead worker to the next one, with the test that has killed it.
+    if (journal := item.config.getoption("journal")) and (crashed := Path(f"{journal}.crashed")).exists():
+        if without_group(item.nodeid) in crashed.read_text(encoding="utf-8").splitlines():
+            pytest.fail("this test has killed a worker", pytrace=False)
     item.stash[PROCESSOR_SECONDS] = processor_seconds(os.getpid())
 
 
@@ -76,11 +85,15 @@ class Journal:
     def __init__(self, path):
         self.path = path
         self.results = {}
+        Path(f"{path}.crashed").unlink(missing_ok=True)
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_handlecrashitem(self, crashitem):
+        with open(f"{self.path}.crashed", "a", encoding="utf-8") as file:
+            print(without_group(crashitem), file=file)
 
     def pytest_runtest_logreport(self, report):
-        name, at, group = report.nodeid.rpartition("@")
-        if not at or "]" in group:  # Without xdist there is no group, and an @ belongs to a parameter.
-            name = report.nodeid
+        name = without_group(report.nodeid)
         result = self.results.setdefault(name, {"id": name, "outcome": "passed", "seconds": 0, "report": ""})
 
         result["seconds"] += report.duration

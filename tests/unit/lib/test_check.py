@@ -124,6 +124,18 @@ def test_the_worker_dies():
         assert checkout.notes() == [expected]
 
 
+def test_a_test_that_kills_its_worker_fails_and_the_rest_of_its_module_runs(checkout):
+    checkout.plant("a", ONE_OF_EACH)
+    checkout.plant("b", '''
+def test_the_worker_dies():
+    os.kill(os.getpid(), signal.SIGKILL)
+
+def test_later(): note("later")
+''')
+    assert checkout.check("gate", status=1).endswith("\n4 passed, 1 failed\n")
+    assert "later" in checkout.notes()
+
+
 def test_a_hunt_draws_new_seeds_and_says_how_to_repeat_them(checkout):
     checkout.plant("a", '''
 @pytest.mark.hunt(minutes=1, rounds=9)
