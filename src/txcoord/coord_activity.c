@@ -11,6 +11,7 @@
 
 #include <string.h>
 
+#include "daemon/crash.h"
 #include "os/system.h"
 #include "txcoord/coord.h"
 
@@ -88,8 +89,10 @@ static void s_pass_on (coord_t *self, const msg_t *notice)
                   .rollback_notice = notice->rollback_notice};
     for (uint32_t i = 0; i < self->n_members; i++) {
         copy.route = self->members[i].id;
-        if (copy.route != self->group.id)
-            coord_peers_send (self, &copy);
+        if (copy.route == self->group.id)
+            continue;
+        crash_send (msg_name (copy.type));
+        coord_peers_send (self, &copy);
     }
 }
 
