@@ -74,7 +74,8 @@ def transfer_in_each_way(cluster, program, **variables):
 @pytest.mark.slow
 def test_a_program_runs_with_a_library_whose_structs_have_grown(cluster, grown, tmp_path):
     """AddressSanitizer sees a read beyond one of the program's structs."""
-    sources = [path for path in Path(TOP, "src/libtxcoord").rglob("*.c")
+    sources = [path for part in ("libtxcoord", "core/branch", "core/client")
+               for path in Path(TOP, "src", part).rglob("*.c")
                if not path.name.startswith(("enlist_", "pg_watch", "pool_"))]
     sources += [f"{TOP}/src/dialect/{name}.c" for name in ("my_sql", "pg_sql", "xa_code")]
     archives = ["src/libtxcoord/.libs/libclient.a", "src/net/.libs/libnet.a", "src/wire/.libs/libwire.a"]
