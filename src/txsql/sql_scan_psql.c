@@ -52,7 +52,7 @@ static bool s_may_have_backslash (const sql_scan_t *self)
 static sql_step_t s_scan_backslash (sql_scan_t *self)
 {
     if (self->at[1] == ';' || self->at[1] == ':') { /* the character itself, without a meaning for psql */
-        if (self->at[1] == ';')
+        if (self->at[1] == ';' && self->now.parentheses == 0 && self->now.blocks == 0)
             memset (self->now.initials, 0, sizeof self->now.initials);
         sql_scan_add (self, self->at + 1, 1);
         self->at += 2;

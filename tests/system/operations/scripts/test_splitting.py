@@ -12,8 +12,10 @@ from cluster import Cluster
 COMMON = ["x", "e", "1", " ", " ", "\t", "\n", "\n", "\r\n", ";", ";", ";", "(", ")", "- ", " * ", "ä"]
 ONE_LINE = ["x", " ", ";", "(", "'", '"', "`", "$$", "/*", "*/", "\\"]
 INSIDE = [*COMMON, "''", '""', "``", "--", "-- ", "#", "// ", "$", "$$", "\ndelimiter x\n"]
+CLOSE = ")" * 25 + " end" * 25  # whatever a mixture has left open
+# The minor releases of psql disagree about "\;" inside of a routine's body, which therefore has its own test.
 PSQL = [*COMMON, "`", "#", " $1 ", " a$$ ", " 1$$;$$ ", " a$b$ ", " $ ", " 1e--;", " 1e'\\\\' ", " date'\\\\' ",
-        " x'\\' ", "\\;", " x \\g\n", "::", " begin ", " end ", " case ", " create ", ";create function ",
+        " x'\\' ", f"{CLOSE}\\;", " x \\g\n", "::", " begin ", " end ", " case ", " create ", ";create function ",
         ";CREATE OR REPLACE PROCEDURE ", " BEGIN ATOMIC "]
 MARIADB = [*COMMON, "$", "$$", "x--x", "\\N", "\\g", "\\G", "\\c", "//", "\\g--x';\n", " /*!40101 x */ ",
            " /*M!100100 'x;' */ "]
@@ -105,11 +107,14 @@ def plain_mariadb(statements):
 @pytest.mark.parametrize("escapes", ["", "'"])
 def test_as_psql(cluster, rng, rounds, escapes):
     for _ in range(rounds or 1):
-        # This line closes whatever the mixture has left open.
-        end = "\n" + ")" * 25 + " end" * 25 + ";\n"
-        text = "".join(mixture(rng, for_psql, escapes) + end for _ in range(500))
+        text = "".join(f"{mixture(rng, for_psql, escapes)}\n{CLOSE};\n" for _ in range(500))
         expected = plain_psql(of_psql(cluster, text, escapes))
         assert plain_psql(ours(cluster, text, "pg", escapes)) == expected and len(expected) > 500
+
+
+def test_a_routine_ends_although_its_body_has_an_escaped_semicolon(cluster):
+    routine = "CREATE PROCEDURE p () BEGIN ATOMIC SELECT 1\\; END"
+    assert plain_psql(ours(cluster, f"{routine}; SELECT 2;", "pg", "")) == [routine.replace("\\", ""), "SELECT 2"]
 
 
 @pytest.mark.hunt(minutes=1, rounds=20)
